@@ -28,20 +28,20 @@ type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
 // Visitor receives the contents of an archive. An error from any of its functions ends the reading.
 type Visitor struct {
-	// Tar is called before the other functions if the archive is in the tar format of nats-server before 2.15. Only
-	// that format contains deleted messages.
+	// Tar is called before the other functions if the archive is in the tar format of nats-server before 2.15. Only the
+	// tar format can contain deleted messages.
 	Tar func()
 	// Message is called for each message, in order. The record is valid only during the call.
 	Message func(*store.Record) error
-	// CountStored returns how many messages the stream has so far.
+	// CountStored returns how many messages the restored stream has so far.
 	CountStored func() uint64
 	// CheckMessageCount is called with the number of messages that the archive declares. It returns an error if that many
 	// messages cannot fit into the storage limits.
 	CheckMessageCount func(messages uint64) error
 	// Deleted is called with the sequence of a message that must be removed.
 	Deleted func(seq uint64) error
-	// Index is called after all messages if the archive contains an index. It must remove the messages for which live
-	// returns false.
+	// Index is called after all messages if the archive contains an index. It must remove each message for which the
+	// function live returns false.
 	Index func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
 	// exceeds the consumer limits.
@@ -53,7 +53,7 @@ type Visitor struct {
 }
 
 // Read reads a whole archive in any supported format, passes its contents to v, and returns the last sequence of the
-// archived stream. The memory for reading and for the decoded consumers is reserved from share.
+// archived stream. The memory for reading and for the decoded consumers is reserved from the given Share.
 func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	rd := &reader{Visitor: v, budget: newBudget(from, share, v.CountStored)}
 	if err := share.Resize(decompressorBytes); err != nil {
@@ -72,7 +72,8 @@ func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	// Read on to the client's final chunk, whose reply subject receives the result of the restore.
+	// Keep reading until the client's final chunk, because the result of the restore goes to that chunk's reply
+	// subject.
 	_, err = io.Copy(io.Discard, r)
 	return rd.lastSeq, err
 }
@@ -84,7 +85,7 @@ type reader struct {
 	lastSeq uint64
 }
 
-// visitMessage accounts for a message in the budget and passes it to the visitor.
+// visitMessage records a message in the budget, and passes the message to the visitor.
 func (rd *reader) visitMessage(m *store.Record) error {
 	rd.budget.exemptMessage(m)
 	return rd.Message(m)
@@ -95,7 +96,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 	if _, err := r.Discard(len(archiveMagic)); err != nil {
 		return err
 	}
-	// first is set if one of midge's first releases wrote the archive. Such an archive has no end marker.
+	// The variable first is set if one of midge's first releases wrote the archive. Such an archive has no end marker.
 	first := false
 	for {
 		rd.budget.Release()
@@ -147,9 +148,9 @@ func (rd *reader) readState(text []byte) error {
 }
 
 func (rd *reader) readConsumer(name string, text []byte, first bool) error {
-	// Estimate the number of state entries from the text, to reserve their memory before decoding. In JSON, a pending
-	// entry has three colons and a redelivered entry has one. In the format of midge's first releases, an entry takes
-	// at least 4 bytes, and the two entries of one message take at most 64 bytes together.
+	// Estimate how many entries the consumer's state has, so that their memory can be reserved before decoding. In
+	// JSON, a pending entry has three colons and a redelivered entry has one. In the format of midge's first releases,
+	// an entry takes at least 4 bytes, and the two entries of one message take at most 64 bytes together.
 	entries, perMessage := bytes.Count(text, []byte(":")), int64(4)
 	if first {
 		entries, perMessage = len(text)/4, 16
@@ -159,7 +160,7 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	}
 	var c *Consumer
 	var err error
-	// For the format of midge's first releases, the whole entry is accounted as configuration.
+	// For the format of midge's first releases, the budget counts the whole archive entry as configuration.
 	config := text
 	if first {
 		c, err = readLegacyConsumer(text)

@@ -42,7 +42,7 @@ type Receiver struct {
 	// Publisher sends the responses; set it before the first Read.
 	Publisher         *core.Publisher
 	unread            []byte // unread part of the current chunk
-	bytes             int64
+	bytes             int64  // total size of the chunks received
 	lastReply         []byte // reply subject of the last chunk
 	expectsMoreChunks bool   // the restore has failed, and the client has more to send
 }
@@ -101,8 +101,8 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 }
 
 // Close ends the subscription, unless the restore has failed and the client still has chunks to send. If the restore
-// failed before the final chunk, Close first waits for the client's next chunk, so that the error can be sent as the
-// response to that chunk rather than only at the end. The caller must then call Respond, followed by RejectRemainingChunks.
+// failed before the final chunk, Close first waits for the client's next chunk, so that the client can get the error in
+// the response to that chunk. After Close, the caller must call Respond, followed by RejectRemainingChunks.
 func (rc *Receiver) Close(failed bool) {
 	if failed && len(rc.lastReply) == 0 {
 		// If no chunk arrives, the reply subject is empty and no response is sent.
@@ -114,8 +114,8 @@ func (rc *Receiver) Close(failed bool) {
 	}
 }
 
-// RejectRemainingChunks responds with the error in body to every further chunk of a failed restore, up to and including the
-// final chunk. Some clients check only the response to the final chunk.
+// RejectRemainingChunks sends body, which is an error response, for every further chunk of a failed restore, up to and
+// including the final chunk. Some clients check only the response to the final chunk.
 func (rc *Receiver) RejectRemainingChunks(body []byte) {
 	for rc.expectsMoreChunks {
 		rc.lastReply = nil
@@ -140,7 +140,7 @@ func (rc *Receiver) nextChunk() (chunk, error) {
 }
 
 // Respond sends the result of the restore to the reply subjects of the last chunk that was read and of all queued
-// chunks. The parameter at is the position of the restored stream, or the zero Position if there is none.
+// chunks. The Position argument is that of the restored stream, or zero if no stream was restored.
 func (rc *Receiver) Respond(at core.Position, body []byte) {
 	for reply := rc.lastReply; len(reply) > 0; reply = rc.nextReply() {
 		rc.Publisher.PublishAck(core.IntentOutput, at, rc.account, reply, nil, body)

@@ -18,8 +18,8 @@ const (
 	maxChunkBytes      = 1 << 20
 	defaultWindowBytes = 8 << 20
 	maxWindowBytes     = 32 << 20
-	interestTimeout    = 2 * time.Second
-	inboxTimeout       = 250 * time.Millisecond
+	interestTimeout    = 2 * time.Second        // wait for the client to subscribe to the deliver subject
+	inboxTimeout       = 250 * time.Millisecond // wait before a wildcard subscription is accepted instead
 	chunkAckTimeout    = 5 * time.Second
 )
 
@@ -34,7 +34,7 @@ var (
 type Sender struct {
 	// Immutable after construction.
 	stream         string
-	id             string
+	id             string // unique token in the reply subjects of the chunks
 	deliverSubject []byte
 	quit           <-chan struct{}
 	window         int           // maximum number of unacknowledged chunks
@@ -65,9 +65,10 @@ func clamp(v, def, low, high int) int {
 	return min(max(v, low), high)
 }
 
-// Send waits for the client to subscribe, calls write to write the archive to the Sender, and sends a final message
-// with the status. After a failure it calls interrupted, which reports whether the stream was closed on this server
-// but still exists. In that case the status is "409 Leadership Change", so that the client can repeat its request.
+// Send waits for the client to subscribe, calls the function write, which must write the archive to the Sender, and
+// sends a final message with the status. After a failure Send calls the function interrupted, which reports whether the
+// stream was closed on this server but still exists. If so, the status is "409 Leadership Change", so that the client
+// can repeat its request.
 func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error, interrupted func() bool) error {
 	sn.publisher, sn.account = p, acc
 	sub, err := acc.Handle("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
@@ -158,7 +159,7 @@ func (sn *Sender) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// sendChunk waits until fewer than window chunks are unacknowledged, and then sends the full chunk in buf.
+// sendChunk waits until fewer than sn.window chunks are unacknowledged, and then sends the full chunk in buf.
 func (sn *Sender) sendChunk() error {
 	timeout := time.NewTimer(chunkAckTimeout)
 	defer timeout.Stop()

@@ -12,12 +12,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Contents is the input of Write.
+// Contents is the stream data that Write puts into an archive.
 type Contents struct {
 	// APIState is the stream's state as the API reports it. It is written to the archive.
 	APIState *api.StreamState
-	// State is the state of the store, taken at the same moment as the state above. Messages after its last sequence
-	// are left out of the archive.
+	// State is the state of the store, taken at the same moment as APIState. Messages after State.LastSeq are left out
+	// of the archive.
 	State     store.State
 	Consumers []Consumer
 	Messages  store.Stream

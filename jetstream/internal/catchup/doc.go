@@ -8,14 +8,14 @@
 //	messages  the messages that the replica does not have yet
 //	end       the consumers; after this phase the replica has reached the snapshot's index
 //
-// So messages that the replica already has are not sent again, and the replica keeps them if the sending server dies
-// during the transfer. The wire format is:
+// This way, messages that the replica already has are not sent again, and the replica keeps them even if the sending
+// server dies during the transfer. The wire format follows; a number is a field's size in bytes.
 //
 //	request   phase 1 | from | below | offset                 the last three are uvarints
 //	response  phase 1 | more 1 | a piece of: next sequence | data from the store
 //
 // A response that is too large for one piece, for example because of a large message, is sent in several pieces.
 //
-// A replica also requests single messages that are damaged on its disk, and the response includes the messages that
-// follow (message.go). Any other replica may serve such a request, whether it leads or not.
+// Apart from snapshots, a replica can request a single message that is damaged on its disk (message.go). Any other
+// replica, leader or follower, may respond, and includes some of the messages that follow the requested one.
 package catchup

@@ -3,7 +3,7 @@ package catchup
 // This file defines the messages that replicas exchange outside the Raft log, so that a change of leader does not
 // interrupt clients.
 
-// Publish is a message for a stream that no replica has stored yet.
+// Publish is a message that was published to a stream, and that no replica has stored yet.
 type Publish struct {
 	Subject []byte `json:"s"`
 	Reply   []byte `json:"r,omitempty"`
@@ -19,7 +19,7 @@ type Forwarding struct {
 	Step Step `json:"step"`
 	// ID is the same in all steps of one leadership transfer.
 	ID uint64 `json:"id"`
-	// Leader and Term identify the outgoing leader, in StepExpect.
+	// Leader and Term identify the outgoing leader. They are set only in the first step, StepExpect.
 	Leader    string    `json:"leader,omitempty"`
 	Term      uint64    `json:"term,omitempty"`
 	Publishes []Publish `json:"publishes,omitempty"`
@@ -31,14 +31,14 @@ type Step string
 // The steps of the forwarding protocol. StepReady is sent by the successor to the leader, and all other steps by the
 // leader to the successor.
 const (
-	StepExpect Step = "expect" // the leader has stopped storing publishes, and is about to transfer leadership
-	StepReady  Step = "ready"  // the successor has subscribed, so all servers send it publishes too
+	StepExpect Step = "expect" // announces the leadership transfer; the leader has stopped storing publishes
+	StepReady  Step = "ready"  // the successor has subscribed to the stream's subjects, so it gets publishes too
 	StepMore   Step = "more"   // carries some of the publishes that the leader has held back
 	StepLast   Step = "last"   // carries the last of the publishes that the leader has held back
 	StepCancel Step = "cancel" // the transfer failed, and the leader keeps leading
 )
 
-// Pulls informs a follower of the pull requests that are waiting at its leader, by their reply subjects. [JC-52]
+// Pulls tells a follower the reply subjects of the pull requests that are waiting at the leader. [JC-52]
 type Pulls struct {
 	Term    uint64   `json:"term"` // the sender's Raft term
 	Replies [][]byte `json:"replies,omitempty"`

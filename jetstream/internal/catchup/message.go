@@ -16,12 +16,12 @@ import (
 type Request struct {
 	Group  string `json:"group"` // the name of the stream's Raft group
 	Seq    uint64 `json:"seq"`
-	Offset int    `json:"offset,omitempty"` // where in the response the next piece begins
+	Offset int    `json:"offset,omitempty"` // byte offset in the response of the requested piece
 
-	// ComparedAtIndex, if not zero, requests the result of the receiver's comparison with its leader at this log index.
+	// ComparedAtIndex, if not zero, asks the receiver whether its Totals equaled its leader's at this log index.
 	ComparedAtIndex uint64 `json:"compared,omitempty"`
-	// Diverged informs the receiver, which was the leader during a comparison, that its replica differs from the
-	// majority.
+	// Diverged tells the receiver that its replica differs from the majority of replicas. It is sent to the server that
+	// was the leader when the replicas were compared.
 	Diverged bool `json:"wrong,omitempty"`
 
 	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
@@ -33,10 +33,10 @@ type Request struct {
 // Response is the response to a Request. For a fetch it contains the requested message and some of the messages that
 // follow it. It is empty if the responding replica may have the message but cannot currently read it.
 type Response struct {
-	Size    int    `json:"size,omitempty"` // the total size of all pieces
-	Piece   []byte `json:"piece,omitempty"`
-	Removed bool   `json:"removed,omitempty"`
-	Lost    bool   `json:"lost,omitempty"` // the message is damaged on the responding replica too
+	Size    int    `json:"size,omitempty"`    // the total size of all pieces
+	Piece   []byte `json:"piece,omitempty"`   // the part of the encoded messages that begins at Request.Offset
+	Removed bool   `json:"removed,omitempty"` // the message was removed from the stream
+	Lost    bool   `json:"lost,omitempty"`    // the message is damaged on the responding replica too
 
 	Compared        bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
 	DifferingTotals *Totals `json:"differs,omitempty"`  // the responding replica's totals, or nil if they equal its leader's
@@ -78,9 +78,10 @@ func Serve(from *file.Store, q *Request) *Response {
 	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+fetchPieceBytes)]}
 }
 
-// Fetcher fetches messages from other replicas when they are damaged on this server. Any goroutine may use it.
+// Fetcher gets intact messages from other replicas, to replace messages that are damaged on this server. Any goroutine
+// may use it.
 type Fetcher struct {
-	Group string
+	Group string // the name of the stream's Raft group
 	// Servers returns the other servers that have a replica.
 	Servers func() ([]string, error)
 	// SendRequest sends a request to the replica on the named server, and waits for the response.
@@ -143,8 +144,8 @@ func (f *Fetcher) fetchFrom(server string, seq uint64) error {
 	}
 }
 
-// takeBuffered looks for a message among the messages already received, and reports whether it was found. It discards
-// the messages before it.
+// takeBuffered looks for a message among the messages already received, and reports whether it was found. Buffered
+// messages with lower sequences are discarded.
 func (f *Fetcher) takeBuffered(seq uint64, into *store.Record) bool {
 	for len(f.buffered) > 0 {
 		v := store.Varints{Rest: f.buffered}
@@ -158,7 +159,7 @@ func (f *Fetcher) takeBuffered(seq uint64, into *store.Record) bool {
 	return false
 }
 
-// appendMessage appends a message as
+// appendMessage appends a message in the following format. Numbers are varints, and ± marks those that are signed.
 //
 //	length | sequence | time± | TTL± | subject: length, bytes | header: length, bytes | payload
 func appendMessage(to []byte, r *store.Record) []byte {

@@ -18,13 +18,13 @@ var (
 type Receiver struct {
 	request  snapshotRequest
 	response []byte // the pieces of the current response received so far
-	nextSeq  uint64 // the stream's next sequence once the replica is complete
+	nextSeq  uint64 // the stream's next sequence once the replica has caught up
 }
 
 // InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
-// snapshot at index. It returns the request for the next part, or nil once the replica has reached that index. It
-// calls the function seen with each message that it receives.
-func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (nextRequest []byte, err error) {
+// snapshot at index. It returns the request for the next part, or nil once the replica has reached that index. It calls
+// onMessage for each message that it receives.
+func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, onMessage func(m *store.Record)) (nextRequest []byte, err error) {
 	if first {
 		*t = Receiver{}
 	}
@@ -45,7 +45,7 @@ func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, 
 		return nil, errMalformedResponse
 	}
 	t.response = nil
-	done, err := t.applyResponse(into, index, next, v.Rest, seen)
+	done, err := t.applyResponse(into, index, next, v.Rest, onMessage)
 	if err != nil || done {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (t *Receiver) ExpectsMessages() bool { return t.request.phase == phaseMessa
 const maxResponseBytes = 2 * store.MaxRecordBytes
 
 // applyResponse applies a response to the store, and sets the next request.
-func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []byte, seen func(m *store.Record)) (done bool, err error) {
+func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []byte, onMessage func(m *store.Record)) (done bool, err error) {
 	switch t.request.phase {
 	case phaseBegin:
 		t.nextSeq = next
@@ -81,12 +81,12 @@ func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []by
 		if next <= t.request.from && next < t.nextSeq {
 			return false, errMalformedResponse
 		}
-		if err := into.Apply(0, data, seen); err != nil {
+		if err := into.Apply(0, data, onMessage); err != nil {
 			return false, err
 		}
 		t.request = snapshotRequest{phase: phaseMessages, from: next}
 	case phaseEnd:
-		return true, into.Apply(index, data, seen)
+		return true, into.Apply(index, data, onMessage)
 	}
 	if t.request.phase == phaseMessages && t.request.from >= t.nextSeq {
 		t.request = snapshotRequest{phase: phaseEnd}

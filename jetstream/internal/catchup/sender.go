@@ -11,7 +11,7 @@ import (
 const (
 	// partBytes limits the total size of the messages in one response, unless a single message is larger.
 	partBytes = 128 << 10
-	// maxPieceBytes is the maximum size of a result of Sender.Snapshot.
+	// maxPieceBytes is the maximum size of one piece of a response, as returned by Sender.Snapshot.
 	maxPieceBytes = 1 << 20
 )
 
@@ -29,7 +29,7 @@ const (
 // snapshotRequest asks for a part of a snapshot.
 type snapshotRequest struct {
 	phase       phase
-	from, below uint64 // the range of stream sequences
+	from, below uint64 // the requested stream sequences: from <= seq < below
 	offset      uint64 // where in the response the requested piece begins
 }
 
@@ -49,7 +49,7 @@ type Sender struct {
 	snapshot *file.Snapshot
 	index    uint64          // the Raft index of the snapshot
 	request  snapshotRequest // the last request, with its offset set to 0
-	response []byte
+	response []byte          // the whole response to the last request
 }
 
 // Snapshot implements raft.StateMachine.Snapshot for a stream's store: it returns the requested part of the snapshot
@@ -87,8 +87,8 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, request []byte) ([]byt
 	return append([]byte{byte(q.phase), more}, piece...), nil
 }
 
-// prepareResponse builds the whole response to a request, unless it is still cached from the request for an earlier
-// piece.
+// prepareResponse builds the whole response to a request, unless the response is still cached because an earlier piece
+// of it was requested.
 func (s *Sender) prepareResponse(q snapshotRequest) error {
 	q.offset = 0
 	if s.response != nil && s.request == q {

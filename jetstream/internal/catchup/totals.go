@@ -21,8 +21,8 @@ type Totals struct {
 	ConsumersChecksum uint64 `json:"consumers"`
 }
 
-// TotalsOf returns the totals of a replica. The result ok is false if they must not be compared, as when the replica
-// has damaged messages that have not yet been repaired from other replicas.
+// TotalsOf returns the totals of a replica. The result ok is false if the totals must not be compared with those of
+// other replicas, for example when the replica has damaged messages that have not been repaired yet.
 func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	st := s.State()
 	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq, Subjects: uint64(st.Subjects)}

@@ -21,7 +21,7 @@ type Clock struct {
 	timers timerHeap
 }
 
-// New returns a clock that follows the wall-clock time, which the function wall returns in Unix nanoseconds.
+// New returns a clock that follows the wall clock. The given function returns the wall-clock time in Unix nanoseconds.
 func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, lastReadAt: time.Now()} }
 
 // Now returns the time at the start of this turn, in Unix nanoseconds.
@@ -40,11 +40,12 @@ func (c *Clock) Read() int64 {
 }
 
 // FromWallTime converts the wall-clock time t to this clock's time, in Unix nanoseconds. The result is an estimate, because
-// the wall clock may be adjusted before t.
+// the wall clock may be adjusted between now and t.
 func (c *Clock) FromWallTime(t time.Time) int64 {
 	wall := c.wall(time.Now())
 	left := max(store.Nanos(t), 0) - wall
-	// If this clock is ahead of the wall clock, it is running 1/8 slower and will advance less until t.
+	// If this clock is ahead of the wall clock, it is running 1/8 slower and will advance less than the wall clock
+	// between now and t.
 	if c.now > wall+int64(time.Second) {
 		left -= left / 8
 	}

@@ -2,14 +2,14 @@ package clock
 
 import "container/heap"
 
-// Timer runs a function on a stream's goroutine at a set time. The zero value with Fire set is a
-// stopped timer.
+// Timer runs a function on a stream's goroutine at a set time. A new Timer is stopped, and needs only its Fire field to
+// be set.
 type Timer struct {
-	// Fire is called on the stream's goroutine, with the time of the turn.
+	// Fire is called on the stream's goroutine, with the time at which the current turn began.
 	Fire func(now int64)
 
 	at      int64 // Unix nanoseconds
-	heapPos int   // index in the heap + 1; 0 while it is stopped
+	heapPos int   // index in the heap + 1; 0 while the timer is stopped
 }
 
 // Set makes t fire at the given time, whether or not t was already set.
@@ -61,8 +61,8 @@ func (c *Clock) FireDueTimers() {
 	}
 }
 
-// timerHeap holds a stream's timers, the earliest first. A stream needs one heap and one runtime timer,
-// however many consumers it has.
+// timerHeap holds a stream's timers, the earliest first. With the heap, a stream needs only one runtime timer for any
+// number of consumers.
 type timerHeap []*Timer
 
 // Len implements heap.Interface.

@@ -59,12 +59,13 @@ func mayJoin(self *Peer, others []*Peer, group string) bool {
 	})
 }
 
-// isUsable reports whether a meta group may be used: its voters must be a majority of the expected number of servers.
+// isUsable reports whether a new meta group has enough voters to come into use: a majority of the expected number of
+// servers, which is given by size.
 func isUsable(size int, members []raft.Member) bool { return countVoters(members) >= majority(size) }
 
-// isUsedByOthers reports whether another server announces that this server's meta group is in use, and counts no more
-// voters in it than this server does. This check is needed after servers were removed, when the voters may be fewer
-// than a majority of the configured cluster size.
+// isUsedByOthers reports whether another server announces that this server's meta group is in use. The announcement
+// counts only if it reports no more voters than this server knows of. The check is needed after servers were removed,
+// because the remaining voters may be fewer than a majority of the configured cluster size.
 func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
@@ -88,16 +89,16 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 	})
 }
 
-// isAbandoned reports whether a server must leave its meta group because the group cannot make progress. The argument
-// led reports whether the group has recently had a leader.
+// isAbandoned reports whether a server must leave its meta group because the group cannot make progress. hadLeader is
+// true if the group has recently had a leader.
 //
-// In any majority of all servers, some server has each committed entry and knows that the group is in use. So leaving
-// loses nothing in these cases:
+// If the group has committed an entry, then any majority of all servers includes a server that has the entry and knows
+// that the group is in use. So leaving loses nothing in these cases:
 //
 //   - A majority is present, and none of its servers knows the group to be in use.
 //   - Most members of the group have moved to another meta group.
 //   - The group never had another member.
-func isAbandoned(self *Peer, others []*Peer, members []raft.Member, led bool) bool {
+func isAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bool) bool {
 	if !self.MetaUsable && self.BootstrapServer == self.Server && self.NumVoters == 1 && slices.ContainsFunc(others, self.yieldsTo) {
 		return true
 	}
@@ -116,7 +117,7 @@ func isAbandoned(self *Peer, others []*Peer, members []raft.Member, led bool) bo
 	if usable {
 		return 2*left > len(members)
 	}
-	return !led && 1+len(others) >= majority(self.ClusterSize)
+	return !hadLeader && 1+len(others) >= majority(self.ClusterSize)
 }
 
 // yieldsTo resolves the case that peer and o have each bootstrapped a meta group at the same time. It reports whether
@@ -126,9 +127,9 @@ func (peer *Peer) yieldsTo(o *Peer) bool {
 }
 
 // mustJoinLargerMeta reports whether this server's meta group is in use, but must be left for a larger meta group that is also
-// in use. That happens when two systems each bootstrapped a meta group before they were linked. A larger group
-// without a leader is ignored, because most of its members may have lost their data for it and then bootstrapped this
-// server's group.
+// in use. That happens when two systems each bootstrapped a meta group before they were linked. A larger group without
+// a leader is ignored: most of its members may have lost their data and then formed this server's group, in which case
+// the larger group cannot elect a leader.
 func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 	return self.MetaUsable && slices.ContainsFunc(others, func(o *Peer) bool {
 		if !o.MetaUsable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
@@ -146,13 +147,13 @@ func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaPrefix
 const (
 	// metaPollInterval is how often AwaitMeta checks the state of the meta group.
 	metaPollInterval = time.Second / 10
-	// metaTimeout is how long AwaitMeta waits for a named server.
+	// metaTimeout is how long AwaitMeta waits if it is given a server to wait for.
 	metaTimeout = time.Minute
 )
 
-// AwaitMeta waits until the meta group has a leader. If server is not empty, it also waits until that server has been
-// present long enough for its streams to be assigned. It gives up after a timeout, but still returns true then. It
-// returns false only if stop is closed.
+// AwaitMeta waits until the meta group has a leader. If the server argument is not empty, it also waits until that
+// server has been present long enough for its streams to be assigned. It gives up after a timeout. It returns false
+// only if stop is closed; a timeout returns true.
 func (node *Node) AwaitMeta(server string, stop <-chan struct{}) bool {
 	tick := time.NewTicker(metaPollInterval)
 	defer tick.Stop()

@@ -18,7 +18,7 @@
 //
 // Each server is told how many servers to expect (see Options). Servers without a meta group choose a bootstrap
 // server: of the servers that are present, the one whose name sorts first. Once a majority has chosen that server, it
-// creates the meta group and adds the others. A meta group may not be used before a majority of all servers belongs
-// to it, and each server belongs to only one meta group. So two meta groups are never in use, however slowly the
-// servers start. A meta group that never comes into use is abandoned.
+// creates the meta group and adds the others. A meta group comes "into use" (it accepts assignments) only once a
+// majority of all servers belongs to it, and each server belongs to only one meta group. So at most one meta group is
+// in use, no matter how slowly the servers start. A meta group that never comes into use is abandoned.
 package cluster

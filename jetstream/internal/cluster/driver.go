@@ -26,7 +26,8 @@ const (
 	maintainInterval = time.Second
 	// inlineBytes is the size up to which a frame is processed on the goroutine that received it.
 	inlineBytes = 64 << 10
-	// maxInlineWrites is how many batches the goroutine that runs the groups writes itself, if they are quick.
+	// maxInlineWrites is how many quick journal batches a goroutine writes itself while it runs the groups. It passes
+	// any further batch to the journal's goroutine.
 	maxInlineWrites = 4
 )
 
@@ -44,7 +45,7 @@ type driverOptions struct {
 	join          func(group string) raft.StateMachine
 	// send sends a message to another server without blocking. It must not retain the slice.
 	send func(server string, message []byte)
-	// tick is called with each tick on the groups' goroutine.
+	// tick is called on the groups' goroutine after each Raft tick.
 	tick func()
 	// afterWork is called on the groups' goroutine after each round of work, when the state of the groups may have
 	// changed.
@@ -52,16 +53,17 @@ type driverOptions struct {
 	logf      func(format string, v ...any) // logs a warning
 }
 
-// driver runs the groups of a server, and writes their journal on a separate goroutine. A goroutine that has work for
-// the groups runs them itself, unless another goroutine is already running them. This is faster than a handoff:
-// waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
+// driver runs the Raft groups of a server, and writes their journal on a separate goroutine. A goroutine that has work
+// for the groups runs them itself, unless another goroutine is already running them. This is faster than a handoff:
+// waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups. "The
+// groups' goroutine" therefore means whichever goroutine holds runMu.
 type driver struct {
 	opt   driverOptions
 	runID uint64 // random ID of this run of the server
 	host  *raft.Host
 
 	events             *queue.Queue[func()]
-	writes             chan *raft.Batch // buffers the single batch in flight
+	writes             chan *raft.Batch // passes a batch to the journal's goroutine; only one is in flight
 	clock              *time.Ticker
 	stop               chan struct{}
 	workers            group.Group
@@ -70,9 +72,9 @@ type driver struct {
 
 	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
-	flows          map[string]*flowControl // by server
-	message        []byte                  // buffer for the next message
-	batch          []func()                // buffer for events
+	flows          map[string]*flowControl // flow control state, by server name
+	message        []byte                  // reusable buffer for the next outgoing message
+	batch          []func()                // reusable buffer for the events taken from the queue
 	toNotify       []raft.AsyncMachine     // state machines that got work from their groups in this turn
 	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
 	stopped        bool
@@ -107,7 +109,7 @@ func (d *driver) maintainJournal() {
 	d.maintenanceFailing = err != nil
 }
 
-// close stops the groups on this server. Everything they have acknowledged is on disk.
+// close stops the groups on this server. Everything that they have acknowledged is already on disk.
 func (d *driver) close() {
 	close(d.stop)
 	d.events.Close()
@@ -138,15 +140,15 @@ func (d *driver) flowControlFor(server string) *flowControl {
 	return w
 }
 
-// receive queues a message from another server, and takes ownership of the slice. By setting the argument later, the
-// caller promises to call Work soon, so no other goroutine has to be woken.
-func (d *driver) receive(message []byte, later bool) error {
+// receive queues a message from another server, and takes ownership of the slice. If willCallWork is true, the caller
+// must call Work soon, which saves waking another goroutine.
+func (d *driver) receive(message []byte, willCallWork bool) error {
 	h, frame, err := parseMessage(message)
 	if err != nil || d.isOverrun() {
 		return err
 	}
 	add := d.events.Push
-	if later && len(frame) <= inlineBytes {
+	if willCallWork && len(frame) <= inlineBytes {
 		add = d.events.PushQuietly
 	}
 	add(func() {
@@ -162,7 +164,7 @@ func (d *driver) receive(message []byte, later bool) error {
 // because the senders retransmit their content.
 func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
-// call runs f as the groups' goroutine, that is, while holding the lock on the groups. f must not block.
+// call runs f while holding runMu, which makes the caller the groups' goroutine for that time. f must not block.
 func (d *driver) call(f func()) error {
 	defer exitOnPanic()
 	d.runMu.Lock()
@@ -191,7 +193,7 @@ func (d *driver) Work() {
 	d.endTurn(raft.AsyncMachine.Work)
 }
 
-// loop is the groups' own goroutine. It drives their clock, and processes the events that other goroutines have
+// loop runs on a background goroutine. It drives the groups' clock, and processes the events that other goroutines have
 // queued but not run themselves.
 func (d *driver) loop() {
 	defer d.clock.Stop()
@@ -293,8 +295,8 @@ func (d *driver) notify(l raft.AsyncMachine) {
 	}
 }
 
-// writeBatches is the journal's goroutine. It writes each batch that it receives on d.writes, and any batches that
-// follow from it.
+// writeBatches is the journal's goroutine. It writes each batch that it receives on d.writes, and then any batches that
+// the groups produce once that write has finished.
 func (d *driver) writeBatches() {
 	for b := range d.writes {
 		for b != nil {

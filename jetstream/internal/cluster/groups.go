@@ -18,12 +18,11 @@ import (
 // PeerID returns the peer ID that identifies a server in API and monitoring responses about Raft groups. [JC-6]
 func PeerID(server string) string { return token.ShortName(server, 8) }
 
-// localGroup describes a Raft group on this server. It is the meta group if the field stream is nil, and otherwise
-// that stream's group.
+// localGroup describes a Raft group on this server. It is either a stream's group or the meta group.
 type localGroup struct {
 	account string
-	name    string // the group's name in the journal
-	stream  *meta.Record
+	name    string       // the group's name in the journal
+	stream  *meta.Record // the stream's record, or nil for the meta group
 	status  raft.Status
 }
 
@@ -111,8 +110,9 @@ func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 	return g
 }
 
-// Rescue makes this server the only member of a group that has permanently lost most of its members: a
-// stream's group or the meta group, named as in Raftz. It is refused if the group could still elect a leader.
+// Rescue makes this server the only member of a group that has permanently lost most of its members. The request names
+// a stream's group or the meta group, by the name that Raftz reports. Rescue fails if the group could still elect a
+// leader.
 func (node *Node) Rescue(q api.RescueRequest) error {
 	err := fmt.Errorf("this server has no copy in group %q of account %q that is open", q.Group, q.Account)
 	ended := node.eachGroup(func(_ *raft.Group, l localGroup) {

@@ -15,8 +15,8 @@ type metaMachine struct {
 	reads []pendingRead
 }
 
-// The group finds optional interfaces by type assertion, so without these compile-time checks a changed method would
-// go unnoticed.
+// Package raft finds optional interfaces by type assertion, so without these compile-time checks a method with the
+// wrong signature would go unnoticed.
 var (
 	_ raft.StateMachine = (*metaMachine)(nil)
 	_ raft.ReadIndexer  = (*metaMachine)(nil)

@@ -40,7 +40,7 @@ func (node *Node) checkMeta() {
 	node.stateIsStale = true
 }
 
-// findMeta chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this one.
+// findMeta chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this server.
 func (node *Node) findMeta(others []*Peer) {
 	for _, o := range others {
 		if o.ClusterSize != node.self.ClusterSize && !o.SizeIsCounted && !node.self.SizeIsCounted && !node.sizeMismatchLogged[o.Server] {
@@ -127,8 +127,8 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }
 
-// warnNotAdded logs, on a server without a meta group, that the one in use has had no leader to add it for
-// leaderlessTimeoutSeconds.
+// warnNotAdded logs a warning if this server has been unable to join the meta group for leaderlessTimeoutSeconds,
+// because the group has no leader to add it.
 func (node *Node) warnNotAdded(others []*Peer) {
 	var members []string
 	for _, o := range others {
@@ -188,7 +188,7 @@ func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 	})
 }
 
-// syncMeta syncs the meta store, off the groups' goroutine, so that the Raft log can be compacted.
+// syncMeta syncs the meta store on a background goroutine, so that the Raft log can be compacted.
 func (node *Node) syncMeta() {
 	sm, g, at := node.meta, node.group, node.meta.committed
 	node.driver.workers.Go("sync meta store", func() {

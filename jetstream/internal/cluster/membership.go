@@ -49,7 +49,7 @@ func (node *Node) handleCommitted(k meta.Key, st *meta.Record) {
 	maps.Copy(next, node.memberships)
 	next[st.Membership.Server] = *st.Membership
 	node.memberships, node.stateIsStale = next, true
-	if m := st.Membership; !m.Removed { // a removal may be recorded under a name that no server has
+	if m := st.Membership; !m.Removed { // the record of a removal may have a placeholder name; see findChanges
 		node.driver.host.SetDiskName(m.Disk, next.CurrentName(m.Server))
 	}
 }
@@ -101,7 +101,7 @@ func (node *Node) manageMembers() {
 		return
 	}
 	var voters, observers []string
-	// A follower requests no members, because its choice would be outdated by the time it became the leader.
+	// A follower leaves both lists empty, because they would be outdated by the time it became the leader.
 	if node.group.Leads() {
 		present := node.describePresent()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
@@ -128,7 +128,8 @@ func (node *Node) describePresent() Memberships {
 	return present
 }
 
-// chooseMembers returns the servers that should vote in the meta group, and those that only follow it.
+// chooseMembers returns the servers that should vote in the meta group, and the observers, which receive its log
+// without voting.
 func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) (voters, observers []string) {
 	var servers []string
 	removals := slices.ContainsFunc(slices.Collect(maps.Values(ms)), func(r meta.Membership) bool { return r.Removed })
@@ -153,8 +154,8 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 	return voters, observers
 }
 
-// recordMembers proposes the membership records of the present servers that have changed. It does not wait for
-// the result: a record that is not committed is proposed again.
+// recordMembers proposes a new membership record for each present server whose record is out of date. It does not wait
+// for the result: a record that is not committed is proposed again.
 func (node *Node) recordMembers(present Memberships) {
 	// Wait while other changes are pending, because one of them may modify the same record.
 	if !node.self.MetaUsable || len(node.pendingChanges) > 0 {
@@ -180,7 +181,7 @@ func (node *Node) recordMembers(present Memberships) {
 	node.proposePending()
 }
 
-// listMembers returns the members of the meta group, without removed servers that only follow it.
+// listMembers returns the members of the meta group, except for removed servers, which remain only as learners.
 func (node *Node) listMembers() []raft.Member {
 	return slices.DeleteFunc(node.group.Members(), func(m raft.Member) bool {
 		return m.Role == raft.Learner && node.memberships[m.Server].Removed
@@ -199,7 +200,8 @@ func (node *Node) isRemoved() bool {
 	return node.memberships.findDisk(disk).Removed
 }
 
-// excludeRemoved returns peer, with the tag meta.NoNewReplicasTag added if the server was removed.
+// excludeRemoved returns the given announcement. If its server was removed, it adds the tag meta.NoNewReplicasTag, so
+// that the server gets no new replicas.
 func (ms Memberships) excludeRemoved(peer Peer) Peer {
 	if ms[peer.Server].Removed {
 		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicasTag)

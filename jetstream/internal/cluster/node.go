@@ -25,16 +25,16 @@ import (
 type Options struct {
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
-	// ClusterSize is how many JetStream servers the system should have. If it is 0, the function below counts them instead.
-	// That function is called repeatedly until there is a meta group, since its result may become more accurate.
+	// ClusterSize is how many JetStream servers the system should have. If it is 0, the node calls CountServers
+	// instead. CountServers is called repeatedly until there is a meta group, since its result may become more
+	// accurate.
 	ClusterSize  int
 	CountServers func() int
-	// Store gives the node's directory and the encryption keys; the node sets the other fields.
+	// Store gives the node's directory and the encryption keys; the node sets the other file.Options itself.
 	Store file.Options
 	// Unsynced is set if replicated streams may acknowledge messages before they are synced.
 	Unsynced bool
-	// Place returns this server's resources and tags, which other servers use to decide whether to place streams
-	// here.
+	// Place returns this server's resources and tags. Other servers use them to decide whether to place streams here.
 	Place func() Place
 	// Send delivers a message to Node.Receive on the named server, and must not retain the slice. Broadcast delivers
 	// a message to Node.HandleAnnouncement on all other servers. Neither may block.
@@ -70,11 +70,11 @@ type Node struct {
 	// Owned by the groups' goroutine.
 	self               Peer
 	others             peers
-	meta               *metaMachine // nil without a meta group
-	group              *raft.Group
-	ticks              int
+	meta               *metaMachine    // nil without a meta group
+	group              *raft.Group     // the meta group; nil until this server has one
+	ticks              int             // Raft ticks since the node was opened
 	leaderlessSeconds  int             // seconds without a meta leader
-	joinWaitSeconds    int             // seconds without a meta leader that could add this server
+	joinWaitSeconds    int             // seconds that this server has waited to join a meta group that has no leader
 	secondsSinceSync   int             // seconds since the meta store was synced
 	sizeMismatchLogged map[string]bool // servers that were already logged for having a different cluster_size
 	pendingChanges     []*pendingChange
@@ -90,7 +90,7 @@ type State struct {
 	Leader string
 	// Leads is set if this server is the leader.
 	Leads bool
-	// Usable is set once a majority of all servers has joined the meta group.
+	// Usable is set once the meta group is in use: a majority of all servers has joined it, so it accepts changes.
 	Usable bool
 	// CaughtUp is set once this server has applied all committed entries of the meta group.
 	CaughtUp bool
@@ -109,8 +109,8 @@ type State struct {
 
 // pendingChange is a change to the meta group's state that a caller waits for.
 type pendingChange struct {
-	do     func(sm *meta.StateMachine) error
-	index  uint64 // the log index, 0 until the change is proposed
+	do     func(sm *meta.StateMachine) error // makes the change
+	index  uint64                            // the log index, 0 until the change is proposed
 	result chan error
 }
 
@@ -179,7 +179,7 @@ func (node *Node) restartMeta(name string) error {
 	return nil
 }
 
-// countServers updates how many servers to expect, unless that is configured.
+// countServers updates the expected number of servers, unless Options.ClusterSize sets it.
 func (node *Node) countServers() {
 	if node.opt.ClusterSize > 0 || node.opt.CountServers == nil {
 		return
@@ -196,8 +196,8 @@ func (node *Node) countServers() {
 // usableFileName is the name of the file that records which meta group is in use.
 const usableFileName = "usable"
 
-// wasUsable reports whether the named meta group was in use before this server restarted. Such a group remains in
-// use, however few servers are present.
+// wasUsable reports whether the named meta group was in use before this server restarted. Such a group remains in use
+// even if fewer than a majority of the servers are present.
 func (node *Node) wasUsable(group string) bool {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableFileName)
 	return err == nil && string(m.Data) == group
@@ -253,8 +253,9 @@ func (node *Node) openJournal() error {
 		_, err := metafile.Read(o.FS, o.Dir, revertedFileName)
 		if err == nil {
 			err = raft.ErrJournalReverted
-			// If the read failed for lack of resources, the marker file may exist, so the journal must not be opened.
 		} else if !vfs.IsShortage(err) {
+			// Open the journal only if the read did not fail for lack of resources. After such a failure, the marker
+			// file may exist.
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrJournalReverted)) && !quarantined {
@@ -316,8 +317,8 @@ func (node *Node) Close() error {
 		break
 	}
 	node.driver.close()
-	// Close the streams' groups. Otherwise a stream that leads would wait forever for the other replicas to commit
-	// its entries.
+	// Close the streams' groups. Otherwise a stream that this server leads would wait forever for the other replicas to
+	// commit its entries.
 	for _, name := range node.driver.host.SavedGroups() {
 		if !isMetaGroup(name) {
 			node.driver.host.Close(name)
@@ -330,10 +331,10 @@ func (node *Node) Close() error {
 	return errors.Join(err, node.driver.host.EndRun(), node.journal.Close())
 }
 
-// Receive queues a message from another server, and takes ownership of the slice. By setting the argument later, the
-// caller promises to call Work soon, which saves waking another goroutine.
-func (node *Node) Receive(message []byte, later bool) error {
-	return node.driver.receive(message, later)
+// Receive queues a message from another server, and takes ownership of the slice. If willCallWork is true, the caller
+// must call Work soon, which saves waking another goroutine.
+func (node *Node) Receive(message []byte, willCallWork bool) error {
+	return node.driver.receive(message, willCallWork)
 }
 
 // Work implements core.Worker. It processes the messages that Receive has queued.
@@ -358,8 +359,9 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 	return nil
 }
 
-// MarkUnreachable records that the connections to another server are closed. The groups that the server led elect a new
-// leader immediately. If the server is still running, its next announcement makes it present again within a second.
+// MarkUnreachable records that the connections to another server are closed. Each group that was led by that server
+// starts an election immediately. If that server is still running, its next announcement makes it present again within
+// a second.
 func (node *Node) MarkUnreachable(server string) {
 	node.driver.events.Push(func() {
 		delete(node.others, server)
@@ -374,8 +376,8 @@ func (node *Node) Call(f func()) error { return node.driver.call(f) }
 // Enqueue runs f on the groups' goroutine, without waiting for it.
 func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
-// Notify schedules a state machine that has its own goroutine to be woken at the end of the groups' current turn.
-// Only the groups' goroutine may call it.
+// Notify arranges for the given state machine to be woken when the groups finish their current round of work. Only the
+// groups' goroutine may call Notify.
 func (node *Node) Notify(l raft.AsyncMachine) { node.driver.notify(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
@@ -410,8 +412,9 @@ func (node *Node) TransferLeadership(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// proposePending proposes the waiting changes that have not been proposed yet. The group may call
-// finishChanges during a proposal, which removes changes from node.pendingChanges, even the one that is proposed.
+// proposePending proposes the waiting changes that have not been proposed yet. It iterates over a clone of
+// node.pendingChanges, because the group may call finishChanges during a proposal, and finishChanges may remove any
+// change, including the one being proposed.
 func (node *Node) proposePending() {
 	for _, c := range slices.Clone(node.pendingChanges) {
 		if c.index != 0 {
@@ -450,7 +453,8 @@ func (node *Node) proposeOne(c *pendingChange) error {
 	return errors.Join(err, failed)
 }
 
-// finishChanges completes the proposed changes with a log index up to index, by sending err to their waiting callers.
+// finishChanges completes the changes that were proposed at or before the given log index. Their waiting callers
+// receive err.
 func (node *Node) finishChanges(index uint64, err error) {
 	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingChange) bool {
 		if c.index == 0 || c.index > index {

@@ -10,11 +10,11 @@ type Peer struct {
 	Server string `json:"server"`
 	// ClusterSize is how many JetStream servers the announcing server expects in the system.
 	ClusterSize int `json:"size"`
-	// SizeIsCounted is set if that number was counted rather than configured, and so may change.
+	// SizeIsCounted is set if ClusterSize was counted rather than configured, and so may change.
 	SizeIsCounted bool `json:"counted,omitempty"`
 	// MetaGroup is the name of the server's meta group, or "" if it has none.
 	MetaGroup string `json:"list,omitempty"`
-	// MetaUsable is set once a majority of all servers has joined that group.
+	// MetaUsable is set once the server's meta group is in use, that is, a majority of all servers has joined it.
 	MetaUsable bool `json:"usable,omitempty"`
 	// NumVoters is the number of voters in the server's meta group.
 	NumVoters int `json:"members,omitempty"`
@@ -44,11 +44,11 @@ const protocolLevel = 1
 type Place struct {
 	Cluster         string   `json:"cluster,omitempty"`
 	Tags            []string `json:"tags,omitempty"`
-	UniqueTagPrefix string   `json:"unique_tag,omitempty"`
-	FreeMemory      int64    `json:"memory"` // bytes that streams may still reserve
-	FreeDisk        int64    `json:"file"`
-	Streams         int      `json:"streams"`
-	StreamsLed      int      `json:"led"` // how many replicated streams the server leads
+	UniqueTagPrefix string   `json:"unique_tag,omitempty"` // the server's unique_tag setting
+	FreeMemory      int64    `json:"memory"`               // bytes that streams may still reserve
+	FreeDisk        int64    `json:"file"`                 // like FreeMemory, for file storage
+	Streams         int      `json:"streams"`              // how many streams the server holds
+	StreamsLed      int      `json:"led"`                  // how many replicated streams the server leads
 	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are not being
 	// served yet.
 	PendingMigrations int `json:"waiting,omitempty"`

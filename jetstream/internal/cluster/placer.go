@@ -33,8 +33,8 @@ type placement struct {
 type placementNeeds struct {
 	replicas int
 	storage  api.Storage
-	bytes    int64
-	place    string
+	bytes    int64  // the stream's max_bytes
+	place    string // the stream's api.Placement, formatted as a string so that it can be compared
 }
 
 func placementNeedsOf(c *api.StreamConfig) placementNeeds {
@@ -44,13 +44,13 @@ func placementNeedsOf(c *api.StreamConfig) placementNeeds {
 // placementTTL is how long the servers chosen for a new stream are remembered, and so how long its creation may take.
 const placementTTL = 3 * time.Second
 
-// Choose returns the servers for a new stream; the first of them is to create the stream. The argument near is the
-// name of the client's cluster.
+// Choose returns the servers for a new stream; the first of them is to create the stream. clientCluster is the name of
+// the cluster that the client is connected to.
 //
 // A client may send its request twice, so Choose returns the same servers again for a stream that is already being
 // created. It chooses new servers only if the creating server has gone offline, or if the placement requirements have
 // changed.
-func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string) ([]string, *api.Error) {
+func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, clientCluster string) ([]string, *api.Error) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,7 +62,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 			delete(p.pending, old)
 		}
 	}
-	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.PlacementRequest{Config: c, Cluster: near})
+	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.PlacementRequest{Config: c, Cluster: clientCluster})
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// toServer converts p to the placement candidate that meta.Place takes for the named server.
+// toServer describes the named server, whose resources are p, as a candidate for meta.Place.
 func (p *Place) toServer(server string) meta.Server {
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
@@ -166,8 +166,9 @@ func (s *State) CanCompare() bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsCompare })
 }
 
-// CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred server. An
-// empty preferred name means that there is no preference, which is always valid. [JC-41]
+// CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred server. The
+// first argument is this server's name, and the second is the preferred server's. An empty second argument means no
+// preference, which is always valid. [JC-41]
 func (s *State) CheckPreferred(own, server string) *api.Error {
 	switch {
 	case server == "":
@@ -193,7 +194,8 @@ func (s *State) RespondsForLeaderless(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// NextStandIn returns the present member that follows this server by name, "" if there is none.
+// NextStandIn returns the next server to try with a request for a stream that has no leader. That is the first of the
+// stream's members that is present and whose name sorts after this server's. It returns "" if there is none.
 func (s *State) NextStandIn(own string, members []string) string {
 	for _, peer := range s.Present {
 		if peer.Server > own && slices.Contains(members, peer.Server) {
@@ -236,15 +238,15 @@ func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (bes
 	return best
 }
 
-// PlaceWithout returns the servers for a stream after some have left it. They are in the stream's
-// current cluster; if no other server there can take it, the stream stays where it is. Offline servers are
-// replaced too, so only the stream's leader may call it: it has the data. [JC-35] [JC-36]
+// PlaceWithout returns a stream's servers, with replacements for those for which the function leaves returns true. The
+// replacements come from the stream's current cluster; if that has too few, PlaceWithout returns an error. It replaces
+// offline servers too, so only the stream's leader, which is sure to have the data, may call it. [JC-35] [JC-36]
 func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
 	return p.placeAmong(p.Candidates(st), st, a, leaves)
 }
 
-// placeRemoved is PlaceWithout for the meta leader, which does not know which replicas have the data. All servers
-// that do not leave keep their replicas, offline or not. It returns nil if those that leave cannot be replaced.
+// placeRemoved is like PlaceWithout, but does not replace a server for being offline. It is for the meta leader, which
+// does not know which replicas have the data. It returns nil if the leaving servers cannot be replaced.
 func (p *Placer) placeRemoved(st *State, a *meta.Assignment, leaves func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listAbsentLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
@@ -256,7 +258,7 @@ func (p *Placer) placeRemoved(st *State, a *meta.Assignment, leaves func(server 
 	return chosen
 }
 
-// placeAmong is PlaceWithout for the given candidates, which it modifies.
+// placeAmong is like PlaceWithout, but chooses from the given candidates. It modifies the servers slice.
 func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, a.Members)
 	servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
@@ -268,10 +270,10 @@ func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment
 	return chosen, nil
 }
 
-// PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks keeps its
-// leader's replica. Otherwise servers that are offline are chosen if there are too few others, as for a new
-// stream. So are servers with a full disk, but only for a stream that grows and can still store messages then.
-// [JC-33] [JC-38]
+// PlaceUpdated chooses the servers for a stream whose configuration is being updated. If the update lowers the replica
+// count, the leader keeps its replica. For any other update, offline servers are chosen if too few servers are online,
+// as for a new stream. Servers with a full disk are also a last resort, but only if the update raises the replica count
+// and a majority of the chosen servers can still store messages. [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
@@ -287,7 +289,8 @@ func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamCon
 	return p.placeOnAny(st, r)
 }
 
-// placeOnAny places a stream on present servers or, if those are too few, with a minority on offline ones.
+// placeOnAny chooses a stream's servers from those that are present. If they are too few, it adds offline servers,
+// provided that the offline servers remain a minority.
 func (p *Placer) placeOnAny(st *State, r *meta.PlacementRequest) ([]string, *api.Error) {
 	servers := p.Candidates(st)
 	chosen, refused := meta.Place(servers, r)
@@ -307,8 +310,8 @@ func (p *Placer) placeOnAny(st *State, r *meta.PlacementRequest) ([]string, *api
 	return chosen, nil
 }
 
-// PlaceMoved returns the servers for a stream that the system account moves off a server. If the stream's current
-// cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
+// PlaceMoved returns the new servers for a stream when an operator requests that it be moved off a server. If the
+// stream's current cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
 func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):

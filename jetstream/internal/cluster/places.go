@@ -12,8 +12,8 @@ import (
 // it, a server that restarts while another server is offline could not assign replicas to the offline server.
 const placesFileName = "places"
 
-// LoadPlaces reads the file that SavePlaces has written. Call it before any other method. The file is only a hint, so
-// it is ignored if it is missing or damaged.
+// LoadPlaces reads the file that SavePlaces has written. Call it before any other method of the Placer. The file is
+// only a hint, so it is ignored if it is missing or damaged.
 func (p *Placer) LoadPlaces(node *Node) {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesFileName)
 	var known map[string]Place
@@ -45,8 +45,8 @@ func (p *Placer) SavePlaces(node *Node) {
 	}
 }
 
-// encodePlace returns the encoding of p for a server's membership record. The argument recorded is the value that is
-// currently in the record; it is returned unchanged unless the server's cluster or tags have changed.
+// encodePlace returns the encoding of p for a server's membership record. The first argument is the encoding that the
+// record has now; it is returned unchanged unless the server's cluster or tags have changed.
 func encodePlace(recorded string, p Place) string {
 	if old, ok := decodePlace(recorded); ok && isSamePlace(old, p) {
 		return recorded

@@ -11,7 +11,7 @@ const readIndexTimeout = 3 * time.Second
 
 // pendingRead is a call of ReadIndex that waits for a majority.
 type pendingRead struct {
-	id     uint64
+	id     uint64 // the request ID that raft.Group.ReadIndex returned
 	result chan error
 }
 
@@ -51,7 +51,7 @@ func (node *Node) requestReadIndex(result chan error) {
 // ReadIndexConfirmed implements raft.ReadIndexer.
 func (sm *metaMachine) ReadIndexConfirmed(id uint64) { sm.finishReads(id, nil) }
 
-// finishReads completes the pending reads with a request ID up to id, by sending them err.
+// finishReads completes the pending reads whose request ID is at most id. Their waiting callers receive err.
 func (sm *metaMachine) finishReads(id uint64, err error) {
 	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingRead) bool {
 		if c.id <= id {

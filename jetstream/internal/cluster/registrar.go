@@ -22,11 +22,11 @@ const ElectionTimeout = 2 * time.Second
 const (
 	AssignMethod   = "list"   // carries an assignRequest
 	UnassignMethod = "strike" // carries an unassignRequest
-	FormedMethod   = "formed" // formedRequest
+	FormedMethod   = "formed" // carries a formedRequest
 )
 
-// Registrar assigns and unassigns streams from any server. It sends each change to the meta leader, which
-// checks that no two streams share a name or a subject. Any goroutine may call its methods.
+// Registrar lets any server create, change and remove the assignments of streams. It sends each change to the meta
+// leader, which checks that no two streams share a name or a subject. Any goroutine may call its methods.
 type Registrar struct {
 	// Immutable after construction; all are required.
 	Server  string // the name of this server
@@ -46,8 +46,8 @@ type Registrar struct {
 
 	// Owned by the goroutine that calls Maintain.
 	lastMemberships Memberships
-	reassignedAt    time.Time
-	numPresent      int // servers, at that time
+	reassignedAt    time.Time // when Maintain last called reassignAll
+	numPresent      int       // number of servers that were present at reassignedAt
 }
 
 // assignRequest asks the meta leader to record the assignment of a stream that exists on the requesting server.
@@ -79,20 +79,22 @@ func (r *Registrar) Leader() (string, bool) {
 	return st.Leader, st.Leader != "" && st.Usable
 }
 
-// Assign stores a stream's record, with the configuration c, in the meta group. The change of an assignment must
-// have the Revision that it is derived from, and fails if that is not the latest.
-func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConfig, offered bool) *api.Error {
+// Assign stores a stream's record, with the configuration c, in the meta group. To change an existing assignment,
+// entry.Revision must be the revision on which the change is based. Assign fails if the assignment has a later
+// revision.
+func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConfig, foundOnDisk bool) *api.Error {
 	text, err := json.Marshal(c)
 	if err != nil {
 		return api.ErrStreamCreate.With(err)
 	}
 	entry.Config = text
-	q := &assignRequest{account, c.Name, *entry, offered}
-	return r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(new(*q)) }) // which changes it
+	q := &assignRequest{account, c.Name, *entry, foundOnDisk}
+	// assignStream modifies the request, so each attempt gets its own clone.
+	return r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(new(*q)) })
 }
 
-// errOutdated refuses a change that another one has overtaken: its server was frozen or cut off, and still acts
-// on what it knew before. Clients get ErrClusterNotAvail, but unlike that it is not retried here. [JC-24]
+// errOutdated is the error for a change that is based on an outdated assignment, as happens when the requesting server
+// was paused or partitioned. callLeader does not retry the change, and reports it as ErrClusterNotAvail. [JC-24]
 var errOutdated = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
 }
@@ -129,7 +131,8 @@ func (r *Registrar) callLeader(method string, q any, here func() *api.Error) *ap
 	}
 }
 
-// callServer sends a request to the meta leader, and waits for the response as long as that server leads.
+// callServer sends a request to the meta leader, and waits for the response. It stops waiting if another server becomes
+// the leader.
 func (r *Registrar) callServer(leader, method string, q any) *api.Error {
 	err := r.RPC.Call(leader, method, q, nil, func() bool {
 		now, known := r.Leader()
@@ -156,12 +159,13 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return r.assignRecreated(q)
 	}
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.TombstoneID != nil && *q.Entry.TombstoneID != old.ID {
-		return errOutdated // a repetition may have created the stream, and the client deleted it
+		// A duplicate of this request may already have created the stream, which the client has deleted since.
+		return errOutdated
 	}
 	q.Entry.TombstoneID = nil
 	if q.FoundOnDisk && q.Entry.Migrated == nil {
 		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.RecordsDeletionOf(q.Entry.ID) {
-			return api.ErrStreamNotFound // its server has not applied the deletion yet
+			return api.ErrStreamNotFound // the requesting server has not applied the deletion yet
 		}
 		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
 			return r.assignFromDisk(q, older)
@@ -181,8 +185,8 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		// The new stream is dated no later than the deleted stream of the same name: the creating server's clock is
 		// behind, and that server has not seen the deletion yet. [JC-83]
 		return api.ErrClusterNotAvail
-		// Account limits apply only to new streams. A stream that was found on a disk is never refused because of them.
 	} else if !q.FoundOnDisk {
+		// Account limits apply only to new streams. A stream that was found on a disk is never refused because of them.
 		if err := r.CheckLimits(q.Account, config); err != nil {
 			return err
 		}
@@ -200,7 +204,7 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	switch a := r.Streams.Live(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
-	case a != nil && a.ID == q.Entry.ID: // the request is repeated
+	case a != nil && a.ID == q.Entry.ID: // a retry of a request that has already succeeded
 		return nil
 	case a == nil || a.ID != q.Entry.Recreates || !slices.Equal(a.Members, q.Entry.Members):
 		return errOutdated
@@ -210,11 +214,12 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Entry) }))
 }
 
-// checkRepeated returns an error for a change that is not derived from the current record, unless that is its own
-// result: a request is repeated if its response is lost.
+// checkRepeated handles a change that is not based on the current record. It returns nil if the current record is the
+// result of this same change, which happens when a request is retried after a lost response. Otherwise it returns an
+// error.
 func (r *Registrar) checkRepeated(change, current *meta.Record) *api.Error {
 	switch {
-	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is the one that is behind
+	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
 		return api.ErrClusterNotAvail
 	case change.Revision+1 == current.Revision && change.Group == current.Group &&
 		slices.Equal(change.Members, current.Members) && bytes.Equal(change.Config, current.Config):
@@ -256,7 +261,8 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	switch a := r.Streams.Live(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
-	case a != nil && a.RecordsDeletionOf(q.ID) && q.Reply != "": // the client may mean the successor, which stays
+	case a != nil && a.RecordsDeletionOf(q.ID) && q.Reply != "":
+		// A new stream has replaced the one with this ID. The client may mean the new stream, so do not report success.
 		return errOutdated
 	case a == nil || a.ID != q.ID:
 		return nil

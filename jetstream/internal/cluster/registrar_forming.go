@@ -7,9 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// A new stream's group begins with one member, and never gets a leader if that server is lost before others
-// have votes. So its assignment is forming at first, which ends in one of two ways: the stream's leader
-// confirms it before serving, or another server withdraws it. The meta leader admits whichever comes first.
+// A new stream's group begins with one member, and can never elect a leader if that server is lost before the other
+// members become voters. So a new assignment is marked as "forming". Either the stream's leader confirms the assignment
+// before it serves the stream, or another server withdraws (deletes) the assignment. The meta leader accepts whichever
+// request arrives first.
 
 // formedRequest asks the meta leader to confirm or withdraw a stream that is forming.
 type formedRequest struct {
@@ -20,14 +21,16 @@ type formedRequest struct {
 	Failed bool `json:"failed,omitempty"`
 }
 
-// SupportsForming reports whether a new stream on these servers may be assigned as forming. A leader of an earlier
-// version would serve it unconfirmed, and the version of an offline server is unknown.
+// SupportsForming reports whether a new stream on these servers may be marked with meta.Record.Forming. It returns
+// false if any present server runs an earlier version, which would serve the stream without confirming it. It also
+// returns false if one of the given servers is offline, because that server's version is unknown.
 func (s *State) SupportsForming(servers []string) bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsForming }) &&
 		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
 
-// ConfirmFormed records that the stream with an ID has formed. It fails if the stream was withdrawn or deleted.
+// ConfirmFormed clears meta.Record.Forming for the stream with the given ID. It fails if the stream was withdrawn or
+// deleted.
 func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
 	if a := r.Streams.Live(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
@@ -35,7 +38,7 @@ func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
 	return r.requestFormed(&formedRequest{Account: k.Account, Stream: k.Stream, ID: id})
 }
 
-// Withdraw deletes the stream with an ID, unless it was confirmed.
+// Withdraw deletes the stream with the given ID if it is still forming, that is, if ConfirmFormed has not confirmed it.
 func (r *Registrar) Withdraw(k meta.Key, id string) *api.Error {
 	return r.requestFormed(&formedRequest{Account: k.Account, Stream: k.Stream, ID: id, Failed: true})
 }
@@ -44,10 +47,11 @@ func (r *Registrar) requestFormed(q *formedRequest) *api.Error {
 	return r.callLeader(FormedMethod, q, func() *api.Error { return r.endForming(q) })
 }
 
-// endForming handles a formedRequest on the meta leader. It decides within the change, which sees those that
-// are not committed yet, so confirmations need no lock and share their commits.
+// endForming handles a formedRequest on the meta leader. It checks the record inside Node.Change, where uncommitted
+// changes are visible. So confirmations need no lock, and several can be committed together.
 func (r *Registrar) endForming(q *formedRequest) *api.Error {
-	if q.Failed { // an assignment that was checked before must not bring the stream back
+	if q.Failed {
+		// Exclude assignStream, which could check the stream before the deletion and store it again afterwards.
 		r.assignMu.Lock()
 		defer r.assignMu.Unlock()
 	}
@@ -64,7 +68,8 @@ func (r *Registrar) endForming(q *formedRequest) *api.Error {
 			refused = api.ErrStreamNotFound
 			return nil
 		}
-		formed := *rec // also if it has formed already: that may not be committed
+		// Write the record even if Forming is already false, because the earlier confirmation may be uncommitted.
+		formed := *rec
 		formed.Forming = false
 		return sm.Put(k, &formed)
 	})

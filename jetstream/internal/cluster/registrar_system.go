@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// reassignInterval is how often the meta leader looks for assignments to removed, renamed or unknown servers,
-// which a server with an outdated view may have made.
+// reassignInterval is how often the meta leader looks for assignments to removed, renamed or unknown servers. A server
+// with an outdated view of the cluster may have made such assignments.
 const reassignInterval = 10 * time.Second
 
 // RemoveServer removes a server from the meta group, and reassigns its replicas to other servers. This server must be
@@ -68,7 +68,8 @@ func (r *Registrar) await(done func(st *State) bool) {
 }
 
 // Maintain moves assignments off removed, renamed and unknown servers, if this server leads the meta group.
-// So a new leader finishes what the last one has begun. One goroutine calls it, each second.
+// This lets a new meta leader finish the reassignments that the previous leader began. A single goroutine calls
+// Maintain every second.
 func (r *Registrar) Maintain() {
 	st := r.Node.State()
 	if !st.Leads {
@@ -95,9 +96,10 @@ func (r *Registrar) reassignAll() {
 	}
 }
 
-// reassign returns the next assignment of a stream, nil if it stays as it is. A stream with no other
-// server to go to has one replica fewer until there is one, but keeps its last. One whose servers are all
-// offline waits for the first of them: new replicas could get the data from nowhere.
+// reassign returns the updated assignment of a stream, or nil if nothing changes. If no server can replace a removed
+// server, the stream has one replica fewer for the time being, but it never loses its last replica. If all of a
+// stream's servers are offline, removed servers are not replaced until one returns, because new replicas would have no
+// source for the data.
 func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Record {
 	leaves := func(server string) bool { return st.Memberships[server].Removed }
 	entry := *a.Record
@@ -110,7 +112,8 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
 		}
 	}
-	if a.Group != "" && a.FoundOnDiskAt.IsZero() && a.Migrated == nil { // others are older than this meta group
+	if a.Group != "" && a.FoundOnDiskAt.IsZero() && a.Migrated == nil {
+		// Streams that were found on disk or migrated are excluded, because they are older than this meta group.
 		entry.Members = r.replaceUnknown(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
 	}
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {
@@ -123,9 +126,9 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	return &entry
 }
 
-// replaceUnknown returns the members of an assignment with other servers in place of those that have left before
-// they joined the meta group, if there are others. Such a server has no replica. It cannot be removed, and it is
-// not recognized under a new name.
+// replaceUnknown returns the members of an assignment, with unknown servers replaced if replacements are available. An
+// unknown server is one that went offline before it joined the meta group. It has no replica, an operator cannot remove
+// it, and it would not be recognized if it returned under a new name.
 func (r *Registrar) replaceUnknown(st *State, a *meta.Assignment) []string {
 	isUnknown := func(server string) bool {
 		_, recorded := st.Memberships[server]

@@ -52,25 +52,25 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 func (ms Memberships) hasDisk(disk uint64) bool { return ms.findDisk(disk).Server != "" }
 
 // checkName returns an error if a member's disk appears under the name of a different member. Normally the name of a
-// removed or renamed member may be reused. If the argument assigned is set, streams are still assigned to the name,
-// and reusing it is an error too.
-func (ms Memberships) checkName(server string, disk uint64, assigned bool) error {
+// removed or renamed member may be reused. But if hasStreams is true, streams are still assigned to that name, and
+// reusing it is an error too.
+func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findDisk(disk), ms[server]
-	if own.Server == "" || other.Server == "" || other.Disk == disk || !assigned && (other.Removed || other.RenamedTo != "") {
+	if own.Server == "" || other.Server == "" || other.Disk == disk || !hasStreams && (other.Removed || other.RenamedTo != "") {
 		return nil
 	}
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)
 }
 
 // checkOwnName calls checkName with this server's name and disk ID.
-func (node *Node) checkOwnName(assigned bool) error {
+func (node *Node) checkOwnName(hasStreams bool) error {
 	disk, _ := node.driver.host.DiskOf(node.opt.Server)
-	return node.memberships.checkName(node.opt.Server, disk, assigned)
+	return node.memberships.checkName(node.opt.Server, disk, hasStreams)
 }
 
-// HadName reports whether server is a former name of this server.
+// HadName reports whether the given name is a former name of this server.
 func (node *Node) HadName(server string) (yes bool) {
-	_ = node.driver.call(func() { // fails only at a shutdown
+	_ = node.driver.call(func() { // fails only during shutdown
 		disk, _ := node.driver.host.DiskOf(node.opt.Server)
 		yes = server != node.opt.Server && node.memberships[server].Disk == disk
 	})

@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// OtherServers returns the names of the JetStream servers that are present, except for the given name of this server.
+// OtherServers returns the names of the JetStream servers that are present, other than this server. The argument is
+// this server's name.
 func (s *State) OtherServers(own string) (list []string) {
 	for _, peer := range s.Present {
 		if peer.Server != own {
@@ -49,8 +50,9 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	return g
 }
 
-// listLeftOut returns the offline servers that a rescue has left out of the meta group, until they are removed.
-// They may still have assignments, and the nats command removes only servers that it finds in the meta group.
+// listLeftOut returns the offline servers that a rescue has dropped from the meta group and that an operator has not
+// removed yet. They must be reported because they may still have assignments, and the nats command removes only servers
+// that it finds in the meta group.
 func (s *State) listLeftOut() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Memberships)), func(server string) bool {
 		m := s.Memberships[server]
@@ -59,9 +61,9 @@ func (s *State) listLeftOut() []string {
 }
 
 // Replicas describes the other replicas of a stream from this server's view, whether or not this server leads the
-// stream. If the argument all is set, the list includes this server's own replica.
-func (s *State) Replicas(own string, others []raft.Progress, leader string, all bool) (list []*api.Replica) {
-	if all {
+// stream. If includeOwn is true, the list includes this server's own replica.
+func (s *State) Replicas(own string, others []raft.Progress, leader string, includeOwn bool) (list []*api.Replica) {
+	if includeOwn {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
 	}
 	for _, x := range others {
@@ -90,7 +92,7 @@ func (s *State) AppendLostReplicas(replicas []*api.Replica, a *meta.Assignment) 
 	return replicas
 }
 
-// Obstacle returns the reason why a server lacks its replica of a stream, or "" if no reason is known.
+// Obstacle returns the reason why the named server lacks its replica of a stream, or "" if no reason is known.
 func (s *State) Obstacle(server string, k meta.Key) string {
 	peer := s.findPresent(server)
 	if peer == nil {

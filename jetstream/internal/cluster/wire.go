@@ -11,11 +11,12 @@ import (
 //
 //	version 1 | length 1, name of the sender | run 8 | sent 8 | their run 8 | received 8 | frame
 //
-// The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field "received"
-// counts the bytes of the receiver's frames that the sender has processed or that were lost. These counters provide flow
-// control, so that a slow server is not sent more than it can handle: a frame that does not fit into the window is
-// dropped, which the groups tolerate. Small frames are always sent, because they carry the acknowledgements that open
-// the window.
+// The fields "run" and "their run" are the run IDs of the sender and the receiver; a server picks a new run ID each
+// time it starts. The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field
+// "received" counts the bytes of the receiver's frames that the sender has processed or that were lost. These counters
+// provide flow control, so that a slow server is not sent more than it can handle: a frame that does not fit into the
+// window is dropped, which the groups tolerate. Small frames are always sent, because they carry the acknowledgements
+// that open the window.
 const (
 	messageVersion     = 1
 	messageHeaderBytes = 2 + 4*8
@@ -54,7 +55,7 @@ func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byt
 
 // header is the part of a message before its frame.
 type header struct {
-	server                        string
+	server                        string // the sender's name
 	run, sent, theirRun, received uint64
 }
 
@@ -71,11 +72,11 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 	return h, b[4*8:], nil
 }
 
-// applyHeader updates the counters from a received header. The argument run is this server's current run ID; an
-// acknowledgement that is meant for another run is ignored.
-func (w *flowControl) applyHeader(h *header, run uint64) {
+// applyHeader updates the counters from a received header. runID identifies this run of the server; an acknowledgement
+// that is meant for an earlier run is ignored.
+func (w *flowControl) applyHeader(h *header, runID uint64) {
 	w.theirRun, w.received = h.run, h.sent
-	if h.theirRun == run && h.received <= w.sent {
+	if h.theirRun == runID && h.received <= w.sent {
 		w.acked = max(w.acked, h.received)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Hot path.
+// The code in this file is on the hot path: it runs for every acknowledgement.
 
 // The acknowledgements that may be sent to a message's reply subject.
 // [jetstream-consumers.md 11]
@@ -164,9 +164,9 @@ func (c *Consumer) ack(t AckTokens) {
 }
 
 // ackLate handles the acknowledgement of a message that is not pending, for example because it reached max_deliver or
-// was skipped by a reset. The message is still released, since a work queue must not keep finished work. On an
-// interest stream, messages before the consumer's start sequence are left alone, because they belong to other
-// consumers.
+// was skipped by a reset. The consumer still tells the stream that it no longer needs the message, since a work queue
+// must not keep finished work. On an interest stream, messages before the consumer's start sequence are left alone,
+// because they belong to other consumers.
 func (c *Consumer) ackLate(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
@@ -178,7 +178,7 @@ func (c *Consumer) ackLate(seq uint64) {
 	c.stream.Release(c, seq, c.record.Subject)
 }
 
-// adviseAck publishes the metric of one acknowledgement. [J-109]
+// adviseAck publishes the metric event for an acknowledgement that was chosen by sampling. [J-109]
 func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
 	c.stream.Advise("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{

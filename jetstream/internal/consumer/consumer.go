@@ -19,7 +19,7 @@ type Consumer struct {
 	name      string
 	created   time.Time
 	startSeq  uint64 // the first stream sequence that the consumer may deliver
-	resumeSeq uint64 // for last_per_subject: every message after this sequence is delivered
+	resumeSeq uint64 // last_per_subject applies up to this sequence; all later messages are delivered
 	address   string // identifies the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig
@@ -31,14 +31,14 @@ type Consumer struct {
 
 	nextSeq            uint64 // the stream sequence at which the search for the next message starts
 	lastPerSubjectSeqs lastSeqs
-	pending            pendingCount
+	pending            pendingCount // cached number of undelivered messages
 	closed             bool
 	stateInStore       bool // the state is in the stream's store even though mem_storage is set
-	// metaMoving is set when an update has moved the metadata between the directories for short-lived and for other
-	// consumers, and the old file may still exist.
+	// metaMoving is set while an old metadata file may remain to be removed. That happens when an update moves the
+	// metadata into or out of the directory for short-lived consumers.
 	metaMoving bool
 
-	// InRunQueue is set by the stream while the consumer is in its run queue.
+	// InRunQueue is set by the stream while the consumer is queued for a call of Deliver.
 	InRunQueue bool
 
 	redelivery redeliveryState
@@ -46,13 +46,13 @@ type Consumer struct {
 	push       pushState
 	replay     replayState
 
-	lastDeliveryTime, lastAckTime time.Time   // times of the last delivery and ack; zero if there was none
-	idleTimer                     clock.Timer // deletes the consumer after its inactive threshold
-	lastUsed                      int64       // time of last use, Unix nanoseconds
-	pauseTimer                    clock.Timer // ends a pause
-	readRetryTimer                clock.Timer // retries delivery after a failed read
-	record                        store.Record
-	subjectBuf, headerBuf         []byte // reusable buffers for the ack subject and the header block
+	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
+	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold
+	lastUsed                      int64        // time of last use, Unix nanoseconds
+	pauseTimer                    clock.Timer  // ends a pause
+	readRetryTimer                clock.Timer  // retries delivery after a failed read
+	record                        store.Record // the message that was loaded last
+	subjectBuf, headerBuf         []byte       // reusable buffers for the ack subject and the header block
 }
 
 // Name returns the consumer's name.
@@ -97,7 +97,7 @@ func (c *Consumer) openState() (err error) {
 	return err
 }
 
-// configure compiles and installs a configuration.
+// configure makes cfg the consumer's configuration, and derives the filter and limits from it.
 func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	sample, err := cfg.Sampling()
 	if err != nil {

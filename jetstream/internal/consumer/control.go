@@ -83,7 +83,8 @@ func (c *Consumer) resetIdleTimer() {
 	if c.closed {
 		return
 	}
-	// No timer is needed. Stop it, since it may still be set, for example for a threshold that an update has removed.
+	// A consumer without a threshold, or a push consumer with a subscriber, needs no timer. The timer may still be set,
+	// for example if an update has just removed the threshold.
 	if t <= 0 || c.cfg.Push() && c.push.hasInterest {
 		c.env.Clock.Stop(&c.idleTimer)
 		return
@@ -162,8 +163,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	start, resume := c.startSeq, c.resumeSeq
 	if c.startSeq = min(c.startSeq, seq); seq > c.stream.LastSeq()+1 {
-		// The sequence is beyond the end of the stream. Make it the start sequence, which is saved, so that it
-		// survives a restart.
+		// The sequence is beyond the end of the stream. Save it as the start sequence, so that the reset survives a
+		// restart.
 		c.startSeq = seq
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Hot path.
+// The code in this file is on the hot path: it runs for every delivery.
 
 // pendingCount caches the number of messages that have yet to be delivered for the first time. n is valid only if
 // known is true.
@@ -47,12 +47,12 @@ type delivery struct {
 	count uint64 // the delivery count; 1 for the first delivery
 }
 
-// needsCommit reports whether a delivery must be replicated before it is sent. That is the case if the delivery count
-// has to survive a leader change: for a redelivery, which reports the count to the client, and if max_deliver limits
-// the count.
+// needsCommit reports whether a delivery must be replicated before it is sent. That is necessary when the delivery
+// count has to survive a leader change, which is in two cases: a redelivery reports the count to the client, and
+// max_deliver limits the count.
 func (c *Consumer) needsCommit(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
 
-// Deliver delivers up to budget messages and reports whether there may be more.
+// Deliver delivers messages, at most as many as the budget argument allows, and reports whether there may be more.
 func (c *Consumer) Deliver(budget int) (more bool) {
 	if c.closed || c.Paused() {
 		return false
@@ -160,14 +160,14 @@ func (c *Consumer) peekNext() (uint64, error) {
 	return seq, err
 }
 
-// skipTo advances the consumer to sequence next without delivering the messages before it.
+// skipTo advances the consumer to the given sequence without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
 	c.lastPerSubjectSeqs.dropBefore(next)
 	c.nextSeq = next
 	c.pending.known = false
 }
 
-// recordDelivery stages a delivery in the consumer's state and starts its ack wait.
+// recordDelivery adds a delivery to the consumer's state, as an uncommitted change, and starts the message's ack wait.
 func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	noAck := c.cfg.AckPolicy == api.AckNone
 	c.propose(Change{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
@@ -258,15 +258,15 @@ func (c *Consumer) handleDrained() {
 // InvalidatePendingCount invalidates the pending count after messages were removed.
 func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
 
-// CountAppended updates the cached pending count after recs were appended to the stream. last is the stream's last
-// sequence before the append, and removed is the number of messages that the append removed. newRemoved reports
-// whether some of the new messages may be among those removed. If any removed message may have been undelivered,
-// the count is invalidated instead.
-func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, newRemoved bool) {
+// CountAppended updates the cached pending count after recs were appended to the stream. prevLastSeq is the stream's
+// last sequence before the append, and numRemoved is the number of messages that the append removed. newRemoved reports
+// whether some of the new messages may be among those removed. If any removed message may have been undelivered, the
+// count is invalidated instead.
+func (c *Consumer) CountAppended(recs []store.Record, prevLastSeq, numRemoved uint64, newRemoved bool) {
 	if !c.pending.known {
 		return
 	}
-	if removed > 0 && (newRemoved || c.nextSeq <= last) {
+	if numRemoved > 0 && (newRemoved || c.nextSeq <= prevLastSeq) {
 		c.pending.known = false
 		return
 	}

@@ -17,7 +17,8 @@ type Interest struct {
 // deliverSubject identifies the deliver subject of push consumers within an account.
 type deliverSubject struct{ account, subject string }
 
-// watch notifies a consumer of subscriptions to its deliver subject, until stop is called.
+// watch registers a consumer to be notified when its deliver subject gains or loses subscribers. Calling the returned
+// function ends the notifications.
 func (i *Interest) watch(c *Consumer) (stop func()) {
 	key := deliverSubject{c.env.Account.Name(), c.cfg.DeliverSubject}
 	i.mu.Lock()

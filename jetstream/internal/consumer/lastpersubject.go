@@ -13,6 +13,7 @@ type lastSeqs struct {
 	numRemoved int      // number of entries in seqs that have removedBit set
 }
 
+// removedBit marks an entry of lastSeqs.seqs whose message was removed from the stream.
 const removedBit = 1 << 63
 
 // countFrom drops the sequences lower than its argument, and returns how many messages remain to be delivered.
@@ -33,7 +34,7 @@ func (l *lastSeqs) first() uint64 {
 	return l.seqs[0]
 }
 
-// dropBefore removes the sequences that are lower than next from the list.
+// dropBefore removes all sequences below the given one from the list.
 func (l *lastSeqs) dropBefore(next uint64) {
 	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
 		if l.seqs[0]&removedBit != 0 {

@@ -38,7 +38,7 @@ func (c *Consumer) StoreState() error {
 
 // saveInitialState stores a consumer's initial state and its metadata. If an earlier consumer with the same name has left
 // its state on disk, that state is replaced before the metadata is written. Otherwise, after a crash between the two
-// writes, the new consumer would continue where the earlier one ended, and skip messages. [J-73]
+// writes, the new consumer would resume from the earlier consumer's position, and skip messages. [J-73]
 func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(Change{Kind: Reset, State: st})
@@ -81,9 +81,9 @@ func (c *Consumer) survivesRestart() bool {
 	return c.env.Dir != "" && !c.IsVolatile()
 }
 
-// savesVolatileMeta reports whether the consumer saves its metadata although its state is only in memory. It does so
-// on an interest stream: after a restart the file shows the stream that a consumer was lost, so that it removes the
-// messages which only that consumer needed.
+// savesVolatileMeta reports whether the consumer saves its metadata although its state is only in memory. It does so on
+// an interest stream. After a restart, the stream learns from the file that the consumer is gone, and removes the
+// messages that only this consumer needed.
 func (c *Consumer) savesVolatileMeta() bool {
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
@@ -103,8 +103,8 @@ func (c *Consumer) saveMeta() error {
 	return c.finishMetaMove()
 }
 
-// saveConfig saves a new configuration, and installs it only if saving succeeds. If it were installed after a
-// failure, the client's retry would look like an update that changes nothing.
+// saveConfig saves a new configuration, and installs it only if saving succeeds. If the configuration were installed
+// despite a failure, the client's retry would look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	old, passing := c.cfg, c.isShortLived()
 	c.cfg = next
@@ -117,7 +117,7 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 }
 
 // isShortLived reports whether the consumer's metadata belongs in the directory for short-lived consumers, whose files
-// may be lost in a power loss.
+// may not survive a power failure.
 func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
 // finishMetaMove removes the consumer's old metadata file, if an update has moved the metadata to the other consumer

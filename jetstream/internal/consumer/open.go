@@ -55,7 +55,7 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 	return c, c.resumeAndBegin()
 }
 
-// prepare installs a configuration and opens the state.
+// prepare installs a configuration and opens the consumer's delivery state.
 func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
 	if err := c.configure(cfg); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
 	return c.openState()
 }
 
-// resetBefore resets the state so that everything before seq is delivered and acknowledged.
+// resetBefore resets the state so that all messages before seq count as delivered and acknowledged.
 func (c *Consumer) resetBefore(seq uint64) { c.propose(Change{Kind: Reset, State: stateBefore(seq)}) }
 
 // stateBefore returns the initial state of a consumer whose first message is at seq.
@@ -111,8 +111,8 @@ const (
 	flowMessage                    // the response to a flow control request
 )
 
-// Message is one message for a consumer. Its slices are valid until the end of the
-// stream's turn.
+// Message is an acknowledgement, pull request or flow control response that a client has sent to a consumer. Its slices
+// are valid until the end of the stream's turn.
 type Message struct {
 	Kind                            MessageKind
 	Subject, Reply, Header, Payload []byte
@@ -146,7 +146,7 @@ func (c *Consumer) subscribe() error {
 	return listen(api.Prefix+api.PullPrefix+plain, pullMessage)
 }
 
-// Handle processes an acknowledgement, a pull or a flow control reply.
+// Handle processes an acknowledgement, a pull request or a flow control response.
 func (c *Consumer) Handle(m Message) {
 	switch {
 	case c.closed:
@@ -178,6 +178,6 @@ func (c *Consumer) Close() bool {
 	return true
 }
 
-// EndPulls ends all waiting pull requests with the given status. If the parameter pending is true, each status
-// message includes how many messages and bytes the request had left.
-func (c *Consumer) EndPulls(status string, pending bool) { c.pulls.end(c, status, pending) }
+// EndPulls ends all waiting pull requests with the given status. If reportPending is true, each status message includes
+// how many messages and bytes the request had left.
+func (c *Consumer) EndPulls(status string, reportPending bool) { c.pulls.end(c, status, reportPending) }
