@@ -15,8 +15,8 @@ import (
 // pinState tracks the pinned client of a priority group. Only that client's pull requests are served, while the other
 // clients wait. [jetstream-consumers.md 10]
 type pinState struct {
-	id        string
-	since     time.Time
+	id        string      // the pinned client's Nats-Pin-Id, or "" if no client is pinned
+	since     time.Time   // when the client was pinned
 	idleTimer clock.Timer // fires when the pinned client stops pulling
 }
 
@@ -81,8 +81,9 @@ func (n *pinState) refreshTimeout(c *Consumer, p *pull) {
 	}
 }
 
-// addPinHeader adds the Nats-Pin-Id header to a delivery, and returns the pin id and the new header block. It
-// generates a new id if this delivery pins the client. The id is "" if no client is or becomes pinned.
+// addPinHeader adds the Nats-Pin-Id header to the header block of a delivery, and returns the pin id and the new block.
+// If no client is pinned yet, it generates a new id, with which pinIfNew later pins the client. If the delivery needs
+// no pin id, it returns "" and the unchanged block.
 func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
 	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" {
@@ -108,8 +109,8 @@ func (n *pinState) pinIfNew(c *Consumer, p *pull, id string) {
 	n.advise(c, "PINNED", "pinned", id, "")
 }
 
-// clear unpins the pinned client, so that the client of the next pull request served becomes pinned. reason is
-// "timeout" or "admin".
+// clear unpins the pinned client, so that the next client to be served becomes pinned. The reason argument, "timeout"
+// or "admin", is reported in the advisory.
 func (n *pinState) clear(c *Consumer, reason string) {
 	if n.id == "" {
 		return

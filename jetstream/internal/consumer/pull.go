@@ -61,8 +61,8 @@ func (q *pullQueue) begin(c *Consumer) {
 
 func (q *pullQueue) len() int { return len(q.list) }
 
-// parsePull parses the body of a pull request, which is a JSON object or a batch size. Any other body requests one
-// message. The result plain reports whether the body is not a JSON object.
+// parsePull parses the body of a pull request, which is a JSON object or a batch size. Any other body is treated as a
+// request for one message. The plain result is true if the body is not a JSON object.
 func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 	body = bytes.TrimSpace(body)
 	plain = true
@@ -131,9 +131,9 @@ func (c *Consumer) handlePull(m *Message) {
 	c.stream.Wake(c)
 }
 
-// checkNoWait returns the status with which a no_wait pull request is rejected at once, or "" if it is accepted. A
-// request without an expiry is rejected if there are no messages. Any no_wait request is rejected if there are
-// messages, but fewer than the earlier requests are waiting for.
+// checkNoWait returns the status with which a no_wait pull request is rejected at once, or "" if it is accepted. If no
+// messages are available, the request is rejected unless it has an expiry. If some are available, it is rejected if the
+// requests ahead of it ask for more than that number.
 func (c *Consumer) checkNoWait(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
@@ -187,7 +187,8 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 	c.stream.Send(to, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
 }
 
-// finishPull ends a pull with a status that includes its remaining messages and bytes.
+// finishPull ends a pull request with a status message. The message tells the client how many of the requested messages
+// and bytes were not delivered.
 func (c *Consumer) finishPull(p *pull, line string) {
 	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
 		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
@@ -220,7 +221,7 @@ func (q *pullQueue) nextToServe(c *Consumer) int {
 	return best
 }
 
-// send delivers the loaded message to the pull request that is next in line.
+// send delivers the message in c.record to the pull request that is next in line.
 func (q *pullQueue) send(c *Consumer, d delivery) {
 	i := q.nextToServe(c)
 	p := q.list[i]
@@ -260,8 +261,8 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	if p.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(c.env.Clock.Now(), p.Heartbeat)
 	}
-	// The request is complete. It needs no status message, because the client counts too, unless it has bytes of
-	// max_bytes left.
+	// The request is complete. The client counts messages and bytes itself, so it needs a status message only if part
+	// of max_bytes is unused.
 	if p.msgsLeft == 0 || p.MaxBytes > 0 && p.bytesLeft == 0 {
 		q.remove(len(q.list) - 1)
 		if p.MaxBytes > 0 && p.bytesLeft > 0 {
@@ -278,7 +279,8 @@ func (q *pullQueue) remove(i int) {
 	q.list = q.list[:len(q.list)-1]
 }
 
-// endNoWait ends the no_wait pulls.
+// endNoWait ends the no_wait pull requests with status 404. A request that has an expiry and has not received a message
+// yet keeps waiting.
 func (q *pullQueue) endNoWait(c *Consumer) {
 	for i := 0; i < len(q.list); {
 		p := q.list[i]
@@ -345,7 +347,8 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 	return c.stream.Send(to, nil, nil, append(b, "\r\n"...), nil)
 }
 
-// end ends all waiting pull requests with the given status line.
+// end ends all waiting pull requests with the given status line. If the pending argument is true, each status also
+// reports how many of the requested messages and bytes were not delivered.
 func (q *pullQueue) end(c *Consumer, line string, pending bool) {
 	c.env.Clock.Stop(&q.expiryTimer)
 	q.pin.stop(c)
@@ -367,9 +370,9 @@ func (q *pullQueue) notifyPullsChanged() {
 	}
 }
 
-// EachLongWaitingPull calls f with the reply subject of each pull request that was already waiting at the previous call. The
-// subject is immutable, so f may keep it. The result reports whether there are also newer requests, which were
-// skipped. [JC-52]
+// EachLongWaitingPull calls f with the reply subject of each pull request that was already waiting when this method was
+// last called. The subject is immutable, so f may keep it. The result reports whether newer requests were skipped.
+// [JC-52]
 func (c *Consumer) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
 		if p.seenByLastScan {

@@ -23,15 +23,15 @@ type pushState struct {
 	unwatch        func()      // stops watching the deliver subject's subscriptions; may be nil
 	heartbeatTimer clock.Timer // sends the next heartbeat
 	rateTimer      clock.Timer // resumes delivery when the rate limit allows it
-	// rateUsedUntil is the time, in Unix nanoseconds, until which the bytes already sent use up the rate limit.
+	// rateUsedUntil is when the bytes sent so far would finish sending at exactly the rate limit, in Unix nanoseconds.
 	rateUsedUntil int64
 
 	// Flow control.
 	window           int    // maximum number of unconfirmed bytes
 	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
-	flowReplySubject string // reply subject of the outstanding request, or "" if there is none
+	flowReplySubject string // reply subject of the outstanding flow control request, or "" if there is none
 	requestBytes     int    // bytes that the response to the outstanding request confirms
-	requestSeq       uint64 // the last consumer sequence when that request was sent
+	requestSeq       uint64 // the last consumer sequence when the last flow control request was sent
 }
 
 func (p *pushState) begin(c *Consumer) {
@@ -103,7 +103,7 @@ func (p *pushState) heartbeat() {
 	p.requestAcks()
 }
 
-// isWindowFull reports whether flow control holds the consumer back.
+// isWindowFull reports whether delivery must wait for a flow control response, because too many bytes are unconfirmed.
 func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconfirmedBytes >= p.window }
 
 // responsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.
@@ -111,8 +111,8 @@ func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconf
 func (p *pushState) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
 // requestAcks sends a flow control request if there are pending messages that only a flow control response can
-// acknowledge. Normally a delivery triggers the request, but there may be no further delivery soon, or none may be
-// allowed until those messages are acknowledged.
+// acknowledge. Normally a delivery triggers the request. But the next delivery may be a long time away, or may itself
+// be blocked until those messages are acknowledged.
 func (p *pushState) requestAcks() {
 	st := p.c.state.State()
 	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.requestSeq != st.Delivered.Consumer {
@@ -144,7 +144,7 @@ func (p *pushState) sendDuration(bytes int64) int64 {
 	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
 }
 
-// burstBytes returns how many bytes the rate limit allows to be sent at once, which is the maximum message size.
+// burstBytes returns the burst size of the rate limit, in bytes. It equals the maximum message size.
 // [jetstream-consumers.md 8]
 func (p *pushState) burstBytes() int64 {
 	if size := p.c.stream.Config().MaxMsgSize; size > 0 {
@@ -153,7 +153,7 @@ func (p *pushState) burstBytes() int64 {
 	return p.c.env.MaxPayload
 }
 
-// send delivers the loaded message and reports whether it was sent.
+// send delivers the message in c.record and reports whether it was sent.
 func (p *pushState) send(d delivery) bool {
 	c := p.c
 	seq := c.state.State().Delivered.Consumer + 1

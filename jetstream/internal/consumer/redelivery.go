@@ -15,8 +15,8 @@ import (
 // [jetstream-consumers.md 12]
 type redeliveryState struct {
 	timer  clock.Timer
-	queue  []uint64 // stream sequences to redeliver, in order
-	queued map[uint64]struct{}
+	queue  []uint64            // stream sequences to redeliver, in order
+	queued map[uint64]struct{} // the sequences in queue, as a set
 }
 
 func (r *redeliveryState) begin(c *Consumer) {
@@ -74,8 +74,8 @@ func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
 	return 0
 }
 
-// expire queues the messages whose ack wait has ended for redelivery, and sets the timer for the next ack wait to
-// end.
+// expire queues for redelivery each message whose ack wait has ended. It then sets the timer to the earliest remaining
+// deadline.
 func (r *redeliveryState) expire(c *Consumer, now int64) {
 	var due []uint64
 	next := int64(0)
@@ -120,8 +120,8 @@ func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
 // giveUp stops the redelivery of a message that has reached max_deliver.
 func (c *Consumer) giveUp(seq uint64) {
 	n := c.countDeliveries(seq)
-	// Interest and work queue streams keep the message for dead-letter handlers, so on those streams its delivery
-	// count is always kept.
+	// Interest and work queue streams keep the message for dead-letter handlers. The stored delivery count marks the
+	// message as still needed, so on those streams the count is kept even after a single delivery.
 	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
 	if c.propose(Change{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
@@ -174,8 +174,8 @@ func (r *redeliveryState) dequeueDelivered(seq uint64) {
 	}
 }
 
-// removeFromQueue removes a message from any position in the redelivery queue. It is called when the message's redelivery is
-// postponed.
+// removeFromQueue removes a message from any position in the redelivery queue. It is called when the message's
+// redelivery is postponed.
 func (r *redeliveryState) removeFromQueue(seq uint64) {
 	if _, ok := r.queued[seq]; ok {
 		delete(r.queued, seq)

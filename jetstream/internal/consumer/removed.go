@@ -10,18 +10,18 @@ import (
 )
 
 // UnackedSeqs returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
-// max_deliver. It returns only sequences that are lower than its argument.
-func (c *Consumer) UnackedSeqs(before uint64) (list []uint64) {
+// max_deliver. It returns only sequences that are lower than limit.
+func (c *Consumer) UnackedSeqs(limit uint64) (list []uint64) {
 	st := c.state.State()
 	st.EachPending(func(w store.Pending) bool {
-		if w.StreamSeq >= before {
+		if w.StreamSeq >= limit {
 			return false
 		}
 		list = append(list, w.StreamSeq)
 		return true
 	})
 	for seq := range st.Redelivered {
-		if _, pending := st.GetPending(seq); !pending && seq < before {
+		if _, pending := st.GetPending(seq); !pending && seq < limit {
 			list = append(list, seq)
 		}
 	}
@@ -29,47 +29,48 @@ func (c *Consumer) UnackedSeqs(before uint64) (list []uint64) {
 	return list
 }
 
-// isCoveredBy reports whether filter covers all of the consumer's filters.
+// isCoveredBy reports whether the given filter matches every subject that the consumer's own filters match.
 func (c *Consumer) isCoveredBy(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
 // NotePurge updates the consumer after the stream was purged. filter is the purge's subject filter, or "" if it had
-// none. left is the first remaining sequence that matches the filter, and first is the stream's first sequence.
-// [jetstream-api.md 6.3]
-func (c *Consumer) NotePurge(filter string, left, first uint64) {
+// none. firstMatchSeq is the first remaining sequence that matches the filter, and firstSeq is the stream's new first
+// sequence. [jetstream-api.md 6.3]
+func (c *Consumer) NotePurge(filter string, firstMatchSeq, firstSeq uint64) {
 	c.InvalidatePendingCount()
 	c.ForgetDeleted()
 	switch {
 	case filter == "" || c.isCoveredBy(filter):
-		c.skipRemoved(left)
+		c.skipRemoved(firstMatchSeq)
 	case filtersOverlap(filtersOrAll(c.cfg), filter):
-		c.skipRemoved(first)
+		c.skipRemoved(firstSeq)
 	default:
 		c.skipRemoved(0)
 	}
 }
 
-// filtersOverlap reports whether any of filters can match a subject that the other filter matches too.
-func filtersOverlap(filters []string, with string) bool {
-	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, with) })
+// filtersOverlap reports whether any element of filters matches a subject that otherFilter also matches.
+func filtersOverlap(filters []string, otherFilter string) bool {
+	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, otherFilter) })
 }
 
-// skipRemoved forgets the pending messages that were removed from the stream. It then advances the consumer to the
-// sequence first, before which no matching message is left. If first is 0, the consumer's position does not change.
-func (c *Consumer) skipRemoved(first uint64) {
+// skipRemoved forgets the pending messages that were removed from the stream. If none remain pending, it advances the
+// consumer to firstSeq. The stream must have no message for the consumer before firstSeq. If firstSeq is 0, the
+// consumer's position does not change.
+func (c *Consumer) skipRemoved(firstSeq uint64) {
 	for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 		if c.isRemoved(seq) {
 			c.propose(Change{Kind: Ack, Seq: seq})
 		}
 	}
 	st := c.state.State()
-	if first > c.nextSeq && st.NumPending() == 0 && st.Delivered.Stream+1 < first {
+	if firstSeq > c.nextSeq && st.NumPending() == 0 && st.Delivered.Stream+1 < firstSeq {
 		n := st.Clone()
-		n.Delivered.Stream, n.AckFloor.Stream = first-1, first-1
+		n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
 		n.AckFloor.Consumer = n.Delivered.Consumer
 		c.propose(Change{Kind: Reset, State: &n})
-		c.nextSeq = first
+		c.nextSeq = firstSeq
 	}
 	c.stream.Wake(c)
 }
@@ -117,8 +118,8 @@ func (c *Consumer) MayNeed(seq uint64) bool {
 	return gaveUp
 }
 
-// IsDone reports whether the consumer has finished with a message: the message matches its filters and is not before
-// its start, but the consumer does not need it any more.
+// IsDone reports whether the consumer has finished with a message: the message matches the consumer's filters and is at
+// or after its start sequence, but is no longer needed.
 func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
 	return c.MatchesSubject(subj) && seq >= c.startSeq && !c.Needs(seq, subj)
 }

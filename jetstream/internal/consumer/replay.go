@@ -10,8 +10,8 @@ import (
 type replayState struct {
 	lastSeq     uint64 // the last sequence to replay; later messages are delivered without delay
 	prevMsgTime int64  // timestamp of the previous message, in Unix nanoseconds
-	sentAt      int64
-	held        bool // the loaded message is not due yet
+	sentAt      int64  // when the previous message was delivered, in Unix nanoseconds
+	held        bool   // the message in Consumer.record is not due yet
 	timer       clock.Timer
 }
 
@@ -24,8 +24,8 @@ func (r *replayState) begin(c *Consumer) {
 
 func (r *replayState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
-// isDue reports whether the loaded message may be delivered now. If not, it sets a timer that wakes the consumer when
-// the message is due.
+// isDue reports whether the message in c.record may be delivered now. If not, it sets a timer that wakes the consumer
+// when the message is due.
 func (r *replayState) isDue(c *Consumer) bool {
 	if c.record.Seq > r.lastSeq {
 		return true

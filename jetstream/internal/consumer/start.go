@@ -32,13 +32,12 @@ func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, resume *uint64) uint64 
 	return first
 }
 
-// lastMatching returns the sequence of the last message that matches f. If no message matches, it returns the
-// argument first.
-func (c *Consumer) lastMatching(f *store.Filter, first, last uint64) uint64 {
+// lastMatching returns the sequence of the last message that matches f, or firstSeq if no message matches.
+func (c *Consumer) lastMatching(f *store.Filter, firstSeq, lastSeq uint64) uint64 {
 	if len(f.Subjects()) == 0 {
-		return max(last, first)
+		return max(lastSeq, firstSeq)
 	}
-	found := first
+	found := firstSeq
 	for _, subj := range f.Subjects() {
 		if c.env.Messages.LastFor(subj, 0, &c.record) == nil {
 			found = max(found, c.record.Seq)

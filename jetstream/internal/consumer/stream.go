@@ -25,13 +25,14 @@ type Stream interface {
 	// Propose applies a change to a consumer's state as part of the current turn. It returns the result of
 	// Change.Apply.
 	Propose(state store.Consumer, ch Change) (count uint64)
-	// SyncReusedName commits the current turn and syncs the store, if the state of an earlier consumer with the same
-	// name may still be on disk. The parameter found reports whether the caller found such a state in the store.
+	// SyncReusedName commits the current turn and syncs the store if the state of a deleted consumer with this name may
+	// still be on disk. Otherwise a crash could give that state to the new consumer. The found argument is true if the
+	// caller has seen such a state in the store.
 	SyncReusedName(name string, found bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerRecord) error
-	// ConfirmAck confirms a client's acknowledgement: it sends an empty message to reply once all changes of the
-	// current turn are durable.
+	// ConfirmAck confirms a client's acknowledgement: it sends an empty message to the given reply subject once all
+	// changes of the current turn are durable.
 	ConfirmAck(reply []byte)
 	// Release removes a message that a consumer has finished with, unless another consumer needs the message. subj is
 	// the message's subject, or nil if the caller does not know it.
@@ -40,12 +41,12 @@ type Stream interface {
 	// filters or position have changed.
 	ReleaseAll(filters []string)
 
-	// Send publishes a message on the subject "to" and reports whether it had a receiver. If shown is not nil, the
-	// receiver sees it as the message's subject instead.
-	Send(to, reply, shown, header, payload []byte) bool
+	// Send publishes a message to the subject dest and reports whether it had a receiver. If shownSubject is not nil,
+	// the receiver sees shownSubject instead of dest as the message's subject.
+	Send(dest, reply, shownSubject, header, payload []byte) bool
 	// Deliver is like Send, for the delivery of a stored message. If needsCommit is true, the message is
 	// held back until the stream's Raft group has committed the delivery.
-	Deliver(needsCommit bool, to, reply, shown, header, payload []byte) bool
+	Deliver(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
 	// Advise publishes an advisory; see events.Publish.
 	Advise(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event of a traced message; see events.Lifecycle. TraceSeq does the same for
@@ -53,8 +54,8 @@ type Stream interface {
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
 	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
 
-	// Receive queues a client's message, which the stream passes to the consumer's Handle method in its next turn. It
-	// reports whether the queue had space.
+	// Receive queues a client's message. In its next turn, the stream passes the message to the consumer's Handle
+	// method. Receive reports whether the queue had space.
 	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
 	// Enqueue runs fn in the stream's next turn.
 	Enqueue(fn func())
@@ -66,21 +67,21 @@ type Stream interface {
 
 // Env holds the dependencies and settings that all consumers of one stream share. It is immutable.
 type Env struct {
-	Stream          string // the stream's name
-	Created         time.Time
+	Stream          string    // the stream's name
+	Created         time.Time // when the stream was created
 	Account         *core.Account
 	Messages        store.Stream
 	Clock           *clock.Clock
 	Log             core.Logger
 	FS              vfs.FS
-	Dir             string // the stream's directory, or "" for a memory stream
-	Replicated      bool   // the stream is replicated
-	Interest        *Interest
-	TracesLifecycle bool // lifecycle tracing is on; see events.Lifecycle
+	Dir             string    // the stream's directory, or "" for a memory stream
+	Replicated      bool      // the stream is replicated
+	Interest        *Interest // watches the deliver subjects of push consumers for subscribers
+	TracesLifecycle bool      // lifecycle tracing is on; see events.Lifecycle
 
-	Domain        string
-	FullAddresses bool  // acknowledgement subjects include the domain and account
-	MaxPayload    int64 // the server's max_payload, in bytes
+	Domain        string // the JetStream domain, or ""
+	FullAddresses bool   // acknowledgement subjects include the domain and account
+	MaxPayload    int64  // the server's max_payload, in bytes
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending func() int
@@ -132,5 +133,5 @@ func (ch *Change) Apply(to store.Consumer) (count uint64) {
 	return 0
 }
 
-// propose changes the consumer's state.
+// propose applies ch to the consumer's state as part of the stream's current turn; see Stream.Propose.
 func (c *Consumer) propose(ch Change) uint64 { return c.stream.Propose(c.state, ch) }

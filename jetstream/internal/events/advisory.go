@@ -52,7 +52,7 @@ type PinAdvisory struct {
 	Reason   string `json:"reason,omitempty"`
 }
 
-// BatchAdvisory reports that a batch was abandoned.
+// BatchAdvisory reports that a stream has abandoned a batch of published messages before the batch was committed.
 type BatchAdvisory struct {
 	Advisory
 	Account string `json:"account,omitempty"`

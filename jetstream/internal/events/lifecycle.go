@@ -15,8 +15,8 @@ import (
 // It is also stripped from the messages that publishers send.
 const TraceHeader = "Midge-Trace-Dest"
 
-// spanHeader is the header in which a stored message keeps the stream's span, if spans are exported. It is stripped
-// wherever TraceHeader is. [O-46]
+// spanHeader is the header in which a stored message keeps the context of the span that stored it, if spans are
+// exported. It is stripped from the same messages as TraceHeader. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
 // lifecycleHeaderPrefix is the common prefix of TraceHeader and spanHeader.
@@ -67,9 +67,9 @@ type Lifecycle struct {
 	Publisher *core.Publisher
 }
 
-// Report sends a lifecycle event to the message's trace destination. at is in Unix nanoseconds.
-// consumer and deliveries are zero for events without a consumer.
-func (r *Lifecycle) Report(what string, m *store.Record, consumer string, deliveries uint64, at int64) {
+// Report sends a lifecycle event to the message's trace destination. eventType is a constant such as Deliver, and
+// eventTime is in Unix nanoseconds. The consumer and deliveries arguments are zero if no consumer is involved.
+func (r *Lifecycle) Report(eventType string, m *store.Record, consumer string, deliveries uint64, eventTime int64) {
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
 	if len(dest) == 0 || !r.Account.HasInterest(dest) {
 		return
@@ -78,9 +78,9 @@ func (r *Lifecycle) Report(what string, m *store.Record, consumer string, delive
 	if block == nil {
 		return
 	}
-	now := time.Unix(0, at).UTC()
+	now := time.Unix(0, eventTime).UTC()
 	text, err := json.Marshal(&lifecycleJSON{
-		Type: what, Time: now, Account: r.Account.Name(), Stream: r.Stream, Seq: m.Seq, Subject: string(m.Subject), Consumer: consumer, Deliveries: deliveries,
+		Type: eventType, Time: now, Account: r.Account.Name(), Stream: r.Stream, Seq: m.Seq, Subject: string(m.Subject), Consumer: consumer, Deliveries: deliveries,
 	})
 	// This cannot happen, because strings and numbers always encode.
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. It sets the
-// parent span header to the stream's span, replacing the span of the previous server. Later lifecycle events become
-// children of the stream's span, even after a restart or in a mirror. [O-46]
+// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. It sets the parent
+// span header to the span in which the stream stores the message, replacing the previous server's span. Later lifecycle
+// events become children of the stream's span, even after a restart or in a mirror. [O-46]
 func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent) []byte {
 	e := r.Export()
 	if e == nil {
@@ -21,10 +21,9 @@ func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent)
 	return protocol.AppendWithHeader(nil, hdr, trace.ParentHeader, a.String())
 }
 
-// Export exports a lifecycle event as a span, if the message's own trace was exported. The parameter acknowledged
-// reports whether the consumer expects acknowledgements; the other parameters are the same as for Report. [otel.md
-// 10]
-func (r *Lifecycle) Export(what string, m *store.Record, consumer string, deliveries uint64, at int64, acknowledged bool) {
+// Export exports a lifecycle event as a span, if the message's own trace was exported. expectsAck is true if the
+// consumer expects acknowledgements. The other parameters are the same as for Report. [otel.md 10]
+func (r *Lifecycle) Export(eventType string, m *store.Record, consumer string, deliveries uint64, eventTime int64, expectsAck bool) {
 	value := protocol.HeaderValue(m.Header, trace.ParentHeader)
 	if len(value) == 0 {
 		return
@@ -34,8 +33,8 @@ func (r *Lifecycle) Export(what string, m *store.Record, consumer string, delive
 		return
 	}
 	r.Broker.ExportLife(&trace.Life{
-		Type: trace.LifeType(what), Time: time.Unix(0, at), Account: r.Account.Name(), Stream: r.Stream, Subject: string(m.Subject), Seq: m.Seq,
-		Consumer: consumer, Deliveries: deliveries, Acknowledged: acknowledged,
+		Type: trace.LifeType(eventType), Time: time.Unix(0, eventTime), Account: r.Account.Name(), Stream: r.Stream, Subject: string(m.Subject), Seq: m.Seq,
+		Consumer: consumer, Deliveries: deliveries, Acknowledged: expectsAck,
 		Stored: time.Unix(0, m.Time), Store: stored.SpanContext,
 	})
 }

@@ -12,12 +12,12 @@ import (
 )
 
 // Publish publishes an advisory or metric if subj has interest. typ is the event's type without the prefix
-// "io.nats.jetstream.". The function body builds the event from the common fields.
-func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, body func(Advisory) any) error {
+// "io.nats.jetstream.". Publish calls buildEvent to build the event from the common fields.
+func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, buildEvent func(Advisory) any) error {
 	if !acc.HasInterest([]byte(subj)) {
 		return nil
 	}
-	text, err := json.Marshal(body(Advisory{
+	text, err := json.Marshal(buildEvent(Advisory{
 		Type: "io.nats.jetstream." + typ, ID: nuid.Next(), Time: time.Now().UTC(), Domain: domain,
 	}))
 	if err != nil {

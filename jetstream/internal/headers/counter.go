@@ -50,10 +50,10 @@ func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 	return ParseCounter(body.Value)
 }
 
-// UpdateCounterSource records the new total of one source of a counter. The parameter text is the value of a
-// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. The results are the
-// updated header value and the difference from that source's previous total. The difference is nil if text is
-// malformed.
+// UpdateCounterSource records the new total of one source of a counter. The text argument is the value of a
+// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. The function returns the
+// updated header value, and the new total minus that source's previous total. The difference is nil if the header value
+// is malformed.
 func UpdateCounterSource(text, stream, subject string, total *big.Int) (next string, grown *big.Int) {
 	sources := make(map[string]map[string]string)
 	if text != "" && (json.Unmarshal([]byte(text), &sources) != nil || sources == nil) {

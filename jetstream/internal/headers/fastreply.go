@@ -10,10 +10,10 @@ var FastSuffix = []byte(".$FI")
 
 // The operations of a fast batch. [jetstream-api.md 8.12]
 const (
-	FastStart = iota
-	FastAppend
-	FastCommit
-	FastEnd
+	FastStart  = iota // start the batch with this message
+	FastAppend        // add this message to the batch
+	FastCommit        // add this message and commit the batch
+	FastEnd           // commit the batch without storing this message
 	FastPing
 )
 
@@ -22,10 +22,10 @@ const (
 //	<prefix>.<id>.<flow>.<gap>.<seq>.<op>.$FI
 type FastReply struct {
 	ID        string
-	Flow      uint64
-	FailOnGap bool // the gap mode is "fail": a missing message ends the batch
-	Seq       uint64
-	Op        int
+	Flow      uint64 // the most messages that the client allows between two acknowledgements
+	FailOnGap bool   // the gap mode is "fail": a missing message ends the batch
+	Seq       uint64 // the message's position in the batch, from 1
+	Op        int    // one of FastStart to FastPing
 }
 
 // ParseFastReply parses the reply subject of a message in a fast batch.

@@ -136,7 +136,8 @@ func StripStatus(hdr []byte) []byte {
 // [T-5]
 func DisableTrace(hdr []byte) []byte {
 	h := protocol.AppendReplacingHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
-	// The message may still count as traced, because of a malformed line that only trace.Scan accepts as a header.
+	// trace.Scan also accepts some malformed header lines that the replacement above misses. If the message still
+	// counts as traced, set the header explicitly.
 	if _, traced := trace.Scan(h); traced {
 		h = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 	}

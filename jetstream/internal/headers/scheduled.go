@@ -6,22 +6,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// scheduleOnlyPrefixes lists the prefixes of the header lines that are not copied to the messages that a schedule produces.
+// scheduleOnlyPrefixes lists the prefixes of the header lines that are not copied to the messages that a schedule
+// produces.
 var scheduleOnlyPrefixes = [][]byte{
 	[]byte("Nats-Schedule"), []byte("Nats-Expected-"), []byte("Nats-Msg-Id:"), []byte("Nats-TTL:"), []byte("Nats-Rollup:"),
 }
 
-// BuildScheduledHeader returns the header block for a message that a schedule produces, based on the header block from.
-// scheduler is the subject of the schedule and h holds its parsed headers. next is the time at which the schedule
-// fires again, or the zero time if it does not.
-func BuildScheduledHeader(from []byte, scheduler string, next time.Time, h *Publish) []byte {
+// BuildScheduledHeader returns the header block for a message that a schedule produces, based on baseHeader. scheduler
+// is the subject of the schedule, and h holds the schedule's parsed headers. nextTime is when the schedule fires again,
+// or the zero time if it does not.
+func BuildScheduledHeader(baseHeader []byte, scheduler string, nextTime time.Time, h *Publish) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
-	b = AppendLinesWithout(b, from, scheduleOnlyPrefixes)
+	b = AppendLinesWithout(b, baseHeader, scheduleOnlyPrefixes)
 	b = append(append(append(b, "Nats-Scheduler: "...), scheduler...), "\r\nNats-Schedule-Next: "...)
-	if next.IsZero() {
+	if nextTime.IsZero() {
 		b = append(b, "purge"...)
 	} else {
-		b = next.UTC().AppendFormat(b, time.RFC3339Nano)
+		b = nextTime.UTC().AppendFormat(b, time.RFC3339Nano)
 	}
 	b = append(b, crlf...)
 	if h.ScheduleTTL != nil {

@@ -12,7 +12,7 @@ import (
 // Assignments contains the committed assignments of all streams in the system, as far as this server has applied
 // them. It is safe for concurrent use.
 type Assignments struct {
-	// Warn is called for an entry that cannot be read.
+	// Warn logs a warning. It is called when the stream configuration in an assignment cannot be decoded.
 	Warn func(format string, v ...any)
 
 	mu       sync.RWMutex // guards the field below
@@ -28,14 +28,14 @@ type Assignment struct {
 	replacedAt time.Time // when that stream was deleted
 }
 
-// RecordsDeletionOf reports whether the assignment shows that the stream with the given ID was deleted. A stream's data may be
-// removed only if it does.
+// RecordsDeletionOf reports whether the assignment shows that the stream with the given ID was deleted. A server may
+// remove a stream's data only if the result is true.
 func (a *Assignment) RecordsDeletionOf(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.ReplacedID != "" && a.ReplacedID == id || slices.Contains(a.DeletedIDs, id)
 }
 
-// DeletionTime returns when the stream with the given ID was deleted or, if that is not known, a later time. The
-// assignment must record that deletion.
+// DeletionTime returns when the stream with the given ID was deleted. If the exact time is not known, it returns an
+// upper bound. RecordsDeletionOf(id) must be true.
 func (a *Assignment) DeletionTime(id string) time.Time {
 	switch {
 	case a.ReplacedID == id:
@@ -122,7 +122,7 @@ func (as *Assignments) await(known func() bool) {
 	}
 }
 
-// Each calls f for the streams of an account, in no particular order, until it returns false.
+// Each calls f for each live stream of an account, in no particular order, until f returns false.
 func (as *Assignments) Each(account string, f func(name string, a *Assignment) bool) {
 	as.mu.RLock()
 	defer as.mu.RUnlock()
@@ -148,8 +148,8 @@ func (as *Assignments) All() map[Key]*Assignment {
 	return all
 }
 
-// LacksReplica reports whether any replicated stream is assigned to server but, according to isOpen, is not open
-// there.
+// LacksReplica reports whether the named server is missing a replica: a replicated stream is assigned to the server,
+// but isOpen returns false for that stream.
 func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool {
 	for k, a := range as.All() {
 		if a.Group != "" && slices.Contains(a.Members, server) && !isOpen(k) {
@@ -166,15 +166,15 @@ func (as *Assignments) Clear() {
 	as.accounts = nil
 }
 
-// Desired returns the API's description of a move in progress: the servers that should have the replicas, and a
-// status of the given type and text. The function id returns the peer ID of a server.
-func (a *Assignment) Desired(id func(server string) string, typ, text string) *api.Desired {
+// Desired describes a stream move in progress, in the form that the API reports. The result lists the servers that
+// should have the replicas, and has a status with the given type and text. peerID returns the peer ID of a server.
+func (a *Assignment) Desired(peerID func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
 	if o := a.Origin; o != nil {
 		d.Origin = &api.DesiredOrigin{Replicas: len(o.Members), Placement: o.Placement}
 	}
 	for _, server := range a.Members {
-		d.Replicas = append(d.Replicas, api.Peer{Name: server, Peer: id(server)})
+		d.Replicas = append(d.Replicas, api.Peer{Name: server, Peer: peerID(server)})
 	}
 	return d
 }

@@ -11,14 +11,15 @@ import (
 // maxRecordHistory is how many deleted streams, and how many dissolved groups, a Record lists at most.
 const maxRecordHistory = 16
 
-// appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most maxRecordHistory
-// remain.
+// appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most
+// maxRecordHistory remain.
 func appendBounded(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
-// inheritDeletions returns a copy of rec with the deletions of the record that it replaces, which may be nil. A stream
-// that has formed stays so, even if rec was derived from an earlier record.
+// inheritDeletions returns a copy of rec that carries over the IDs of deleted streams from old, the record that rec
+// replaces. old may be nil. If old is the same stream and has Forming cleared, the copy has it cleared too, because rec
+// may have been derived from an outdated record.
 func (rec *Record) inheritDeletions(old *Record) *Record {
 	next := *rec
 	if next.DeletedIDs = nil; old == nil {
@@ -38,8 +39,8 @@ func (rec *Record) MarkDissolved() {
 	rec.DissolvedGroups = appendBounded(rec.DissolvedGroups, rec.Group)
 }
 
-// IsReplicaObsolete reports whether the replica that server has in the given Raft group is obsolete, because that group was
-// dissolved and the stream continued on another server.
+// IsReplicaObsolete reports whether the named server's replica in the given Raft group is obsolete. It is obsolete if
+// that group was dissolved and the stream continued on another server.
 func (rec *Record) IsReplicaObsolete(group, server string) bool {
 	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
 	return !kept && group != rec.Group && slices.Contains(rec.DissolvedGroups, group)

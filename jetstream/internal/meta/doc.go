@@ -4,7 +4,7 @@
 // The state is itself stored like a stream. Each assigned stream has one subject, and the last message on that
 // subject is its current record. The state therefore needs no file format, snapshot or catch-up mechanism of its own.
 //
-//	subject  ORDERS.SHOP            the stream, and its account
+//	subject  ORDERS.SHOP            the stream ORDERS in the account SHOP
 //	payload  a Record as JSON
 //
 // A deleted stream leaves a tombstone with its ID, so that a server that was offline removes exactly the stream with

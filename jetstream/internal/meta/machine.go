@@ -19,11 +19,11 @@ func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 	return err
 }
 
-// applyRecords calls do, which adds records to the store and passes each of them to seen. It applies the changes in
-// those records to sm.records, and returns the changes.
-func (sm *StateMachine) applyRecords(do func(seen func(*store.Record)) error) (list []change, err error) {
+// applyRecords calls the write function, which must add records to the store and pass each one to its onRecord
+// callback. applyRecords applies the changes in those records to sm.records, and returns the changes.
+func (sm *StateMachine) applyRecords(write func(onRecord func(*store.Record)) error) (list []change, err error) {
 	var bad error
-	err = do(func(r *store.Record) {
+	err = write(func(r *store.Record) {
 		c, err := parseChange(r)
 		if err != nil {
 			bad = err
@@ -63,8 +63,8 @@ func (sm *StateMachine) Committed(index uint64) error {
 // Lead is called when this server becomes the meta leader.
 func (sm *StateMachine) Lead(uint64) {
 	sm.leads = true
-	// Setting the limit removes no messages at this point, because every replica already has only one message per
-	// stream.
+	// Only the leader enforces the limit of one record per stream. Setting it removes nothing now, because the store
+	// already has only one message per stream.
 	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 

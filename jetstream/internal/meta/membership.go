@@ -8,15 +8,15 @@ import (
 // Membership is the meta group's record of a server name. [JC-37]
 type Membership struct {
 	Server string `json:"server"`
-	// Disk identifies the journal that the server used most recently. It distinguishes a replacement server from the
-	// removed server of the same name, and a renamed server from a new server.
+	// Disk identifies the journal that the server used most recently. A replacement server has the old name but a new
+	// Disk, whereas a renamed server has a new name but the old Disk.
 	Disk uint64 `json:"disk"`
 	// Removed is set if an operator has removed the server with this name and Disk from the cluster.
 	Removed bool `json:"removed,omitempty"`
 	// RenamedTo is the new name of the server that uses this Disk, or "" if the server has not been renamed.
 	RenamedTo string `json:"renamed_to,omitempty"`
-	// Place is the server's cluster, tags and limits as JSON, for assigning replicas to it while it is
-	// offline.
+	// Place holds the server's cluster, tags and limits as JSON, so that replicas can be assigned to the server while
+	// it is offline.
 	Place string `json:"place,omitempty"`
 }
 

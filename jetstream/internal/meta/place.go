@@ -16,7 +16,7 @@ type Server struct {
 	// UniqueTagPrefix is a tag prefix: no two replicas of a stream may be on servers that have the same tag with this
 	// prefix. It is "" if there is no such restriction.
 	UniqueTagPrefix string
-	// How many bytes of each storage type streams may still reserve on the server.
+	// FreeMemory and FreeDisk are the numbers of bytes that streams may still reserve on the server.
 	FreeMemory, FreeDisk int64
 	// Streams is the number of stream replicas on the server.
 	Streams int
@@ -25,8 +25,8 @@ type Server struct {
 	Offline bool
 	// TooManyGroups is set if the server has more replicated streams than max_ha_assets allows.
 	TooManyGroups bool
-	// DiskFull is set while the server refuses messages. It gets a replica only if there are too few others; see also
-	// PlacementRequest.NeedsSpace.
+	// DiskFull is set while the server refuses messages for lack of disk space. Such a server gets a replica only if
+	// there are too few other candidates; see also PlacementRequest.NeedsSpace.
 	DiskFull bool
 }
 
@@ -40,9 +40,9 @@ type PlacementRequest struct {
 	Cluster string
 	// CurrentServers lists the servers that already have a replica. They keep their replicas if possible.
 	CurrentServers []string
-	// PreferredServer is the one of those servers that should keep its replica, or "" if there is no preference.
+	// PreferredServer is the server in CurrentServers that is the first choice to keep its replica, or "" for none.
 	PreferredServer string
-	// NeedsSpace is set if a server with a full disk must not get a new replica, even if there is no other.
+	// NeedsSpace is set if a server with a full disk must not get a new replica, even if there is no other candidate.
 	NeedsSpace bool
 }
 
@@ -101,7 +101,7 @@ func compareBool(a, b bool) int {
 }
 
 // chooseServers chooses the servers for a stream's replicas within one cluster, or returns nil if the cluster has too
-// few suitable servers. It adds the reason for each rejected server to the parameter why.
+// few suitable servers. It records in the why argument the reason for rejecting each server.
 func chooseServers(servers []Server, cluster string, tags []string, r *PlacementRequest, why *placementFailure) (chosen []string) {
 	var fit []*Server
 	for i := range servers {
@@ -124,7 +124,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 	absent := 0
 	for _, s := range fit {
 		if s.Offline && !slices.Contains(r.CurrentServers, s.Name) {
-			if absent++; 2*absent >= r.Config.Replicas { // a majority must be online
+			if absent++; 2*absent >= r.Config.Replicas { // a majority of the replicas must be on servers that are online
 				why.add(serverOffline, "")
 				break
 			}
@@ -196,7 +196,7 @@ func (s *Server) hasTag(tag string) bool {
 	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 }
 
-// uniqueTag returns the server's first tag that starts with the UniqueTagPrefix prefix, in lower case.
+// uniqueTag returns, in lower case, the server's first tag that starts with UniqueTagPrefix.
 func (s *Server) uniqueTag() (tag string, ok bool) {
 	for _, t := range s.Tags {
 		if s.isUniqueTag(t) {
@@ -206,7 +206,7 @@ func (s *Server) uniqueTag() (tag string, ok bool) {
 	return "", false
 }
 
-// isUniqueTag reports whether a tag starts with the server's UniqueTagPrefix prefix.
+// isUniqueTag reports whether a tag starts with the server's UniqueTagPrefix, ignoring case.
 func (s *Server) isUniqueTag(tag string) bool {
 	return strings.HasPrefix(strings.ToLower(tag), strings.ToLower(s.UniqueTagPrefix))
 }

@@ -12,13 +12,13 @@ const noObstacle obstacle = 0
 
 // Each obstacle is one bit. They are declared in the order in which the error description lists them.
 const (
-	serverOffline obstacle = 1 << iota
-	serverExcluded
+	serverOffline  obstacle = 1 << iota
+	serverExcluded          // the server has NoNewReplicasTag
 	noStorage
 	tagNotUnique
 	tooManyGroups
 	tagMissing
-	tagUnwanted
+	tagUnwanted // the server has a tag that the placement excludes with "!tag"
 )
 
 var obstacleTexts = [...]string{

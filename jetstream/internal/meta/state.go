@@ -48,11 +48,12 @@ type Record struct {
 	// BootstrapServer is the server that has the stream's data when the group is created. Only that server may
 	// bootstrap the group.
 	BootstrapServer string `json:"holder,omitempty"`
-	// Forming is set until the group of a new stream can outlive its bootstrap server. Nothing is acknowledged
-	// before, not even the create, so the stream may be deleted if that server is lost. Put never sets it again.
+	// Forming is set until the Raft group of a new stream can survive the loss of its bootstrap server. While it is
+	// set, nothing is acknowledged, not even the create request, so the stream may be deleted if that server is lost.
+	// Once Forming is cleared, StateMachine.Put keeps it cleared.
 	Forming bool `json:"forming,omitempty"`
-	// Migrated is the position of the nats-server replica from which the group was bootstrapped, nil for other
-	// streams.
+	// Migrated is the log position of the nats-server replica from which the group was bootstrapped. It is nil if the
+	// stream was not migrated from a nats-server cluster.
 	Migrated *layout.Migrated `json:"former,omitempty"`
 	// FoundOnDiskAt is when the stream was assigned because a server found it on its disk. It is zero if the stream was
 	// created through this meta group.
@@ -68,12 +69,14 @@ type Record struct {
 	Precondition
 }
 
-// Precondition is what must hold of a name for a new stream to be assigned to it. It is set in the proposed record,
-// and is not stored.
+// Precondition holds the conditions that the meta leader checks before it assigns a new stream. They concern the
+// existing record with the same stream name. A Precondition is sent with the proposed record, but is not stored.
 type Precondition struct {
-	// TombstoneID is the ID of the name's tombstone when the stream was placed, "" if there was none. Nil accepts any.
+	// TombstoneID is the ID of the deleted stream that had this name when the new stream was placed, or "" if there was
+	// none. The assignment is refused if the name now has a different tombstone. A nil pointer skips the check.
 	TombstoneID *string `json:"follows,omitempty"`
-	// Recreates is the ID of the lost memory stream that the new stream replaces, which must still be assigned.
+	// Recreates is the ID of the lost memory stream that the new stream replaces. The lost stream must still be
+	// assigned.
 	Recreates string `json:"recreates,omitempty"`
 }
 
@@ -104,17 +107,19 @@ type StateMachine struct {
 	receiver    catchup.Receiver
 	records     map[Key]*Record // including tombstones
 
-	leads       bool
+	leads       bool       // this server is the meta leader
 	staged      []change   // the leader's changes that are not proposed yet
 	uncommitted []proposal // proposed, not committed yet
 	fatalErr    error      // a fatal error, which is returned when the next entry is applied or committed
 }
 
+// change is a new record for a stream.
 type change struct {
 	key    Key
 	record *Record
 }
 
+// proposal holds the changes that the leader has proposed in the Raft log entry at index.
 type proposal struct {
 	index   uint64
 	changes []change
@@ -184,7 +189,8 @@ func (sm *StateMachine) Get(k Key) *Record {
 	return nil
 }
 
-// IsDeleted reports whether the stream with the given ID was deleted. A stream's data may be removed only if it was.
+// IsDeleted reports whether the stream with the given ID was deleted. A server may remove a stream's data only if the
+// result is true.
 func (sm *StateMachine) IsDeleted(k Key, id string) bool {
 	rec := sm.records[k]
 	return rec != nil && rec.ID == id && !rec.Deleted.IsZero()

@@ -11,13 +11,14 @@ import (
 // taken over its name or subjects. Two conflicting streams cannot have existed at the same time, so the older of the
 // two must be the one that was deleted. [JC-98]
 
-// IsSupersededBy reports whether a conflicting stream with the given creation time supersedes the stream of rec. It does if
-// it is newer, and already existed when the stream of rec was found on a disk.
+// IsSupersededBy reports whether rec's stream is superseded by a conflicting stream with the given creation time. That
+// is the case if the conflicting stream was created after rec's stream, but before rec's stream was found on a disk.
 func (rec *Record) IsSupersededBy(created time.Time) bool {
 	return rec.Created.Before(created) && created.Before(rec.FoundOnDiskAt)
 }
 
-// Conflicts returns the streams of an account that have the name of c, or a subject in common with it.
+// Conflicts returns the streams of an account that have the same name as the configuration c, or a subject in common
+// with c.
 func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*Assignment) {
 	as.Each(account, func(name string, a *Assignment) bool {
 		if name == c.Name || a.StreamConfig.Overlap(c) {
@@ -28,9 +29,10 @@ func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*A
 	return list
 }
 
-// Predecessors returns the assigned streams that conflict with a stream that was found on a disk, which has the
-// configuration c and the given creation time. The result ok reports whether the found stream supersedes all of them.
-// A replicated stream is superseded only by a stream of the same name, never because of overlapping subjects.
+// Predecessors returns the assigned streams that a stream found on a disk supersedes. The found stream has the
+// configuration c and the given creation time. If it conflicts with a stream that it does not supersede, the results
+// are nil and false. A replicated stream is superseded only by a stream of the same name, never because of overlapping
+// subjects.
 func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
 	list = as.Conflicts(account, c)
 	for _, a := range list {
@@ -53,9 +55,9 @@ func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created
 	return false
 }
 
-// Withdraw unassigns a stream in favour of the newer stream whose ID is successor. The tombstone carries the
-// successor's ID rather than the stream's own, so the stream does not count as deleted and its data is kept. Only the
-// leader may call it.
-func (sm *StateMachine) Withdraw(k Key, successor string) error {
-	return sm.Put(k, &Record{ID: successor, Deleted: time.Now().UTC()})
+// Withdraw unassigns a stream in favour of a newer stream, which has the ID successorID. The tombstone carries
+// successorID rather than the withdrawn stream's own ID, so that stream does not count as deleted and its data is kept.
+// Only the leader may call Withdraw.
+func (sm *StateMachine) Withdraw(k Key, successorID string) error {
+	return sm.Put(k, &Record{ID: successorID, Deleted: time.Now().UTC()})
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A server that belonged to a nats-server cluster has replicas of streams that other servers have too, and perhaps of
-// streams that were deleted while it was offline. The replica to continue from is chosen once the servers have formed
-// a cluster again (see Regrouper). This file saves the information needed for that choice: the log position of each
-// replica, and which streams the cluster had.
+// A server that belonged to a nats-server cluster holds replicas of streams that other servers hold too. Some of these
+// streams may have been deleted while the server was offline. Once the servers have formed a cluster again, they choose
+// for each stream the replica to continue from (see Regrouper). The code in this file saves the information needed for
+// that choice: the log position of each replica, and which streams the cluster had.
 
 // natsMeta is the state of a nats-server cluster's meta group, as stored on one of its servers.
 type natsMeta struct {
@@ -74,10 +74,10 @@ func (imp *importer) openCluster(root fs.FS) error {
 	return err
 }
 
-// updateWaitingReplica handles a stream that was migrated earlier and whose replica may still be waiting for those of other
-// servers. If the original has changed, the waiting replica is removed. Otherwise, if Options.Alone names the stream,
-// the replica stops waiting. The result renew reports whether the stream must be migrated again: either the replica
-// was removed here, or the stream is to be served alone and has no replica.
+// updateWaitingReplica handles a stream that an earlier run has migrated, and whose replica may still be waiting for
+// the replicas of other servers. If the original has changed, the waiting replica is removed. If it is unchanged and
+// Options.Alone names the stream, the replica stops waiting. The renew result is true if the stream must be migrated
+// again: either its replica was just removed, or Options.Alone names it and this server has no replica.
 func (imp *importer) updateWaitingReplica(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
 	dir, there, err := imp.findStreamDir(ref)

@@ -16,8 +16,8 @@ import (
 // field that midge does not recognize may change the stream's behavior, so a stream with such a field is not migrated
 // unless the operator supplies a configuration.
 
-// decodeStoredConfig decodes a configuration that nats-server has stored. It returns an error for an unknown field, unless
-// the field's value is empty or zero.
+// decodeStoredConfig decodes a configuration that nats-server has stored. It returns an error for an unknown field,
+// unless the field's value is empty or zero.
 func decodeStoredConfig(text []byte, into any) error {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(text, &members); err != nil {
@@ -54,8 +54,8 @@ type storedStream struct {
 	Template string `json:"template_owner"`
 }
 
-// parseStreamConfig converts a stream configuration stored by nats-server to a midge configuration without replication. It
-// also returns the number of replicas in the stored configuration.
+// parseStreamConfig converts a stream configuration stored by nats-server to a midge configuration without replication.
+// It also returns the number of replicas in the stored configuration.
 func parseStreamConfig(text []byte, name string) (c *api.StreamConfig, replicas int, err error) {
 	var s storedStream
 	if err := decodeStoredConfig(text, &s); err != nil {
@@ -81,7 +81,7 @@ func parseStreamConfig(text []byte, name string) (c *api.StreamConfig, replicas 
 	if err := c.Prepare(&api.StreamEnv{Account: api.Unlimited, Origin: func(string) *api.StreamConfig { return nil }}, false); err != nil {
 		return nil, 0, err
 	}
-	// Prepare replaces a duplicate window of 0 by the default. Restore the original value.
+	// Prepare replaces a duplicate window of 0 with the default. Restore the original value.
 	c.Duplicates = window
 	return c, replicas, nil
 }

@@ -86,8 +86,8 @@ func (si *streamImport) consumerMeta(from *natsstore.Consumer, cfg *api.Consumer
 	return meta
 }
 
-// convertConsumerState returns the state with which a nats-server consumer continues in the stream s, and sets meta.Start and
-// meta.Resume to match. If state is nil, the consumer starts according to its deliver policy.
+// convertConsumerState returns the state with which a nats-server consumer continues in the stream s, and sets
+// meta.Start and meta.Resume to match. If state is nil, the consumer starts according to its deliver policy.
 func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
 	st, cfg := s.State(), meta.Config
 	meta.Start = max(cfg.OptStartSeq, 1)
@@ -101,8 +101,8 @@ func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layo
 		return *state
 	}
 	switch cfg.DeliverPolicy {
-	// Start at the first message after the consumer's creation, not at the current end of the stream.
 	case api.DeliverNew:
+		// Start at the first message after the consumer's creation, not at the current end of the stream.
 		meta.Start = max(s.SeqByTime(meta.Created.UnixNano()), 1)
 	case api.DeliverLast:
 		meta.Start = max(st.LastSeq, 1)
@@ -115,8 +115,9 @@ func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layo
 	return store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// restartFinalAckWait restarts the ack_wait of each pending message that has reached max_deliver. midge gives up on such
-// a message when its wait ends, whereas old releases of nats-server keep it pending.
+// restartFinalAckWait restarts the ack_wait of each pending message that has reached max_deliver. Old releases of
+// nats-server keep such a message pending, so clients can still acknowledge it. midge gives up on it when its ack_wait
+// ends, which without the restart could be at once.
 func restartFinalAckWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return

@@ -28,8 +28,9 @@ type checkpoint struct {
 	// compared with the copy.
 	Copied   int `json:"copied"`
 	Compared int `json:"compared"`
-	// Same counts the messages that are equal in the original and the copy. Missing holds the sequences of original
-	// messages that the copy lacks. A later block must mark each of these as deleted, or the comparison fails.
+	// Same counts the messages that are equal in the original and the copy. Missing holds the sequences of the messages
+	// that the original has but the copy lacks. A later block must mark each of these as deleted, or the comparison
+	// fails.
 	Same    uint64              `json:"same"`
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
 	Last    uint64              `json:"last"` // the last sequence that the copy must have
@@ -37,9 +38,8 @@ type checkpoint struct {
 	Damage  lossCounter         `json:"damage,omitzero"`
 }
 
-// checkpointInterval is how often the checkpoint is written. While the checkpoint lists more than
-// maxCheckpointMissing missing sequences it is not written, and a restart resumes the comparison from an older
-// checkpoint.
+// checkpointInterval is how often the checkpoint is written. The write is skipped while checkpoint.Missing has more
+// than maxCheckpointMissing sequences; a restart then resumes the comparison from an older checkpoint.
 const (
 	checkpointInterval   = 5 * time.Second
 	maxCheckpointMissing = 100_000
@@ -59,16 +59,16 @@ type streamImport struct {
 	store          *file.Store
 	checkpoint     checkpoint
 	checkpointedAt time.Time
-	resumed        bool           // the copy was resumed from the checkpoint of an earlier attempt
-	recs           []store.Record // messages of the current block that are not stored yet
-	deletedSeqs    []uint64
-	finalState     store.State
-	migrated       *layout.Migrated // nil if the stream need not wait for replicas on other servers
+	resumed        bool             // the copy was resumed from the checkpoint of an earlier attempt
+	recs           []store.Record   // messages of the current block that are not stored yet
+	deletedSeqs    []uint64         // sequences that the current block marks as deleted
+	finalState     store.State      // state of the finished copy's store
+	migrated       *layout.Migrated // the replica's log position; nil if it need not wait for other replicas
 }
 
 // openStore opens the copy's store. It sets no limits, so that the copy keeps every message of the original until the
-// stream is served. The store is opened as a mirror's, so that recovery skips no sequences and the messages that a
-// crash has cut from the end can be stored again.
+// stream is served. It sets the Mirror option, with which recovery skips no sequences. If a crash loses the newest
+// messages, they can then be stored again under the same sequences.
 func (si *streamImport) openStore() error {
 	o := &si.imp.Options
 	s, err := file.Open(file.Options{
@@ -141,8 +141,8 @@ func (si *streamImport) copyContents() error {
 	if err != nil {
 		return err
 	}
-	// Skip the sequences of lost messages at the end. In a cluster this is left to applyLogTail, because the stream's
-	// Raft log may still have those messages.
+	// If damage has destroyed the original's last messages, skip their sequences. In a cluster this is left to
+	// applyLogTail, because the stream's Raft log may still have those messages.
 	if si.imp.cluster == nil {
 		si.checkpoint.Last = max(si.checkpoint.Last, si.checkpoint.Damage.Last)
 	}
@@ -155,12 +155,12 @@ func (si *streamImport) copyContents() error {
 	return si.writeCheckpoint()
 }
 
-// skipThrough advances the copy's last sequence to last, unless it is already that high.
-func (si *streamImport) skipThrough(last uint64) error {
-	if last <= si.store.State().LastSeq {
+// skipThrough raises the copy's last sequence to lastSeq. It does nothing if the sequence is already that high.
+func (si *streamImport) skipThrough(lastSeq uint64) error {
+	if lastSeq <= si.store.State().LastSeq {
 		return nil
 	}
-	return si.store.Skip(last + 1)
+	return si.store.Skip(lastSeq + 1)
 }
 
 // withTTL returns m with its TTL set from its Nats-TTL header, if the stream allows message TTLs.
@@ -192,8 +192,8 @@ func (si *streamImport) storeBlock() error {
 	return si.store.Commit(0)
 }
 
-// reportAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to stop,
-// it writes the checkpoint and returns errStopped.
+// reportAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to
+// stop, it writes the checkpoint and returns errStopped.
 func (si *streamImport) reportAndCheckpoint() error {
 	si.imp.showProgress(si.original, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.original.Blocks(), 1))
 	stopped := si.imp.isStopRequested()

@@ -2,8 +2,8 @@ package migrate
 
 // lossCounter counts the messages that were lost to damage in the original's blocks. The blocks must be read in order.
 type lossCounter struct {
-	// Missing counts the sequences that were skipped between the intact messages on either side of each damaged
-	// range.
+	// Missing counts the sequences that are lost in damaged ranges. A range is counted once an intact message follows
+	// it.
 	Missing uint64 `json:"missing,omitempty"`
 	// Last is the highest sequence that is known to be lost.
 	Last uint64 `json:"last,omitempty"`
@@ -21,5 +21,7 @@ func (d *lossCounter) recordIntact(seq uint64) {
 	d.LastIntact, d.Open = seq, false
 }
 
-// countMissing returns how many messages are missing from a copy that ends at sequence last.
-func (d *lossCounter) countMissing(last uint64) uint64 { return d.Missing + max(d.Last, last) - last }
+// countMissing returns how many messages are missing from a copy that ends at lastSeq.
+func (d *lossCounter) countMissing(lastSeq uint64) uint64 {
+	return d.Missing + max(d.Last, lastSeq) - lastSeq
+}

@@ -6,11 +6,11 @@
 //
 // A replica migrated from a nats-server cluster is not served right away: another replica may have more messages, and
 // the stream may have been deleted while this server was offline. The replica waits, and its server's Regrouper
-// reports its log position to the meta leader. The leader chooses a replica as soon as it has reports of
+// reports its log position to the meta leader. The leader chooses a replica as soon as it has both:
 //
-//   - the meta state of a majority of the nats-server cluster: the newest state determines which streams
-//     exist, and
-//   - a majority of the replicas that the stream had: one of them has every committed entry.
+//   - the meta state from a majority of the nats-server cluster's servers. The newest state determines which streams
+//     exist.
+//   - the log positions of a majority of the replicas that the stream had. One of them has every committed entry.
 //
 // The replica with the newest Raft log bootstraps the stream's Raft group, which creates new replicas on the other
 // servers. If that replica has lost messages, the replica with the most messages is chosen instead. Each other server

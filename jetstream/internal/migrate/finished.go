@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// consumerProgress holds the filters and the state of one migrated consumer, to determine which messages the consumer still
-// needs.
+// consumerProgress holds the filters and the state of one migrated consumer, to determine which messages the consumer
+// still needs.
 type consumerProgress struct {
 	filters []string // empty if the consumer has no filter
 	state   *store.ConsumerState
-	// deliversOnce is set if max_deliver is 1. A message that has used up its deliveries then cannot be told from an
-	// acknowledged one.
+	// deliversOnce is set if max_deliver is 1. The state of such a consumer does not distinguish an acknowledged
+	// message from one that has reached max_deliver.
 	deliversOnce bool
 }
 
@@ -34,9 +34,9 @@ func (r *consumerProgress) hasAcked(m *store.Record) bool {
 	return !pending && !gaveUp
 }
 
-// loadConsumerProgress returns the stream's consumers, and the highest stream sequence that any of them has delivered. It
-// returns no consumers if any consumer could not be migrated, because the messages which that consumer needs are
-// unknown.
+// loadConsumerProgress returns the progress of the stream's consumers, and the highest stream sequence that any of them
+// has delivered. If any consumer could not be migrated, it returns an empty list, because it cannot know which messages
+// that consumer needs.
 func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last uint64, err error) {
 	for i := range si.original.Consumers {
 		from := &si.original.Consumers[i]
@@ -57,9 +57,9 @@ func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last ui
 	return list, last, nil
 }
 
-// eachFullyAcked calls do for each message that matches at least one consumer and has been acknowledged by all
+// eachFullyAcked calls fn for each message that matches at least one consumer and has been acknowledged by all
 // consumers that it matches.
-func (si *streamImport) eachFullyAcked(do func(seq uint64) error) error {
+func (si *streamImport) eachFullyAcked(fn func(seq uint64) error) error {
 	readers, last, err := si.loadConsumerProgress()
 	if err != nil || len(readers) == 0 {
 		return err
@@ -72,7 +72,7 @@ func (si *streamImport) eachFullyAcked(do func(seq uint64) error) error {
 			return nil //nolint:nilerr // no more messages: the comparison has read them all
 		}
 		if slices.ContainsFunc(readers, wants) && !slices.ContainsFunc(readers, needs) {
-			if err := do(seq); err != nil {
+			if err := fn(seq); err != nil {
 				return err
 			}
 		}
@@ -81,9 +81,9 @@ func (si *streamImport) eachFullyAcked(do func(seq uint64) error) error {
 }
 
 // handleReappearedMessages looks for messages that are in an interest or work queue stream although all consumers have
-// acknowledged them. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a
-// crash. They are treated as that server treats them at startup: they are removed from an interest stream, and left
-// in a work queue. In both cases a note is added.
+// acknowledged them. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a crash.
+// Like nats-server at startup, this method removes them from an interest stream and leaves them in a work queue. In
+// both cases it adds a note for the operator.
 func (si *streamImport) handleReappearedMessages() error {
 	if si.config.Retention == api.LimitsRetention {
 		return nil

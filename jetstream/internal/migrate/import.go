@@ -49,15 +49,16 @@ type Options struct {
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
 
-	// DryRun reads everything and writes nothing.
+	// DryRun makes Import read everything but write nothing.
 	DryRun bool
 	// Configs maps stream names to JSON configurations that replace the stored ones. It is meant for streams whose
 	// stored configuration cannot be read or used.
 	Configs map[string][]byte
-	// Again names already migrated streams to migrate once more. They must have been deleted from midge.
+	// Again lists the names of streams to migrate a second time. Their earlier copies must have been deleted from
+	// midge.
 	Again []string
-	// Alone names streams of a nats-server cluster whose local replica is to be served without waiting for the other
-	// replicas. It also applies to streams that were migrated earlier.
+	// Alone lists the names of streams of a nats-server cluster that are to be served from the local replica, without
+	// waiting for the other replicas. It applies even to streams that an earlier run has migrated.
 	Alone []string
 	// Closing Stop interrupts the migration after the current message block. The next call of Import resumes from
 	// there.
@@ -92,8 +93,8 @@ type importer struct {
 	configsByAccount map[string][]*api.StreamConfig // configurations of midge's existing streams, by account
 	cluster          *natsstore.Cluster             // the nats-server cluster that the server belonged to, or nil
 
-	streamNumber, numStreams int // streamNumber of the current stream, from 1, and the number of streams
-	percent                  int
+	streamNumber, numStreams int   // the stream being migrated is number streamNumber (from 1) of numStreams
+	percent                  int   // the progress last reported for the current stream, or -1
 	plannedBytes             int64 // disk space in bytes that the streams of a dry run would have used so far
 }
 
@@ -157,9 +158,9 @@ func Import(o Options) (list []Result, err error) {
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns the directory in which nats-server stores its accounts, as a file system and as a path.
-// nats-server appends "jetstream" to a store_dir that does not already end in it. The result root is nil if there is
-// nowhere to look for originals, and dir is "" if root is not a directory on the disk.
+// originals returns the directory in which nats-server stores its accounts, as a file system and as a path. nats-server
+// appends "jetstream" to a store_dir that does not already end in it. The file system is nil if there is nowhere to
+// look for originals. The path is "" if the file system is not a directory on the disk.
 func (o *Options) originals() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
@@ -315,14 +316,13 @@ func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, r
 	return cfg, replicas, nil
 }
 
-// checkSpace returns an error if the disk lacks the space for the remaining blocks of s. The parameter copied is the
-// number of blocks that are already copied.
-func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
+// checkSpace returns an error if the disk lacks the space for the blocks of s that remain after the first copiedBlocks.
+func (imp *importer) checkSpace(s *natsstore.Stream, copiedBlocks int) error {
 	if imp.Free == nil {
 		return nil
 	}
 	blocks := int64(max(s.Blocks(), 1))
-	need := s.Bytes / blocks * (blocks - min(int64(copied), blocks)) / 10 * 11
+	need := s.Bytes / blocks * (blocks - min(int64(copiedBlocks), blocks)) / 10 * 11
 	if free := imp.Free(imp.Dir) - imp.plannedBytes; need > free {
 		const mib = 1 << 20
 		return fmt.Errorf("the disk has no space for a copy: it needs %.1f MiB, and %.1f MiB are left", float64(need)/mib, float64(max(free, 0))/mib)

@@ -74,8 +74,9 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 	return err
 }
 
-// storeLoggedMessage stores a message from the Raft log, unless nats-server would have rejected it on applying the entry.
-// For the parameter checked, see natsstore.Change.Checked.
+// storeLoggedMessage stores a message from the Raft log, unless nats-server would have rejected it on applying the
+// entry. The checked argument is true if the nats-server leader checked m before logging it; see
+// natsstore.Change.Checked.
 func (si *streamImport) storeLoggedMessage(m *store.Record, checked bool) error {
 	if !si.isSourced(m) && (!si.meetsExpectations(m, checked) || si.isFull(m, checked)) {
 		return nil
@@ -95,9 +96,9 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// repeatLastRollup repeats the rollup or schedule purge of the last message in the blocks. nats-server writes the
-// tombstones of such a purge after the message, so a crash may have cut them off. A sourced message is skipped,
-// because it may have been stored before the stream allowed rollups.
+// repeatLastRollup repeats the purge that the last message in the blocks caused, if that message is a rollup or ends a
+// schedule. nats-server writes the purge's tombstones after the message, so a crash may have lost them. A sourced
+// message is skipped, because it may have been stored before the stream allowed rollups.
 func (si *streamImport) repeatLastRollup() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
@@ -134,8 +135,9 @@ func (si *streamImport) purgeReplaced(m *store.Record) error {
 }
 
 // meetsExpectations reports whether m satisfies the Nats-Expected headers that nats-server had not checked before it
-// wrote m to the Raft log. An expected subject sequence is not checked if the message names a different subject for
-// it, because releases that do not support that header may have checked nothing.
+// wrote m to the Raft log. It ignores the expected subject sequence if m has a
+// Nats-Expected-Last-Subject-Sequence-Subject header, because releases that do not support that header may have stored
+// m without any check.
 func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 	var h headers.Publish
 	h.Parse(m.Header)
@@ -147,9 +149,9 @@ func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 		(checked || h.ExpectedLastSubjectSeqSubject != nil || holds(h.ExpectedLastSubjectSeq, si.store.SubjectState(string(m.Subject)).Last))
 }
 
-// isFull reports whether a stream with the discard policy "new" has no space for m. If the leader checked m before
-// logging it, and messages may have been removed without a log entry (by acknowledgement, expiry or a per-subject
-// limit), m is assumed to have fit.
+// isFull reports whether a stream with the discard policy "new" has no space for m. The copy may still hold messages
+// that nats-server removed without a log entry (by acknowledgement, expiry or a per-subject limit). If the stream
+// allows such removals and the leader checked m before logging it, isFull therefore assumes that m fits.
 func (si *streamImport) isFull(m *store.Record, checked bool) bool {
 	cfg, st := si.config, si.store.State()
 	removes := cfg.Retention != api.LimitsRetention || cfg.AllowMsgTTL || cfg.MaxAge > 0 || cfg.MaxMsgsPerSubject > 0

@@ -34,7 +34,8 @@ func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 	return layout.StreamID(stream.Account, stream.Name+" "+name, created)
 }
 
-// Consumers reads the consumers of a stream of a nats-server cluster from the nats-server files on this server.
+// Consumers returns the consumers of a stream that belonged to a nats-server cluster. It reads them from the
+// nats-server files on this server.
 func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err error) {
 	root, _ := s.options.originals()
 	if root == nil {
@@ -70,9 +71,9 @@ func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err er
 
 var errNoOriginals = errors.New("the files of the nats-server are gone")
 
-// SetConsumers updates the consumers of the migrated replica in dir, which must not be open. It removes the consumers
-// named in deleted, and adds or overwrites the consumers in list.
-func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deleted []string) error {
+// SetConsumers updates the consumers of the migrated replica in dir. The replica must not be open. SetConsumers removes
+// the consumers whose names are in deletedNames, and adds or overwrites the consumers in list.
+func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deletedNames []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {
 		c := natsstore.Consumer{Name: x.Name, Config: x.Config, Created: x.Created}
@@ -88,7 +89,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	if err := si.openStore(); err != nil {
 		return err
 	}
-	err := si.setConsumers(deleted)
+	err := si.setConsumers(deletedNames)
 	if err == nil {
 		// Discard the notes about the consumers, which were already logged during the migration.
 		from.Notes = nil

@@ -63,19 +63,19 @@ func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	return err == nil && rec != nil
 }
 
-// checkAlreadyMigrated reports whether an earlier run has already migrated the stream, and if so updates r. It returns errStreamExists
-// if midge has a different stream with that name. The parameter original is the original's current fingerprint.
-func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, original string, r *Result) (bool, error) {
+// checkAlreadyMigrated reports whether an earlier run has already migrated the stream, and if so updates r. It returns
+// errStreamExists if midge has a different stream with that name. fingerprint is the original's current fingerprint.
+func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string, r *Result) (bool, error) {
 	rec, _, err := imp.findRecord(ref)
 	if err != nil {
 		return false, err
 	}
 	again := slices.Contains(imp.Again, ref.Name)
 	if rec != nil && !again {
-		if renew, err := imp.updateWaitingReplica(ref, rec.Original != original); renew || err != nil {
+		if renew, err := imp.updateWaitingReplica(ref, rec.Original != fingerprint); renew || err != nil {
 			return false, err
 		}
-		if rec.Original != original {
+		if rec.Original != fingerprint {
 			r.Notes = append(r.Notes, imp.describeChange(ref.Name, rec.Time))
 		}
 		r.Before = true
@@ -90,7 +90,7 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, original string, r 
 	}
 	// The stream was migrated, but a crash occurred before its import record was written.
 	r.Before = true
-	return true, imp.saveRecord(ref, original)
+	return true, imp.saveRecord(ref, fingerprint)
 }
 
 // describeChange returns the note for a stream whose original has changed since it was migrated.
@@ -98,8 +98,8 @@ func (imp *importer) describeChange(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge migrated it on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" migrates it again", taken.Format(time.DateTime), imp.Dir, stream)
 }
 
-// findStreamDir returns the directory of midge's stream with the name in ref, or an unused directory name if there is no
-// such stream. The result taken reports whether the stream exists.
+// findStreamDir returns the directory of midge's stream with the name in ref, and true. If there is no such stream, it
+// returns an unused directory name and false.
 func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, err error) {
 	parent := imp.accountDir(ref.Account)
 	for i := range layout.MaxCandidates {

@@ -29,16 +29,17 @@ type RegroupOptions struct {
 	State   func() *cluster.State
 	Streams *meta.Assignments
 	RPC     *rpc.Endpoint
-	// Bootstrap starts a stream, and its Raft group if it is replicated, from a migrated replica on this server.
+	// Bootstrap starts a stream from a migrated replica on this server. If the stream is replicated, it also creates
+	// the stream's Raft group.
 	Bootstrap func(b *BootstrapOrder) error
 	// Consumers returns a stream's consumers as stored in the nats-server files on this server.
 	Consumers func(account, stream string) ([]NATSConsumer, error)
 	// Reconcile reconciles this server's replica of a stream with its assignment.
 	Reconcile func(k meta.Key)
-	// Ready reports whether HoldBack has been called for all streams on the disk.
+	// Ready reports whether this server has finished loading its streams, so that HoldBack has seen all of them.
 	Ready func() bool
-	// HasReplicaUpTo reports whether this server's new replica of a stream is complete at least up to the sequence last.
-	HasReplicaUpTo func(k meta.Key, last uint64) bool
+	// HasReplicaUpTo reports whether this server's new replica of a stream is complete at least up to lastSeq.
+	HasReplicaUpTo func(k meta.Key, lastSeq uint64) bool
 }
 
 // Regrouper reassembles, together with the other servers, the streams of a nats-server cluster from their
@@ -51,8 +52,8 @@ type Regrouper struct {
 	waiting            map[meta.Key]*MigratedReplica
 	quarantined        []*MigratedReplica
 	loggedUnservedDirs map[string]bool // directories that logUnserved has logged
-	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It is
-	// nil except on the meta leader, once the leader has collected the offers of all servers.
+	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It
+	// is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
 	awaitedStreams map[meta.Key]awaitedStream
 
 	// These fields are used only by Run, and only on the meta leader.
@@ -74,8 +75,8 @@ func NewRegrouper(opt RegroupOptions) *Regrouper {
 	return p
 }
 
-// HoldBack reports whether a stream on disk must not be served, because it is a migrated replica that is waiting for
-// the other replicas or has been quarantined. If so, the Regrouper starts tracking the replica.
+// HoldBack reports whether a stream on disk must not be served. That is the case for a migrated replica that is waiting
+// for the other replicas or has been quarantined. The Regrouper starts tracking each replica that it holds back.
 func (p *Regrouper) HoldBack(account, dir string, m *layout.StreamFileMeta) bool {
 	if m.Migrated == nil {
 		return false
@@ -152,8 +153,9 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	return ok && a.id != id
 }
 
-// HasWaiting reports whether this server has a waiting replica of the stream. If that replica is the chosen one, Run
-// bootstraps the stream from it, even if an earlier attempt failed after the stream was assigned.
+// HasWaiting reports whether this server has a migrated replica of the stream that is still waiting to be served or
+// replaced. If the meta leader chooses that replica, Run bootstraps the stream from it, and retries if an attempt fails
+// after the stream was assigned.
 func (p *Regrouper) HasWaiting(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -245,8 +247,8 @@ func (p *Regrouper) logUnserved(c *MigratedReplica, why string) {
 	}
 }
 
-// removeReplaced removes each quarantined replica once this server's new replica of the stream has all of its
-// messages.
+// removeReplaced removes each quarantined replica once its replacement on this server has all the messages that the
+// quarantined replica has.
 func (p *Regrouper) removeReplaced() {
 	p.mu.Lock()
 	list := slices.Clone(p.quarantined)
@@ -287,7 +289,8 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 // regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
 // offer, which lists its waiting replicas.
 type regroupRequest struct {
-	// Assigned lists stream and consumer IDs. The server responds with the IDs among them that are in its natsMeta.
+	// Assigned lists stream and consumer IDs. The server responds with those that still existed in the nats-server
+	// cluster, according to its natsMeta.
 	Assigned []string `json:"listed,omitempty"`
 	// Consumers identifies a stream. The server responds with the stream's consumers from its nats-server files.
 	Consumers *MigratedReplica `json:"consumers,omitempty"`

@@ -24,10 +24,9 @@ type replicaConsumers struct {
 	List  []NATSConsumer `json:"list,omitempty"`
 }
 
-// planBootstrap builds the BootstrapOrder for the choice c. It collects the stream's consumers from all of the
-// stream's servers to find the newest version of each. The parameter newest names the server with the newest
-// natsMeta.
-func (p *Regrouper) planBootstrap(c *replicaChoice, newest string) (*BootstrapOrder, error) {
+// planBootstrap builds the BootstrapOrder for the chosen replica c. It collects the stream's consumers from all of the
+// stream's servers to find the newest version of each. newestServer is the server with the newest natsMeta.
+func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapOrder, error) {
 	b := &BootstrapOrder{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil
@@ -52,7 +51,7 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newest string) (*BootstrapOr
 	if !own.Known || len(ids) == 0 {
 		return b, nil
 	}
-	assigned, err := p.findAssigned(newest, ids)
+	assigned, err := p.findAssigned(newestServer, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +62,10 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newest string) (*BootstrapOr
 	return b, nil
 }
 
-// compareConsumers merges the consumers of the chosen replica (own) with those of the other replicas (others). It
-// returns the newest version of each consumer whose ID is in assigned, preferring the version in own in a tie, and
-// the names of the consumers in own that are not assigned. The result same reports whether own is already up to date.
+// compareConsumers merges the consumers of the chosen replica (own) with those of the other replicas (others). The
+// assigned map holds the IDs of the consumers that still exist. compareConsumers returns the newest version of each of
+// these; in a tie the chosen replica wins. It also returns the names of the chosen replica's consumers that no longer
+// exist, and whether that replica is already up to date.
 func compareConsumers(own, others []NATSConsumer, assigned map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
 	for _, x := range own {
 		if assigned[x.ID] {

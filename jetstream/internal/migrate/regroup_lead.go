@@ -15,8 +15,8 @@ const (
 	// maxBootstraps limits the number of streams that one call of planStreams bootstraps.
 	maxBootstraps = 200
 	// gracePeriod is how long a stream waits for its remaining replicas even though a majority of them is present.
-	// Servers that are started together do not become ready at the same time, and a consumer with a single replica
-	// may exist only on a late server.
+	// Servers that are started together do not become ready at the same time, and a consumer with a single replica may
+	// exist only on a server that is still starting.
 	gracePeriod = 10 * time.Second
 	// waitLogDelay is how long replicas may wait before the reason is logged. waitLogInterval is the interval at which
 	// that log message is repeated.
@@ -24,8 +24,8 @@ const (
 	waitLogInterval = 5 * time.Minute
 )
 
-// planStreams bootstraps each waiting stream for which a majority of its replicas has been reported, and has the
-// replicas of deleted streams quarantined. It runs on the meta leader.
+// planStreams bootstraps each waiting stream once a majority of its replicas has been reported. It also orders servers
+// to quarantine their replicas of deleted streams. It runs on the meta leader.
 func (p *Regrouper) planStreams(st *cluster.State) {
 	if !anyServerHasWaiting(st) {
 		p.setAwaited(map[meta.Key]awaitedStream{})
@@ -94,8 +94,8 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaitedStream) {
 	}
 }
 
-// collectOffers requests the offers of all servers. The result whole reports whether every server has responded with
-// a complete offer.
+// collectOffers asks all servers for their waiting replicas. The boolean result is true if every server has responded
+// and has finished loading its streams.
 func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole bool) {
 	var mu sync.Mutex
 	own := p.serveRequest(&regroupRequest{}).(replicaOffer)
@@ -113,8 +113,8 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole
 	return list, whole
 }
 
-// findAssigned returns the subset of the stream and consumer IDs in ids that are in the named server's natsMeta. If
-// server is "", which means that no server has a natsMeta, it returns all IDs.
+// findAssigned returns which of the given stream and consumer IDs still existed in the nats-server cluster, according
+// to the named server's natsMeta. An empty server name means that no server has a natsMeta; all IDs are then returned.
 func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{Assigned: slices.Clone(ids)}
@@ -130,16 +130,16 @@ func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, 
 	return has, nil
 }
 
-// bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. The parameter newest names
-// the server with the newest natsMeta.
-func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newest string) {
+// bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. newestServer is the server
+// with the newest natsMeta.
+func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newestServer string) {
 	begun := 0
 	for _, c := range streams {
 		if !assigned[c.ID] || c.missing > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {
 			continue
 		}
 		begun++
-		b, err := p.planBootstrap(c, newest)
+		b, err := p.planBootstrap(c, newestServer)
 		if err != nil {
 			p.opt.Log.Debugf("JetStream stream '%s > %s' cannot start yet: %v", c.Account, c.Stream, err)
 			continue

@@ -24,7 +24,8 @@ func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, S
 // countIntact returns the replica's last sequence minus the number of messages that it has lost to damage.
 func (c *MigratedReplica) countIntact() uint64 { return c.Last - min(c.Missing, c.Last) }
 
-// replicaOffer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its natsMeta.
+// replicaOffer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its
+// natsMeta.
 type replicaOffer struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
@@ -40,9 +41,9 @@ func (o *replicaOffer) compareMeta(x *replicaOffer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestMeta returns the server with the newest natsMeta among the offers. The result missing is the number of
-// further servers that must report a natsMeta to make a majority of the nats-server cluster, which guarantees that
-// there is no newer state. If no offer has a natsMeta, newestMeta returns "" and 0.
+// newestMeta returns the server with the newest natsMeta among the offers. Only reports from a majority of the
+// nats-server cluster guarantee that there is no newer state, so newestMeta also returns how many more servers must
+// report a natsMeta. If no offer has a natsMeta, it returns "" and 0.
 func newestMeta(offers []replicaOffer) (server string, missing int) {
 	var best replicaOffer
 	states := 0
@@ -90,7 +91,7 @@ func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 			// stream configuration.
 			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.replicaOffer), cmp.Compare(a.Server, b.Server))
 		})
-		// The replica with the newest log has lost messages, so prefer the replica that has kept the most.
+		// If the replica with the newest log has lost messages, prefer the replica that has the most intact messages.
 		if list[0].Missing > 0 {
 			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countIntact(), a.countIntact()) })
 		}

@@ -20,19 +20,20 @@ import (
 
 // Limits checks a restore against the limits of the account and the server that the stream is restored into.
 type Limits interface {
-	// AdmitBytes returns an error if there is no space for size more bytes, which may be negative.
+	// AdmitBytes returns an error if the storage limits do not allow size more bytes. A negative size lets the usage
+	// exceed the limits by that many bytes.
 	AdmitBytes(size int64) error
 	// PrepareConsumer fills in a consumer's defaults. It returns an error if a create request would reject the
-	// configuration, or if the limits do not allow another consumer. The parameter others is the number of consumers
-	// that the stream already has.
-	PrepareConsumer(cfg *api.ConsumerConfig, others int) error
+	// configuration, or if the limits do not allow another consumer. numConsumers is the number of consumers that the
+	// stream already has.
+	PrepareConsumer(cfg *api.ConsumerConfig, numConsumers int) error
 	// AdmitConsumer returns an error if a consumer that has passed PrepareConsumer cannot be added to the stream's
 	// existing consumers.
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
-// maxTarExcessBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read. Such a
-// backup contains deleted messages, which can be identified and removed only after all messages have been read.
+// maxTarExcessBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read.
+// Such a backup contains deleted messages, which can be identified and removed only after all messages have been read.
 const maxTarExcessBytes = 16 << 20
 
 // minMessageBytes is a lower bound for the accounted size of a stored message.
@@ -103,11 +104,11 @@ func (r *restore) queueConsumer(c *backup.Consumer) error {
 	return nil
 }
 
-// finishRestore applies the stream's limits, adds the consumers and source positions, and commits the result. last is
-// the last sequence of the archived stream.
-func (r *restore) finishRestore(last uint64) error {
+// finishRestore applies the stream's limits, adds the consumers and source positions, and commits the result. lastSeq
+// is the last sequence of the archived stream.
+func (r *restore) finishRestore(lastSeq uint64) error {
 	s := r.stream
-	if err := s.EndRestore(last); err != nil {
+	if err := s.EndRestore(lastSeq); err != nil {
 		return err
 	}
 	if err := r.checkDiscardNew(); err != nil {

@@ -11,13 +11,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sourcePositions holds, for each source of a stream, the last origin sequence that was sourced. A key consists of
-// the origin's name, the filters and the destinations, as they appear in the Nats-Stream-Source header.
+// sourcePositions holds, for each source of a stream, the sequence in the origin of the last message that was sourced.
+// A key consists of the origin's name, the subject filters and the destinations of the subject transforms, as they
+// appear in the Nats-Stream-Source header.
 type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
-	Seq  uint64 `json:"seq"`
-	From uint64 `json:"from"` // local sequence at which Seq was recorded; earlier messages do not override it
+	Seq  uint64 `json:"seq"`  // sequence in the origin stream
+	From uint64 `json:"from"` // sequence in this stream at which Seq was recorded; earlier messages are ignored
 }
 
 // Limits on the number of source positions and on the total size of their keys, which come from message headers.

@@ -91,8 +91,8 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	return !stopped
 }
 
-// watchOriginals first waits for firstCheckDelay and doubles the wait after each check. It ends when the wait reaches
-// maxCheckDelay.
+// firstCheckDelay is how long watchOriginals waits before its first check. The delay doubles after each check, and the
+// checks end when it reaches maxCheckDelay.
 const (
 	firstCheckDelay = 15 * time.Second
 	maxCheckDelay   = time.Hour

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// findProcessUsing returns a description of another process that is using nats-server's streams in dir, or "" if it finds none.
-// On Linux it finds even an idle nats-server, provided that this process may inspect it. On Linux and Windows it also
-// finds files that another process on this host has open. On macOS it can detect neither.
+// findProcessUsing returns a description of another process that is using nats-server's streams in dir, or "" if it
+// finds none. On Linux it finds even an idle nats-server, provided that this process may inspect it. On Linux and
+// Windows it also finds files that another process on this host has open. On macOS it can detect neither.
 func findProcessUsing(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := findProcessWithOpenFiles(dir); name != "" {
 		return name
@@ -31,8 +31,8 @@ func findProcessUsing(dir string, root fs.FS, refs []natsstore.Ref) string {
 	return ""
 }
 
-// findProcessWithOpenFiles returns a description of another process that has a stream file below dir open, or "" if /proc shows
-// none.
+// findProcessWithOpenFiles returns a description of another process that has a stream file below dir open, or "" if
+// /proc shows none.
 func findProcessWithOpenFiles(dir string) string {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
