@@ -14,8 +14,8 @@ import (
 
 // A replica that needs entries which the leader has compacted gets a snapshot instead. etcd/raft decides when that is
 // necessary, but its MsgSnap carries no data here: the message only prompts the replica to request the snapshot, part
-// by part and at its own pace. Once the replica has installed all parts, it passes its local etcd/raft node a
-// snapshot message with the snapshot's index.
+// by part and at its own pace. Once the replica has installed all parts, it builds a MsgSnap with the snapshot's index
+// and passes it to its own etcd/raft node.
 
 const (
 	// maxCatchUps is the maximum number of groups on a server that fetch a snapshot at the same time.
@@ -33,14 +33,14 @@ type catchUp struct {
 
 	deferredLeader uint64 // the leader whose MsgSnap was deferred because of maxCatchUps, or 0
 	fetching       bool
-	attempts       int    // how many transfers this replica has started
-	from           uint64 // the member that serves the snapshot
-	lastRequest    uint64 // the number of the last request
-	lastResponse   uint64 // the number of the last request that got a response
-	nextRequest    []byte
-	waitedTicks    int // ticks since the last request
-	position       journal.Mark
-	members        members
+	attempts       int          // how many transfers this replica has started
+	from           uint64       // the member that serves the snapshot
+	lastRequest    uint64       // the number of the last request
+	lastResponse   uint64       // the number of the last request that got a response
+	nextRequest    []byte       // the state machine's request for the next part; nil for the first part
+	waitedTicks    int          // ticks since the last request
+	position       journal.Mark // the index and term of the snapshot; zero until the first part arrives
+	members        members      // the group's membership at the snapshot's index
 	// done is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
 	done bool
 }
@@ -50,7 +50,7 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	if m.GetTerm() < g.node.BasicStatus().GetTerm() {
 		return
 	}
-	g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: m.From, To: m.To, Term: m.Term}) // acknowledge the sender as leader
+	g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: m.From, To: m.To, Term: m.Term}) // accept the sender as leader
 	first := m.GetIndex()
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
@@ -115,8 +115,8 @@ func (g *Group) chooseSnapshotSource() uint64 {
 	return from
 }
 
-// requestSnapshot starts a snapshot transfer. Every second attempt is sent to a follower, because a busy leader may
-// always have uncommitted entries applied to its state machine, and cannot take a snapshot while it does.
+// requestSnapshot starts a snapshot transfer. Attempts alternate between the leader and a follower, because a leader
+// cannot take a snapshot while it has uncommitted entries, and a busy leader may always have some.
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
 	if c.attempts++; c.attempts%2 == 0 {
@@ -126,7 +126,8 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	g.requestNextPart(p)
 }
 
-// findOtherMember returns another member that has a complete replica, or the given member if there is none.
+// findOtherMember returns the peer and ID of another reachable voter that can serve a snapshot. If there is none, it
+// returns its arguments.
 func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
 	for _, m := range g.members.list {
 		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
@@ -147,17 +148,16 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.lastRequest, logPosition: c.position, data: c.nextRequest})
 }
 
-// snapshotRequest is a replica's request for a part of a snapshot, on the member that serves it.
+// snapshotRequest is a request for a part of a snapshot, as kept by the member that serves the snapshot.
 type snapshotRequest struct {
 	from         *peer
 	part         framePart
 	deadlineTick int // a leader with uncommitted entries retries the request until this tick
 }
 
-// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so, even a newly
-// elected leader that is not serving yet: it may need the requesting replica in order to commit its first entry. The
-// argument appliedAtRequest is the applied index at the time when the part was first requested from the state
-// machine.
+// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so. That includes a new
+// leader that has not committed its first entry, because it may need the requesting replica for that commit. The
+// argument appliedAtRequest is the applied index at the time when the part was first requested from the state machine.
 func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	// Serve nothing while this replica is incomplete, or while replay of the log after a restart has not yet reached
 	// the state machine's index.
@@ -191,7 +191,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		g.snapshotRequests = append(g.snapshotRequests, r)
 		if g.applied != appliedAtRequest && len(g.uncommitted) == 0 {
 			// The leader's entries were committed while the state machine handled the request. Retry immediately,
-			// because the state machine pauses until the retry.
+			// because the state machine holds back new proposals while it waits for the retry.
 			g.serveSnapshotRequests()
 		}
 		return
@@ -270,8 +270,8 @@ func (g *Group) installPart(x *framePart, first bool) {
 		return
 	}
 	if err != nil {
-		// startCatchUps will restart the transfer. If the disk is full, stay busy, which delays the restart by
-		// snapshotTimeoutTicks.
+		// startCatchUps will restart the transfer. If the disk is full, leave c.fetching set, which delays the restart
+		// by snapshotTimeoutTicks.
 		c.fetching = errors.Is(err, store.ErrFull)
 		return
 	}
@@ -316,7 +316,7 @@ func (g *Group) reportInstalled() {
 	g.processReady()
 	st := g.node.BasicStatus()
 	if st.Lead == etcdraft.None || st.Lead == g.id {
-		// There is no other leader yet. The next leader's MsgSnap will trigger this call again.
+		// No other member is known to be the leader. The next leader's MsgSnap will trigger this call again.
 		return
 	}
 	term := st.GetTerm()

@@ -12,12 +12,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// SetDesiredServers sets which servers should have a replica. It is called on every replica, and the leader makes the changes one
-// at a time: a new server joins as a learner, and once all wanted servers have caught up, a single membership change
-// promotes them and removes the unwanted members. So the number of replicas never drops along the way, and the change
-// needs a majority of both the old and the new members.
+// SetDesiredServers sets which servers should have a replica. It must be called on every replica, but only the leader
+// acts on it. New servers join as learners, one at a time. Once all desired servers have caught up, a single membership
+// change promotes them and removes the members that are no longer desired. So the number of replicas never drops along
+// the way, and the change needs a majority of both the old and the new members.
 //
-// A group that has fewer voters than wanted does not wait for a server that is unreachable or whose learner does not
+// A group that has fewer voters than desired does not wait for a server that is unreachable or whose learner does not
 // respond. It promotes the learners that have caught up, and removes no member.
 //
 // A server whose disk has changed counts as a new server, and its former member is removed.
@@ -30,7 +30,7 @@ func (g *Group) SetDesiredServers(servers []string) {
 	g.scheduleWork()
 }
 
-// isGrowing reports whether the group has fewer members than wanted, or still has learners.
+// isGrowing reports whether the group has fewer members than desired servers, or still has learners.
 func (g *Group) isGrowing() bool {
 	return len(g.members.list) < len(g.desiredServers) || g.members.countVoters() < len(g.members.list)
 }
@@ -46,7 +46,7 @@ func (g *Group) advanceMembership() {
 	}
 	var wanted []uint64
 	var promote, remove []uint64
-	absent := false // whether some wanted server is not a voter yet and does not respond
+	absent := false // whether some desired server is not a voter yet and does not respond
 	for _, server := range g.desiredServers {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
@@ -76,7 +76,7 @@ func (g *Group) advanceMembership() {
 			promote = append(promote, m.ID)
 		}
 	}
-	// Remove no member until all wanted servers respond, but promote learners if the group has too few voters.
+	// Remove no member until all desired servers respond, but promote learners if the group has too few voters.
 	if absent {
 		if len(promote) > 0 && g.members.countVoters() < len(g.desiredServers) {
 			g.proposeVoters(promote, nil)
@@ -92,7 +92,7 @@ func (g *Group) advanceMembership() {
 	switch {
 	case len(promote)+len(remove) > 0:
 		g.proposeVoters(promote, remove)
-	// The leader itself is not wanted. Transfer leadership, so that the next leader removes this member.
+	// The leader's own server is no longer desired. Transfer leadership, so that the next leader removes this member.
 	case !slices.Contains(wanted, g.id):
 		if r, ok := g.machine.(Transferrer); ok {
 			r.PrepareTransfer()
@@ -102,17 +102,17 @@ func (g *Group) advanceMembership() {
 	}
 }
 
-// leaveJointConfig proposes to leave a joint configuration. etcd/raft normally does that by itself when it applies
-// an entry, but not during a leadership transfer. If the transfer then fails and the group is idle, no further entry
-// is applied, and the group would stay in the joint configuration.
+// leaveJointConfig proposes to leave a joint configuration. etcd/raft normally proposes that by itself whenever it
+// applies an entry, but it does not during a leadership transfer. If the transfer then fails and the group is idle, no
+// further entry is applied, and the group would stay in the joint configuration.
 func (g *Group) leaveJointConfig() {
 	if g.members.isJoint() && g.applied == g.lastIndex && g.transferTicks == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
 	}
 }
 
-// votersHaveLastChange reports whether all reachable voters have the last membership change in their logs. Until they
-// do, another change or a lost disk might leave no member that can be elected.
+// votersHaveLastChange reports whether all reachable voters have the last membership change in their logs. The next
+// change must wait until they do. Otherwise that change, or a lost disk, might leave no member that can be elected.
 func (g *Group) votersHaveLastChange() bool {
 	at := g.log.Base().Index
 	if n := len(g.changes); n > 0 {
@@ -141,12 +141,12 @@ func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	return ok
 }
 
-// learnerTimeoutTicks is how long a learner may send nothing before other learners are promoted without it. A learner can be
-// silent even though its server is up, if the server cannot open the state machine.
+// learnerTimeoutTicks is how long the leader waits for a silent learner before it promotes the other learners. A
+// learner can be silent even though its server is up, if the server cannot open the state machine.
 const learnerTimeoutTicks = 10
 
-// isSilent reports whether a learner is unreachable, or has sent nothing for learnerTimeoutTicks. If no message from the
-// learner is on record, the silence is measured from the first call.
+// isSilent reports whether a learner is unreachable, or has sent nothing for learnerTimeoutTicks. If no message from
+// the learner is on record, the silence is measured from the first call of isSilent.
 func (g *Group) isSilent(m *Member) bool {
 	if _, known := g.learnerSeenAt[m.ID]; !known {
 		g.markLearnerSeen(m.ID)
@@ -222,14 +222,15 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	g.members = m
 	g.changes = append(g.changes, membershipChange{e.GetIndex(), m})
 	g.host.addPeers(&m)
-	// An ID above highestID was not removed: the entry that adds it has yet to be applied.
+	// This member was removed if it is missing from the list, unless its ID is above highestID. Such an ID means that
+	// the entry which adds the member has not been applied yet.
 	if m.find(g.id) == nil && g.id <= m.highestID {
 		g.end(ErrRemoved)
 		return nil
 	}
-	// Persist the commit index. After a restart, etcd/raft derives the membership from the entries that it knows to
-	// be committed. Those must include this change, because the members that it removes may no longer be available
-	// for an election.
+	// Persist the commit index. After a restart, etcd/raft derives the membership from the entries that it knows to be
+	// committed. This change must be among them. Otherwise an election would need votes from the removed members, which
+	// may be gone.
 	g.saved.commit = max(g.saved.commit, e.GetIndex())
 	g.log.SetState(appendPersistentState(nil, &g.saved))
 	return g.log.Append(nil)
@@ -246,9 +247,9 @@ func (g *Group) membersAt(index uint64) members {
 	return m
 }
 
-// TransferLeadership transfers leadership to the named server or, if server is empty, to the one with the
-// longest log. The group stops accepting proposals and waits until all its entries are committed and
-// the read index requests so far are confirmed, so nothing is rolled back and no response is lost.
+// TransferLeadership transfers leadership to the named server or, if server is empty, to the reachable voter with the
+// longest log. The group stops accepting proposals and waits until all its entries are committed and its pending read
+// index requests are confirmed, so nothing is rolled back and no response is lost.
 func (g *Group) TransferLeadership(server string) error {
 	if !g.leads {
 		return ErrNotLeader
@@ -273,7 +274,8 @@ func (g *Group) TransferLeadership(server string) error {
 	return nil
 }
 
-// transferWhenIdle transfers leadership once no proposal and no earlier read index request is outstanding.
+// transferWhenIdle carries out a pending leadership transfer, provided that all proposals are committed and all read
+// index requests from before TransferLeadership are confirmed.
 func (g *Group) transferWhenIdle() {
 	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
 		g.callRaft(func() error {

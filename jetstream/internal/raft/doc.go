@@ -19,7 +19,7 @@
 //	h.FinishWrite(b, err)    // then call Work again
 //
 // All pending writes of all groups, votes included, share one sync, and all messages that are sent to a server at the
-// same time share one frame.
+// same time share one frame, which is the unit that a Transport carries.
 //
 // # What a group does by itself
 //
@@ -34,8 +34,8 @@
 //
 // # Invariants
 //
-//   - A message that acknowledges entries is sent after they are synced, or after they are written if
-//     the operator allows that. A vote is sent after it is synced.
+//   - A message that acknowledges entries is sent after they are synced, or, with Options.Unsynced,
+//     after they are written. A vote is sent after it is synced.
 //   - StateMachine.Follow is called before the state machine gets any entry of another leader.
 //   - A member's ID is used once, on one disk. A server that may have lost state, because its disk is
 //     empty, damaged or restored from a backup, rejoins as a new member with a new ID. So does a server

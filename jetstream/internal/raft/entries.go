@@ -29,9 +29,10 @@ var (
 	ErrTransferring = errors.New("a leadership transfer is in progress")
 )
 
-// Propose calls the function entry with the next log index, and appends the returned data to the log unless it is
-// nil. The state machine must have applied the entry by the time the function returns. Later, StateMachine.Committed
-// is called if the entry is committed, and StateMachine.Follow if leadership is lost first.
+// Propose appends an entry to the log. It gets the entry's data by calling the entry argument with the next log index,
+// and appends nothing if that function returns nil. The state machine must have applied the entry by the time the
+// function returns. Later the group calls StateMachine.Committed when the entry is committed, or StateMachine.Follow if
+// leadership is lost first.
 func (g *Group) Propose(entry func(index uint64) []byte) error {
 	// etcd/raft may have appended entries of its own, which change the next index.
 	g.processReady()
@@ -216,7 +217,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 	index := e.GetIndex()
 	switch {
 	case len(e.GetData()) == 0:
-		// A new leader's empty entry: all entries of earlier terms are now applied.
+		// This is the empty entry that a new leader appends, so all entries of earlier terms are now applied.
 		st := g.node.BasicStatus()
 		if !g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == e.GetTerm() {
 			g.leads, g.term, g.leader, g.leaderSince = true, e.GetTerm(), g.host.opt.Server, g.host.ticks
@@ -286,8 +287,9 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 	return !follows
 }
 
-// CompactLog records that the state machine has everything up to index on disk, and compacts the log up to there as far
-// as possible. A replica that needs compacted entries gets a snapshot instead.
+// CompactLog records that the state machine has everything up to index on disk, and compacts the log up to index, or
+// less far if a reachable replica still needs the entries. A replica that needs compacted entries gets a snapshot
+// instead.
 func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())
 	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.resetPending {
@@ -301,8 +303,9 @@ func (g *Group) CompactLog(index uint64) error {
 // maxRetainedLogBytes is the log size above which compaction no longer waits for replicas that are behind.
 const maxRetainedLogBytes = 512 << 20
 
-// compactableIndex returns the highest index up to which no reachable replica needs this log any more. A replica that is
-// receiving a snapshot needs all entries after the snapshot's index; without them it would never catch up under load.
+// compactableIndex returns the index up to which the log can be compacted without dropping entries that a reachable
+// replica still needs. A replica that is receiving a snapshot needs all entries after the snapshot's index; without
+// them it would never catch up under load.
 func (g *Group) compactableIndex() uint64 {
 	index := g.applied
 	if g.err != nil || g.log.Bytes() > maxRetainedLogBytes {

@@ -16,9 +16,9 @@ import (
 //
 //	version 1 | disk 8 | run 8 | seq 8 | to 8 | parts...
 //
-// The fields disk, run and seq identify the sender and the position of its journal; see peer.go. The field "to" is
-// the sum of the receiver's disk ID and run ID, so that a server that has lost its disk accepts nothing that was
-// meant for its former member. A part is
+// The fields disk, run and seq are the sender's journalPosition; see peer.go. The field "to" is the sum of the
+// receiver's disk ID and run ID, so that a server that has lost its disk accepts nothing that was meant for its former
+// member. A part is
 //
 //	kind 1 | group: length, name | to | from | ...
 //
@@ -49,8 +49,8 @@ const (
 	// maxEntries is the maximum number of entries in one message. The size limit alone is not enough, because entries
 	// take more space in memory than on the wire.
 	maxEntries = 1 << 14
-	// maxFrameBytes is the maximum size of a frame. It allows for an entry of the maximum size that follows other
-	// parts.
+	// maxFrameBytes is the maximum size of a frame. It leaves space for an entry of the maximum size in a frame that
+	// already contains other parts.
 	maxFrameBytes = maxEntryBytes + 2*frameFlushBytes
 )
 
@@ -62,10 +62,10 @@ const (
 	partRemoved                              // the receiver was removed from the group
 	partSnapshotRequest                      // requests a part of a snapshot
 	partSnapshot                             // a part of a snapshot
-	partVerifyPosition                       // the receiver's last known journal position, which it must confirm
-	partPositionVerified                     // the response to partVerifyPosition: the sender's journal contains that position
+	partVerifyPosition                       // asks the receiver whether its journal still contains a position
+	partPositionVerified                     // the positive response to partVerifyPosition
 	partLeftOut                              // the receiver was left out of a rescue, and its data may differ (rescue.go)
-	partCheckMembership                      // the sender believes it is a member; the receiver responds only if that is wrong
+	partCheckMembership                      // asks whether the sender is still a member; no response means yes
 	partRecovering                           // the sender may have lost entries, and asks where the receiver's log ends
 	partLogEnd                               // the response to partRecovering
 )
@@ -103,7 +103,7 @@ func readJournalPosition(v *store.Varints) (m journalPosition) {
 type framePart struct {
 	kind        partKind
 	group       string
-	to, from    uint64
+	to, from    uint64       // member IDs
 	message     *pb.Message  // for partMessage
 	logPosition journal.Mark // for partQuiesce, partSnapshotRequest, partSnapshot, partRecovering and partLogEnd
 	committed   journal.Mark // for partRecovering: the last entry that the sender knows to be committed
@@ -213,8 +213,8 @@ var peerMessageTypes = map[pb.MessageType]bool{
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
 
-// isHeartbeat reports whether a message is a heartbeat or a heartbeat response. In these messages the hint field of
-// the wire format carries etcd/raft's counter of read index requests, or 0 if no request is pending.
+// isHeartbeat reports whether a message is a heartbeat or a heartbeat response. These messages use the hint field of
+// the wire format for etcd/raft's counter of read index requests. The field is 0 if no request is pending.
 func isHeartbeat(kind pb.MessageType) bool {
 	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
 }

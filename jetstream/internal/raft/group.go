@@ -23,19 +23,20 @@ type Group struct {
 	machine StateMachine
 	node    *etcdraft.RawNode
 	log     *journal.Log
-	// saved is the latest persistent state of the log. Its member list is as of the log's base.
+	// saved is the latest persistent state of the log. Its members are those at the log's base (the last compacted
+	// entry).
 	saved persistentState
-	err   error
+	err   error // why the group has ended on this server, or nil
 
 	dirty        bool   // whether the group is in Host.dirty
-	quiesced     bool   // if set, the group is not in Host.awake
+	quiesced     bool   // whether the group has stopped ticking; if so, it is not in Host.awake
 	pendingBatch *Batch // the latest unwritten batch with data of this group, or nil
 	idleTicks    int    // ticks since the group last appended an entry or woke
 	// lastAcked is the last log position that this member has acknowledged to the leader.
 	lastAcked journal.Mark
 
 	// The state of applying entries.
-	applied      uint64
+	applied      uint64             // the index of the last applied entry
 	members      members            // the membership at the applied index
 	changes      []membershipChange // the applied membership changes after the base of the log
 	machineIndex uint64             // the last index that the state machine contains; may be ahead of applied
@@ -46,9 +47,9 @@ type Group struct {
 
 	// Leadership.
 	leader              string // the leader's server, as last reported to the state machine
-	leaderSince         int    // the tick at which leader last changed
-	leads               bool
-	term                uint64
+	leaderSince         int    // the tick at which the leader last changed
+	leads               bool   // this member is the leader, and has applied all entries of earlier terms
+	term                uint64 // the term in which this member last became the leader
 	lastIndex           uint64 // the index of the last entry in the log
 	uncommitted         []int  // sizes of this leader's uncommitted entries
 	uncommittedBytes    int
@@ -60,7 +61,7 @@ type Group struct {
 	// unannouncedChangeIndex is the index of a membership change that followers may not yet know to be committed, or 0 if there
 	// is none.
 	unannouncedChangeIndex uint64
-	successor              uint64 // the target of a leadership transfer
+	successor              uint64 // the ID of the member that leadership is being transferred to, or 0
 	transferTicks          int    // ticks until the leadership transfer times out
 	lastReadBeforeTransfer uint64 // the last read index request before the transfer
 
@@ -69,13 +70,13 @@ type Group struct {
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
-	campaignTicks int    // ticks for which campaignSoon keeps trying to start an election
-	newcomer      Member // the latest sender that is not yet in this replica's member list
+	campaignTicks int    // remaining ticks during which campaignSoon tries to start an election
+	newcomer      Member // the last member that sent a message although it is not in members yet
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
 	retries          []func()          // calls to the state machine that returned ErrPending
-	snapshotRequests []snapshotRequest // deferred while the leader has uncommitted entries
+	snapshotRequests []snapshotRequest // requests that wait until the leader has no uncommitted entries
 }
 
 // membershipChange records the membership that is in effect from a log index on.
@@ -99,14 +100,15 @@ func (g *Group) Leader() string { return g.leader }
 // Members returns all members, sorted by their IDs.
 func (g *Group) Members() []Member { return slices.Clone(g.members.list) }
 
-// IsVoter reports whether this member knows that it has a vote, which it gets once it has caught up.
+// IsVoter reports whether this member is a voter in the membership that it has applied. A new member becomes a voter
+// once it has caught up.
 func (g *Group) IsVoter() bool {
 	m := g.members.find(g.id)
 	return m != nil && m.Role&Learner == 0
 }
 
 // IsCurrent reports whether this member has a leader and has applied every entry that it knows to be committed. A
-// follower compares with the commit index of the last MsgApp, because a heartbeat does not reveal how far behind the
+// follower takes the commit index from the leader's last MsgApp, because a heartbeat does not reveal how far behind the
 // follower is. [JC-91]
 func (g *Group) IsCurrent() bool {
 	if !g.leads && g.applied < max(g.leaderCommit, 1) {
@@ -283,8 +285,8 @@ func (g *Group) callRaft(f func() error) {
 	}
 }
 
-// end stops the group on this server. The log is normally kept, but for a removed member it is reduced to the
-// member's ID. The log of a member that was left out of a rescue is kept until AbandonMember reduces it likewise.
+// end stops the group on this server, and normally keeps its log. If the member was removed, the log is emptied, and
+// only records the member's ID and its removal. If the member was left out of a rescue, AbandonMember does that later.
 func (g *Group) end(err error) {
 	if g.err != nil {
 		return

@@ -17,8 +17,9 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// QuiescedTicks is how many ticks the owner may run in one go while all groups of the host are quiesced. It is so far
-// below unreachableTicks that a heartbeat can be most of a second late without the server being considered unreachable.
+// QuiescedTicks is how many tick intervals the host's owner may sleep while all groups are quiesced, before it makes up
+// for the missed calls of Tick. The value is far below unreachableTicks, so the server still counts as reachable if its
+// heartbeat is most of a second late.
 const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
@@ -41,8 +42,7 @@ type Options struct {
 	// Boot identifies the current boot of the operating system, or is 0 if that is unknown. A change of Boot means
 	// that unsynced data may have been lost.
 	Boot uint64
-	// Unsynced allows entries to be acknowledged before they are synced. The journal must have been opened with its
-	// own Unsynced option.
+	// Unsynced allows entries to be acknowledged before they are synced. It requires journal.Options.Unsynced.
 	Unsynced bool
 	// PeersUpToDate reports whether the other servers support recovery (recovery.go) and read index requests
 	// (readindex.go). Earlier versions do not.
@@ -52,14 +52,14 @@ type Options struct {
 // Host runs all groups of a server. See the package comment for how it is driven.
 type Host struct {
 	opt                  Options
-	self                 journalPosition // the current position of this server's journal
-	runs                 []serverRun
+	self                 journalPosition   // the current position of this server's journal
+	runs                 []serverRun       // this server's most recent runs, oldest first
 	peerPositions        []journalPosition // the last known journal positions of other servers, one per disk
 	peerPositionsChanged bool              // peerPositions has changes that are not in the journal yet
-	peerPositionsLog     *journal.Log
-	bootLog              *journal.Log
-	selfSeqIsStale       bool // groups have written records beyond the position in self
-	lostPower            bool // the power may have failed after this server acknowledged unsynced entries
+	peerPositionsLog     *journal.Log      // stores peerPositions
+	bootLog              *journal.Log      // see bootLogName
+	selfSeqIsStale       bool              // groups have written records that self.seq does not count yet
+	lostPower            bool              // the power may have failed after this server acknowledged unsynced entries
 
 	namesByDisk  map[uint64]string // server names by disk ID; see SetDiskName
 	namesChanged bool              // the groups have yet to apply a change of server names
@@ -70,7 +70,7 @@ type Host struct {
 	peers   []*peer  // sorted by name
 	staged  *Batch   // the next batch, which is still being filled
 	writing *Batch   // the batch that is being written, or nil
-	ticks   int
+	ticks   int      // the number of ticks since Open
 	err     error
 	// lastSnapshotRequest is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
 	// a request from before a restart is not mistaken for the response to a new request.
@@ -100,14 +100,14 @@ func (b *Batch) Write() error { return b.journal.Write() }
 // maxQuickBatchBytes is the size up to which a batch counts as quick to write.
 const maxQuickBatchBytes = 256 << 10
 
-// IsQuick reports whether Write has little to write and does not wait for the disk. Any other batch is for
-// another goroutine: no group sends or acknowledges heartbeats while the host's own is busy.
+// IsQuick reports whether Write has little to write and does not wait for the disk. A batch that is not quick should be
+// written on another goroutine, because no group sends or acknowledges heartbeats while the host's goroutine is busy.
 func (b *Batch) IsQuick() bool {
 	return !b.journal.WaitsForDisk() && b.journal.Bytes() <= maxQuickBatchBytes
 }
 
-// Open creates a Host on a journal, and writes a record that distinguishes this run of the server (from startup to
-// exit) from other runs. It does not open the groups that are in the journal; call Restart for each.
+// Open creates a Host on a journal, and records a new random ID for this run of the server. A run lasts from startup to
+// exit. It does not open the groups that are in the journal; call Restart for each.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, staged: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequest: randomID() >> 32}
 	if err := h.startRun(); err != nil {
@@ -255,8 +255,9 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
-// Quiesced reports whether the host has groups and all of them are quiesced. Until a group wakes, the owner may run
-// QuiescedTicks ticks in one go; the other servers then get only one heartbeat for all of those ticks.
+// Quiesced reports whether the host has groups and all of them are quiesced. Until a group wakes, the host's owner may
+// sleep for QuiescedTicks intervals and then call Tick that many times. The other servers get only one heartbeat for
+// all of those ticks.
 func (h *Host) Quiesced() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 
 // Receive handles a frame from another server, and takes ownership of the slice. It drops malformed input and returns
@@ -298,7 +299,8 @@ func (h *Host) Receive(from string, frame []byte) error {
 	return nil
 }
 
-// markPeerAlive records that a frame has arrived from p. now is the journal position in the frame's header.
+// markPeerAlive records that a frame has arrived from p. The now argument is the journal position in the frame's
+// header.
 func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	p.silentTicks = 0
 	if p.run != now.run {
@@ -307,7 +309,8 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
-		// The server has a new journal, so its former members are lost even though it never timed out.
+		// The server has a new journal, so the members on its old disk are lost, even though the server never timed
+		// out.
 		h.handleServerLost(p)
 	}
 	if before != now.disk {
@@ -384,7 +387,7 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 	}
 	h.opt.Journal.Finish(b.journal)
 	h.selfSeqIsStale = h.selfSeqIsStale || len(b.groups) > 0
-	if h.selfSeqIsStale && b.journal.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
+	if h.selfSeqIsStale && b.journal.WaitsForDisk() { // a write of only peerPositions does not advance self.seq
 		h.self.seq, h.selfSeqIsStale = h.opt.Journal.SyncedSeq(), false
 	}
 	for _, g := range b.groups {

@@ -8,13 +8,13 @@ type Limiter interface {
 	// transit, so the leader sends it again.
 	Accepts(entry []byte) bool
 	// IsFull reports whether another server is known to be short of disk space. The leader does not delay log
-	// compaction for such a server: the server could not catch up from the log anyway, because it would have to store
-	// the entries that add data before it reached one that removes data.
+	// compaction for such a server, which could not catch up from the log anyway: it has no space for the entries that
+	// add data, so it would never reach a later entry that frees space.
 	IsFull(server string) bool
 }
 
 // limitEntries truncates a MsgApp before the first new entry that the state machine does not accept. It returns false
-// if that was the message's first entry, in which case the message must be dropped.
+// if this leaves no entries, in which case the message must be dropped.
 func (g *Group) limitEntries(m *pb.Message) bool {
 	l, ok := g.machine.(Limiter)
 	if !ok {

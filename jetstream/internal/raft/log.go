@@ -12,15 +12,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// persistentState is the persistent state of a group's log: Raft's hard state, and the members at the log's base.
+// persistentState is what a member stores on disk besides its entries: Raft's hard state, and the membership at the
+// log's base, which is the last compacted entry.
 type persistentState struct {
 	id      uint64 // the ID of this server's member
 	term    uint64
 	vote    uint64
 	commit  uint64 // may lag behind the actual commit index
 	members members
-	// removed is set if this member was removed from the group. It stops a leader that has not learned of the removal
-	// from re-creating the member, which without its log would vote for any candidate.
+	// removed is set if this member was removed from the group. Without this flag, a message from a leader that does
+	// not know of the removal would re-create the member with an empty log, and the member would then vote for any
+	// candidate.
 	removed bool
 	// recovering is set if this member may have lost entries that it has acknowledged (recovery.go).
 	recovering bool
@@ -139,7 +141,7 @@ func fromRaftEntry(e *pb.Entry) journal.Entry {
 	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 
-// logger discards etcd/raft's log lines. Fatal and Panic calls panic, which ends only the affected group; see
+// logger discards etcd/raft's log lines. Its Fatal and Panic methods panic, which ends only the affected group; see
 // Group.callRaft.
 type logger struct{}
 

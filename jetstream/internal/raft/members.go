@@ -15,7 +15,7 @@ const (
 	maxMembers     = 32
 )
 
-// Member is one replica of a group.
+// Member is one server's part in a Raft group.
 type Member struct {
 	// ID is never reused within the group: a server that has lost its disk rejoins as a new member with a new ID.
 	ID     uint64
@@ -127,7 +127,7 @@ func (m *members) countVoters() (n int) {
 	return n
 }
 
-// isJoint reports whether the members are a joint configuration: a change is in progress.
+// isJoint reports whether the members form a joint configuration, which means that a membership change is in progress.
 func (m *members) isJoint() bool {
 	return slices.ContainsFunc(m.list, func(x Member) bool { return x.Role&(Outgoing|Demoted) != 0 })
 }
@@ -150,7 +150,7 @@ func (m *members) confState() *pb.ConfState {
 		}
 	}
 	if len(c.VotersOutgoing) > 0 {
-		// This package proposes only joint configurations that etcd/raft leaves automatically.
+		// In this package, etcd/raft always exits a joint configuration automatically.
 		c.AutoLeave = new(true)
 	}
 	return c

@@ -18,8 +18,8 @@ func (g *Group) SetDesiredObservers(servers []string) {
 	g.scheduleWork()
 }
 
-// isObserver reports whether a member is a reachable observer, and so stays in the group although it is not wanted as
-// a voter.
+// isObserver reports whether a member is a reachable observer, which stays in the group although its server was not
+// passed to SetDesiredServers.
 func (g *Group) isObserver(m *Member) bool {
 	return slices.Contains(g.desiredObservers, m.Server) && g.host.canReach(m)
 }
@@ -42,8 +42,8 @@ func (g *Group) advanceObservers() bool {
 	return false
 }
 
-// hasMajorityWithout reports whether a majority of the voters other than id can be reached. If not, the unreachable
-// voters have to be removed before that member can be demoted.
+// hasMajorityWithout reports whether a majority of the voters would be reachable if the given member were not a voter.
+// If not, the unreachable voters have to be removed before that member can be demoted.
 func (g *Group) hasMajorityWithout(id uint64) bool {
 	voters, reached := 0, 0
 	for i := range g.members.list {

@@ -15,16 +15,16 @@ import (
 // whole computer from a backup. To detect that, each server remembers how far the journals of the other servers had
 // advanced.
 //
-// Each journal has a random ID (the "disk") and a list of its server's runs, from startup to exit, with the record
-// number (the "place") at which each run began. Each frame carries its sender's journal position: disk, run and
-// current place. When a server receives a frame from a new run, it ignores the frame and responds with the last
-// position that it knows for that disk. If the sender's journal contains that position, the sender confirms it, and
-// its frames are accepted from then on. If not, its disk was reverted to an earlier state, and all its groups end
-// with ErrJournalReverted. Each frame also identifies the run of its receiver, because a frame for an earlier run may rely on
-// entries that the receiver has lost since.
+// Each journal has a random ID, called the disk ID. It also lists its server's runs, with the record number at which
+// each run began. A run lasts from startup to exit. Each frame carries its sender's journal position: the disk ID, the
+// run ID and the number of the last durable record. When a server receives a frame from a new run, it ignores the frame
+// and responds with the last position that it knows for that disk. If the sender's journal contains that position, the
+// sender confirms it, and its frames are accepted from then on. If not, its disk was reverted to an earlier state, and
+// all its groups end with ErrJournalReverted. Each frame also identifies the run of its receiver, because a frame for
+// an earlier run may rely on entries that the receiver has lost since.
 //
-// The positions of other servers are persisted each second. So a reverted disk goes unnoticed only if the other
-// servers, too, were killed within a second.
+// The positions of other servers are persisted each second. So a reverted disk goes unnoticed only if the other servers
+// were killed as well, in the second before they would have persisted its position.
 
 // ErrJournalReverted means that the journal was reverted to an earlier state, for example from a backup, and must not be used
 // any more. Call journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
@@ -34,8 +34,9 @@ const (
 	diskLogName          = "$disk"  // the log that stores this journal's disk ID and runs
 	peerPositionsLogName = "$heard" // the log that stores the journal positions of other servers
 
-	// maxRuns limits how many runs of this server are remembered, and maxPeerPositions how many disks of other servers. A
-	// position in a run that is no longer remembered is treated as lost, which errs on the safe side.
+	// maxRuns limits how many of its own runs this server remembers. If another server asks about a position in an
+	// older run, the journal is treated as reverted, to be safe. maxPeerPositions limits the length of
+	// Host.peerPositions.
 	maxRuns          = 1000
 	maxPeerPositions = 1000
 )
@@ -44,7 +45,7 @@ const (
 // began.
 type serverRun struct{ id, startSeq uint64 }
 
-// peer is another server.
+// peer is the state that a Host keeps for another server.
 type peer struct {
 	name         string
 	disk         uint64 // the ID of the server's current disk, 0 if unknown
@@ -76,8 +77,8 @@ func (h *Host) readIdentity(b []byte) error {
 	return nil
 }
 
-// containsPosition reports whether this server's journal still contains everything up to m, a position of it that another
-// server has recorded.
+// containsPosition reports whether this server's journal still contains everything up to position m, which another
+// server has recorded for it.
 func (h *Host) containsPosition(m journalPosition) bool {
 	if m.disk != h.self.disk {
 		// The position belongs to an earlier disk of this server, so it says nothing about this journal.
@@ -218,8 +219,8 @@ func (h *Host) handleServerLost(p *peer) {
 	}
 }
 
-// handleServerBack marks a server as reachable again. It wakes the groups that are led here and include that server,
-// because its replicas may have missed entries.
+// handleServerBack marks a server as reachable again. It wakes the groups that this server leads and that have a member
+// on p, because those members may have missed entries.
 func (h *Host) handleServerBack(p *peer) {
 	p.unreachable, p.silentTicks = false, 0
 	for _, g := range h.groups {

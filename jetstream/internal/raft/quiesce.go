@@ -13,7 +13,7 @@ import (
 // unreachable. A follower that missed the notification times out for lack of heartbeats and campaigns, which wakes
 // the others.
 
-// tick advances the clock of a group that is awake by a tenth of a second.
+// tick advances the group's clock by a tenth of a second. It is not called while the group is quiesced.
 func (g *Group) tick() {
 	g.idleTicks++
 	switch {
@@ -146,8 +146,8 @@ func (g *Group) wake() {
 	}
 }
 
-// wakeFollowers sends a last heartbeat when the group ends on its leader. The heartbeat wakes the followers, which in a
-// quiesced group would otherwise never notice that they have lost their leader.
+// wakeFollowers sends a last heartbeat when the leader's member stops. Without it, the followers of a quiesced group
+// would never wake and notice that they have lost their leader.
 func (g *Group) wakeFollowers() {
 	term := g.term
 	for i := range g.members.list {
@@ -291,7 +291,8 @@ func (g *Group) findPeer(id uint64) *peer {
 	if m == nil && g.newcomer.ID == id && id != 0 {
 		m = &g.newcomer
 	}
-	// A member on this server is either this member or its predecessor on an earlier disk.
+	// A member on this server needs no peer: it is either this member, or a former member on this server's previous
+	// disk.
 	if m == nil || m.Server == g.host.opt.Server {
 		return nil
 	}

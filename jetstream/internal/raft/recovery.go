@@ -17,30 +17,30 @@ import (
 // three members that have lost an entry could elect one of themselves, and the third would have to discard the entry.
 // So after a power loss a member is "recovering" until it has regained any entries it may have lost:
 //
-//   - It asks all other members where their logs end (partRecovering), and ignores its leader, which
+//   - It asks all other members where their logs end (partRecovering), and at first ignores its leader, which
 //     still relies on the earlier acknowledgements. The leader resets its progress for the member,
 //     reports that (partLogEnd), and resumes replication from the last index at which the logs match.
 //     Recovery ends when the member has every entry that the leader had at that moment.
-//   - If there is no leader, too many members are recovering. They wait for responses from all other
+//   - If too many members are recovering to elect a leader, they wait for responses from all other
 //     members, and vote only for a member with the longest log. Acknowledged entries that no member
 //     has are lost; the operator has accepted that risk for the case that many servers lose power at
 //     once. After a minute they stop waiting for all members, and settle for responses from a majority.
-//   - If the other members continued without a replica after such a loss, that replica may have a
+//   - A replica that was absent while the others continued after such a loss may have a
 //     different entry at the same index. It then gets a snapshot from its leader instead.
 
 const (
 	bootLogName = "$boot" // the log that stores Options.Boot while the journal may have unsynced entries
 
-	recoveryTicks        = 2   // between two partRecovering requests
+	recoveryTicks        = 2   // the interval between partRecovering requests
 	logEndTicks          = 30  // how long a partLogEnd response stays valid
 	recoveryTimeoutTicks = 600 // how long to wait for responses from all members before settling for a majority
 )
 
 // recovery is the state of a member that may have lost entries in a power failure.
 type recovery struct {
-	termAtFailure uint64 // the last term in which this member may have acknowledged entries and lost them
-	ticks         int
-	logEnds       map[uint64]logEnd // by member ID
+	termAtFailure uint64            // the last term in which this member may have acknowledged entries and lost them
+	ticks         int               // ticks since recovery began
+	logEnds       map[uint64]logEnd // where the other members' logs end, by member ID
 
 	leader       uint64 // the ID of the leader that has reset its progress for this member, or 0
 	term         uint64 // the term of that leader
@@ -92,8 +92,8 @@ func (h *Host) beginRecovery() (err error) {
 // been lost.
 func (h *Host) MayHaveLostEntries() bool { return h.lostPower }
 
-// EndRun records that this run of the server has ended cleanly, with everything on disk. No method may
-// be called afterwards.
+// EndRun records that the server is shutting down cleanly, with everything on disk, so that the next startup does not
+// suspect a power failure. No method may be called afterwards.
 func (h *Host) EndRun() error {
 	if h.err != nil || h.writing != nil || len(h.bootLog.State()) == 0 {
 		return nil
@@ -172,7 +172,7 @@ func (g *Group) tickRecovery() {
 	}
 	if g.machineIndex > g.log.Last().Index {
 		g.processReady()
-		// An installed snapshot brings its own member list.
+		// If a snapshot was installed, use the membership that came with it.
 		if g.catchUp.done {
 			g.members = g.catchUp.members
 		}
@@ -183,9 +183,9 @@ func (g *Group) tickRecovery() {
 	}
 }
 
-// hasLeadersLog reports whether a recovering member has written every entry that its leader had. Usually recovery
-// ends when the member acknowledges the last of those entries. This check covers the case that the member sent that
-// acknowledgement while it knew of no leader: an idle leader sends nothing more to acknowledge.
+// hasLeadersLog reports whether a recovering member has written every entry that its leader had. Usually recovery ends
+// when the member acknowledges the last of those entries, but not if it knew of no leader at that time. An idle leader
+// sends nothing more to acknowledge, so without this check recovery would never end.
 func (g *Group) hasLeadersLog() bool {
 	d, last := g.recovery, g.log.Last()
 	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.machineIndex) && g.pendingBatch == nil && !g.catchUp.needed
@@ -261,14 +261,14 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 		known := m.GetFrom() == d.leader && m.GetTerm() == d.term
 		if !known && d.requestedAt != g.host.ticks {
 			d.requestedAt = g.host.ticks
-			// Ask the sender directly, because it may not be in this member's list yet.
+			// Ask the sender directly, because it may not be in g.members yet.
 			g.requestLogEnd(m.GetFrom())
 		}
 		return known
 	case pb.MsgVote, pb.MsgPreVote:
 		best, ok := g.findLongestLog()
-		// Too few members have responded. Vote anyway after the timeout, because all members that this one knows of
-		// may have left the group since.
+		// Too few members have responded. Vote anyway after the timeout, because the members in g.members may all have
+		// left the group, and would then never respond.
 		if !ok {
 			return d.ticks >= recoveryTimeoutTicks && d.leader == 0
 		}
@@ -287,8 +287,8 @@ func (g *Group) serveRecovery(p *peer, x *framePart) {
 	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastMark()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {
-		// The leader need not reset its progress if it has already done so, or if its term began after the member's
-		// power failure: the member cannot have lost entries that it acknowledged in this term.
+		// The leader must reset its progress for the member, unless it has already done so or its term began after the
+		// member's power failure. In the second case the member has lost nothing that it acknowledged to this leader.
 		forgotten := x.known || x.number < st.GetTerm()
 		if !forgotten && !g.members.isJoint() {
 			g.resetProgress(x.from)
@@ -302,8 +302,9 @@ func (g *Group) serveRecovery(p *peer, x *framePart) {
 	g.host.send(p, w)
 }
 
-// hasEntry reports whether the log contains the entry m, or contained it before compaction. If the term of m is
-// unknown (zero), m does not match an entry in the log, because it may be a different entry at the same index.
+// hasEntry reports whether the log contains the entry m, or contained it before compaction. If the term of m is unknown
+// (zero), m matches no entry that is still in the log, because an equal index does not prove that the entries are the
+// same.
 func (g *Group) hasEntry(m journal.Mark) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
@@ -362,7 +363,7 @@ func (g *Group) receiveLogEnd(x *framePart) {
 }
 
 // restartLog resets the log so that it begins after the given position, and reopens the group once the reset is
-// written.
+// written. The installed argument becomes the state machine's index.
 func (g *Group) restartLog(at journal.Mark, installed uint64) {
 	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, installed, true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {

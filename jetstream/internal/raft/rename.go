@@ -1,8 +1,8 @@
 package raft
 
-// A member is identified by its disk, which holds its log and its vote; the marks of peer.go ensure that only
-// one run of it is accepted at a time. The server's name is only its address. So a server that restarts
-// under another name stays the same member, and each host corrects the name on its own, without an entry.
+// A member is identified by its disk, which holds its log and its vote. The checks in peer.go ensure that only one
+// process at a time is accepted for each disk. The server's name is only an address. So a server that restarts under
+// another name stays the same member, and each host corrects the name on its own, without a log entry.
 
 // DiskOf returns the ID of a server's current disk, and whether the server can be reached.
 func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
@@ -11,9 +11,10 @@ func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(se
 // that has been renamed.
 func (h *Host) AddPeer(server string) { h.peer(server) }
 
-// SetDiskName records the name that a disk had last. The logs keep the name under which a member was added, so a
-// host that has restarted cannot otherwise know the name of a renamed member that is offline or lost. The groups
-// use it from the next tick on, unless a frame shows the disk under another name.
+// SetDiskName records the latest name of the server that has the given disk. The logs keep only the name under which a
+// member was added, so a restarted host needs this call to learn the new name of a member that is offline or lost. The
+// groups use the new name from the next tick on, unless a frame with that disk ID arrives from a server with another
+// name.
 func (h *Host) SetDiskName(disk uint64, server string) {
 	if h.namesByDisk[disk] != server {
 		h.namesByDisk[disk], h.namesChanged = server, true
@@ -42,8 +43,8 @@ func (h *Host) renameMembers() {
 	}
 }
 
-// updateNames gives members the names that their disks had last, and reports whether any
-// has changed.
+// updateNames sets each member's server name to the latest name known for its disk, and reports whether any name has
+// changed.
 func (h *Host) updateNames(m *members) (changed bool) {
 	for i := range m.list {
 		x := &m.list[i]
@@ -54,7 +55,7 @@ func (h *Host) updateNames(m *members) (changed bool) {
 	return changed
 }
 
-// serverOf returns the server that has a disk or had it last, "" if none is known.
+// serverOf returns the name of the server that has the given disk or had it last, or "" if no such server is known.
 func (h *Host) serverOf(disk uint64) string {
 	if disk == h.self.disk {
 		return h.opt.Server

@@ -15,17 +15,17 @@ import (
 // alone, with every entry in its log, committed or not. It appends an entry after which the group has a single
 // member, whose ID is higher than all earlier IDs.
 //
-// Members with a lower ID are "left out" of the group, because their state machines may have different data at the
-// same index. A left-out member learns of the rescue as soon as it contacts a current member, and therefore before it
-// can be elected, because it needs that member's vote. Its group ends with ErrLeftOut but stays in the journal, so
-// that the server cannot be added again until the data of its state machine has been moved away (AbandonMember).
+// Members with a lower ID are "left out" of the group, because their state machines may have different data at the same
+// index. A left-out member learns of the rescue as soon as it contacts a current member. It cannot be elected before
+// then, because it needs that member's vote. Its group ends with ErrLeftOut but stays in the journal, so that the
+// server cannot be added again until the data of its state machine has been quarantined (AbandonMember).
 //
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
 // stays, and the other is left out.
 
-// ErrLeftOut is the error with which a group ends on a server when the group was rescued on another server, without
-// this member. It wraps ErrRemoved, and means in addition that the state machine's data must not be used in the group
-// again.
+// ErrLeftOut is the error with which a group ends on this server if it was rescued on another server, and so has
+// continued without this member. It wraps ErrRemoved, and means in addition that the state machine's data must not be
+// used in the group again.
 var ErrLeftOut = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
 var errRescuing = errors.New("the group is about to go on alone")
@@ -44,7 +44,7 @@ func (h *Host) Rescue(name string) error {
 	if err := g.checkRescue(); err != nil {
 		return err
 	}
-	// Skip maxMembers IDs, because uncommitted entries in the log may add members beyond highestID.
+	// Skip the next maxMembers IDs, because uncommitted entries in the log may add members beyond highestID.
 	id := g.members.highestID + maxMembers + randomID()%rescueIDRange
 	if !validMember(id + rescueIDRange) {
 		return fmt.Errorf("group %s has no numbers left for members", name)

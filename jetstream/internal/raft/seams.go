@@ -2,8 +2,8 @@ package raft
 
 import "errors"
 
-// StateMachine is the state that a group replicates: a stream, or the meta state. Its methods are called on the
-// host's goroutine, and must not call the group.
+// StateMachine is the state that a group replicates: a stream, or the meta group's assignments. Its methods are called
+// on the host's goroutine, and must not call the group.
 //
 // The leader applies its own proposals immediately, before they are committed. It must delay any externally visible
 // effect until Committed is called.
@@ -17,13 +17,13 @@ type StateMachine interface {
 	Committed(index uint64) error
 	// Lead is called when this replica becomes the leader and has applied all earlier entries.
 	Lead(term uint64)
-	// Follow is called when this replica stops leading or its leader changes. leader is the name of the leader's
-	// server, or "" if it is unknown. The state machine must roll back its uncommitted proposals.
+	// Follow is called when this replica stops leading or its leader changes. The leader argument is the name of the
+	// leader's server, or "" if it is unknown. The state machine must roll back its uncommitted proposals.
 	Follow(leader string)
-	// Snapshot returns one part of the snapshot at index, for a replica that has to catch up. For the first part,
-	// request is nil and index is the last applied index. For later parts, request is the value that InstallSnapshot
-	// returned on the receiving replica. A part has at most MaxPartBytes. After an error the receiving replica starts
-	// the transfer over.
+	// Snapshot returns one part of the snapshot at index, for a replica that has to catch up. For the first part, the
+	// request argument is nil and index is the last applied index. For later parts, the request argument is the value
+	// that InstallSnapshot returned on the receiving replica. A part has at most MaxPartBytes. After an error the
+	// receiving replica starts the transfer over.
 	Snapshot(index uint64, request []byte) (part []byte, err error)
 	// InstallSnapshot installs one part of a snapshot, which replaces the state machine's content. It returns the
 	// request for the next part, or nil once the whole snapshot is on disk: the log then begins after index, and
@@ -32,7 +32,8 @@ type StateMachine interface {
 	InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error)
 	// Snapshot and InstallSnapshot may do their work on another goroutine, and return ErrPending meanwhile. After
 	// Group.Retry they are called again with the same arguments, except that a nil request is replaced by an empty
-	// slice. That marks the call as a retry, which must return the snapshot taken at the first call.
+	// slice. The empty slice marks the call as a retry, for which Snapshot must use the snapshot that it took at the
+	// first call.
 
 	// End is called when the group has ended on this server, with the reason.
 	End(err error)
@@ -61,10 +62,10 @@ type ReadIndexer interface {
 	ReadIndexConfirmed(request uint64)
 }
 
-// AsyncMachine is a state machine with its own goroutine, for which its group has queued work.
+// AsyncMachine is a state machine that has its own goroutine, and queues its group's calls for that goroutine.
 type AsyncMachine interface {
-	// Work does the queued work on the calling goroutine, provided that there is not much of it and no other
-	// goroutine is already doing it.
+	// Work does the queued work on the calling goroutine, which saves waking the state machine's own goroutine. It does
+	// so only if there is little work and no other goroutine is already doing it.
 	Work()
 	// Notify wakes the state machine's own goroutine to do the queued work.
 	Notify()

@@ -13,7 +13,7 @@ type Member struct {
 }
 
 // Difference describes how the members of a Raft group differ from the assigned servers, or returns "" if they match.
-// The function obstacle returns the reason why a server cannot open its replica, or "" if no reason is known.
+// The obstacle argument returns the reason why a server cannot open its replica, or "" if no reason is known.
 func Difference(assigned []string, members []Member, obstacle func(server string) string) string {
 	var list []string
 	for _, server := range assigned {

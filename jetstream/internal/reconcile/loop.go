@@ -29,7 +29,7 @@ const (
 // Result is the outcome of reconciling a stream once.
 type Result struct {
 	State State
-	Why   string
+	Why   string // the reason why the stream is not in sync
 	// Missing is set if the stream is not open on this server. NoAccount is set if the reason is that its account is
 	// not loaded or has no JetStream.
 	Missing, NoAccount bool
@@ -46,9 +46,10 @@ type Status struct {
 // so an account that blocks does not delay the others. The methods of Loop never block, and are safe for concurrent
 // use.
 type Loop struct {
-	// Immutable after construction; both are required.
+	// Go runs f on a new goroutine. Go and Reconcile are both required, and must not change after construction.
 	Go func(name string, f func())
-	// Reconcile takes all steps that are possible now, and returns a result for each stream.
+	// Reconcile takes all steps that are currently possible for the given streams, and returns a result for each
+	// stream.
 	Reconcile func(account string, streams []string) []Result
 
 	mu       sync.Mutex // guards the fields below, and the fields of each account
@@ -58,14 +59,14 @@ type Loop struct {
 
 // accountWork is the reconciliation state of one account's streams.
 type accountWork struct {
-	queue             []string
-	queued            map[string]bool
-	changeQueued      bool // the queue contains a stream that was queued by Add rather than Retry
-	hasGoroutine      bool // a goroutine is running for the account
-	reconcilingChange bool // the goroutine is reconciling a stream that was queued by Add
+	queue             []string        // the names of the streams to reconcile next
+	queued            map[string]bool // the names in queue, as a set
+	changeQueued      bool            // the queue contains a stream that was queued by Add rather than Retry
+	hasGoroutine      bool            // a goroutine is running for the account
+	reconcilingChange bool            // the goroutine is reconciling a stream that was queued by Add
 	outOfSync         map[string]Status
-	delay             time.Duration
-	timer             *time.Timer // the retry timer; nil if no retry is scheduled
+	delay             time.Duration // the current retry delay
+	timer             *time.Timer   // the retry timer; nil if no retry is scheduled
 }
 
 // Start starts reconciling. Until it is called, streams are only queued.
@@ -151,7 +152,8 @@ func (l *Loop) work(name string, a *accountWork) {
 	}
 }
 
-// record stores a result. A stream whose state has just changed is retried soon.
+// record stores the result of reconciling a stream. If the stream is out of sync and its State has changed, record
+// resets the retry delay, so that the stream is retried soon.
 func (a *accountWork) record(k meta.Key, r Result) {
 	old, known := a.outOfSync[k.Stream]
 	switch {
@@ -209,7 +211,8 @@ func (l *Loop) IsCaughtUp() bool {
 	return true
 }
 
-// Status returns the last result of a stream. Its State is InSync if there is none.
+// Status returns the last result of a stream that is out of sync. For any other stream it returns a Status whose State
+// is InSync.
 func (l *Loop) Status(k meta.Key) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()

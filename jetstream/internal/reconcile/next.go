@@ -14,7 +14,7 @@ type LocalState struct {
 	Server string // the name of this server
 	// MetaCurrent is set if the meta group has a leader and this server has caught up with it.
 	MetaCurrent bool
-	// AccountLoaded is set if the account is loaded and has JetStream. Its streams are open only then.
+	// AccountLoaded is set if the account is loaded and has JetStream. Otherwise none of its streams is open.
 	AccountLoaded bool
 	// ID is the ID of the open stream, or "" if no stream is open. If the account is not loaded, it is instead the ID of a
 	// deleted stream whose files are still on this server.
@@ -24,16 +24,18 @@ type LocalState struct {
 	// OfflineReason is the reason why a stream on disk is not open, and Cause classifies that reason.
 	OfflineReason string
 	Cause         OfflineCause
-	// OfflineID is the ID of that stream if Cause is NameTaken.
+	// OfflineID is the ID of the offline stream. It is set only if Cause is NameTaken.
 	OfflineID string
 	// Superseded is set if a newer stream has taken the name or the subjects of the stream that is open or offline on
 	// this server.
 	Superseded bool
-	// StoredAfterDeletion is set if the open stream has stored messages after its deletion, which this server did not know of.
+	// StoredAfterDeletion is set if the open stream kept storing messages after it was deleted, because this server had
+	// not learned of the deletion.
 	StoredAfterDeletion bool
 	// HasLeftoverFiles is set if this server still has quarantined or offline files of a stream that is known to be deleted.
 	HasLeftoverFiles bool
-	// Unconfirmed is set if a stream on disk is held back, since it may be left over from a failed create.
+	// Unconfirmed is set if a stream on disk is not being served, because it is empty and has no assignment, and so may
+	// be left over from a failed creation.
 	Unconfirmed bool
 	// CreateAbandoned is set if the assignment belongs to a stream whose creation this server has abandoned.
 	CreateAbandoned bool
@@ -47,32 +49,33 @@ type OfflineCause uint8
 
 // The causes.
 const (
-	OtherCause OfflineCause = iota
-	NameTaken               // the assignment is for another stream, or another server
-	Unassigned              // there was no assignment when the replica was opened
+	OtherCause OfflineCause = iota // any other reason, or the stream is not offline
+	NameTaken                      // the assignment is for another stream, or another server
+	Unassigned                     // there was no assignment when the replica was opened
 )
 
 // Replica is the state of an open replica.
 type Replica struct {
-	Group   string
-	Members []string // the servers that the Raft group was last told to have as members
+	Group   string   // the name of the Raft group
+	Members []string // the servers that were last passed to the group's SetDesiredServers
 	Removed bool     // the replica was removed from its group
 	LeftOut bool     // the group has continued without the replica, whose data may therefore differ
 	Failed  bool     // the replica has failed and is due to be reopened
 	Leads   bool
-	// Unjoined is set if the replica is empty, and its group has not added it.
+	// Unjoined is set if the replica is empty and has not been added to its Raft group yet.
 	Unjoined bool
 	// Leaderless is set if the replica has had no leader for longer than an election takes.
 	Leaderless bool
 	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
 	// removed from the cluster.
 	PartnerRemoved bool
-	// BootstrapLost is set if the stream is forming, this replica is empty and knows no other leader, and the
-	// group's first member is offline or has lost its disk.
+	// BootstrapLost is set if the stream is still being created (meta.Record.Forming) and the group's first member is
+	// offline or has lost its disk. It is set only if this replica is empty and knows of no other leader.
 	BootstrapLost bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
-	// Difference is the result of the function Difference. It is set only on a leader.
+	// Difference describes how the group's members differ from the assigned servers (see the function Difference). It
+	// is set only on a leader.
 	Difference string
 }
 
@@ -87,11 +90,11 @@ const (
 	Delete                              // delete the open stream and its files
 	DeleteFiles                         // delete the files of a stream that is not open
 	DeleteLeftoverFiles                 // delete the quarantined or offline files of a deleted stream
-	DropReplica                         // remove a replica whose group was dissolved in its absence
-	Discard                             // discard an unjoined replica
-	ResolveUnconfirmed                  // serve or discard an unconfirmed stream
+	DropReplica                         // remove a replica whose group was dissolved while this server was away
+	Discard                             // discard an empty replica that never joined its group
+	ResolveUnconfirmed                  // serve or discard an empty stream that has no assignment
 	Unassign                            // delete the assignment of a stream whose creation was abandoned
-	Withdraw                            // withdraw a stream that is forming, unless it is confirmed first
+	Withdraw                            // delete a new stream whose bootstrap server is lost, unless its creation completes first
 	ContinueAlone                       // continue as the only member of the group, which loses no data
 	Create                              // create an empty replica, which the group then adds as a member
 	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
@@ -100,7 +103,7 @@ const (
 	Replace                             // quarantine the replica, and create a new one if the stream is assigned here
 	Quarantine                          // quarantine the directory of an offline stream
 	QuarantineSuperseded                // quarantine a stream that a newer stream has replaced
-	QuarantineDeleted                   // quarantine a stream that has stored messages after its deletion
+	QuarantineDeleted                   // quarantine a stream that kept storing messages after it was deleted
 	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
 	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
 	SetMembers                          // tell the group which servers it should have
@@ -117,8 +120,8 @@ type Step struct {
 // dissolveDelay gives the most recently removed members time to learn of their removal from the group.
 const dissolveDelay = 200 * time.Millisecond
 
-// Next returns the next step for a stream. want is the stream's assignment, or nil if there is none. A missing
-// assignment never causes data to be deleted, because the meta group's files may have been lost.
+// Next returns the next step for a stream. The want argument is the stream's assignment, or nil if there is none. A
+// missing assignment never causes data to be deleted, because the meta group's files may have been lost.
 func Next(want *meta.Assignment, have *LocalState) Step {
 	deleted := want != nil && have.ID != "" && want.RecordsDeletionOf(have.ID)
 	switch {
@@ -154,11 +157,11 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.Replica != nil:
 		return nextForReplica(want, have, assigned)
-	case have.OfflineID == want.ID && want.BootstrapServer == have.Server: // it was assigned to a former name
+	case have.OfflineID == want.ID && want.BootstrapServer == have.Server: // the server was renamed since
 		return Step{Recover, "it is offline: " + have.OfflineReason}
 	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
-		// The stream is not assigned here. The condition exempts a stream that is moving away from this server, which
-		// still has to bootstrap the stream's group.
+		// The stream is not assigned to this server, so there is nothing to do. The condition excludes a stream that is
+		// moving away from this server, because the server must first bootstrap the stream's group.
 		return Step{}
 	case !have.AccountLoaded:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
@@ -186,7 +189,7 @@ func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 		return Step{Create, "its replica is missing"}
 	case want.StreamConfig.Storage != api.MemoryStorage:
 		return Step{Wait, "it is not on the disk: restore the directory, or delete the stream"}
-	// The stream may have been deleted by a change that this server has not applied yet.
+	// Do not recreate the stream yet: it may have been deleted by a change that this server has not applied.
 	case !have.MetaCurrent:
 		return Step{Wait, "it was in memory, and cannot be created again without a meta leader"}
 	}
@@ -197,7 +200,7 @@ func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.ID != want.ID:
-		// Wait until the meta leader has refused to assign the stream that is open here.
+		// The name is assigned to another stream. Wait until the meta leader has rejected the stream that is open here.
 		return Step{Wait, "another stream of its name is open"}
 	case want.Group == "":
 		return Step{}
@@ -211,7 +214,8 @@ func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
 func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step {
 	r := have.Replica
 	switch {
-	// The name belongs to another stream and this replica has no leader: its peers have lost their disks.
+	// The name is now assigned to another stream, and this replica has no leader. That happens when the other replicas
+	// have lost their disks.
 	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed:
 		return Step{Replace, "another stream has taken its name"}
 	case want.Group == "" && assigned:
@@ -228,7 +232,7 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
 		return Step{ContinueAlone, "the server of its other replica was removed"}
-	case !assigned && r.Unjoined && have.MetaCurrent: // no group will remove it
+	case !assigned && r.Unjoined && have.MetaCurrent: // not a member, so no leader will remove it
 		return Step{Discard, "its replica was assigned elsewhere before it joined the group"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
@@ -236,7 +240,7 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	return nextForLeader(want, have)
 }
 
-// nextForLeader returns the remaining steps for a Raft group, which only the group's leader takes.
+// nextForLeader is Next for the steps that only the leader of the stream's group takes.
 func nextForLeader(want *meta.Assignment, have *LocalState) Step {
 	r := have.Replica
 	single := want.StreamConfig.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})

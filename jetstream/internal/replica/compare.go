@@ -11,24 +11,25 @@ import (
 )
 
 // Replicas that have applied the same entries should have the same content. If a bug or a memory fault changed a
-// follower, nobody would notice until it became the leader. So a leader writes its totals (catchup.Totals) into the
-// log when it begins to lead, and then each minute, and each follower compares them with its own totals at that
-// entry. The majority is taken to be right: a replica that differs from the majority is quarantined and replaced by a
-// new one.
+// follower, nobody would notice until it became the leader. So a leader writes a summary of its content
+// (catchup.Totals) into the log when it begins to lead, and then once a minute. Each follower compares those totals
+// with its own when it applies that entry. The majority is taken to be right: a replica that differs from the majority
+// is quarantined and replaced by a new one.
 
-// difference describes how this replica differs from the leader at a comparison.
+// difference records a mismatch between this replica's totals and the leader's.
 type difference struct {
 	stream.TotalsMismatch
 	leader   string    // the leader's server
 	deadline time.Time // when the other replicas should have finished their comparison
-	resolved bool      // the verdict is final and logged
+	resolved bool      // judgeDifference has decided which replica to replace, if any
 }
 
 // compareTimeout is how long a replica that found a mismatch waits for the other replicas to apply the same entry and
 // compare.
 const compareTimeout = 5 * time.Second
 
-// recordDifference records err and returns nil if err is a stream.TotalsMismatch. It returns any other error unchanged.
+// recordDifference checks whether err is a stream.TotalsMismatch. If so, it records the mismatch and returns nil. It
+// returns any other error unchanged.
 func (rep *Replica) recordDifference(err error) error {
 	var d *stream.TotalsMismatch
 	if !errors.As(err, &d) {
@@ -40,8 +41,8 @@ func (rep *Replica) recordDifference(err error) error {
 	return nil
 }
 
-// serveComparison responds to a request for the result of this replica's comparison with its leader, or records the
-// verdict that this replica must be replaced.
+// serveComparison handles a request from another replica's judgeDifference. The request either asks whether this
+// replica's totals matched the leader's, or reports that this replica differs from the majority and must be replaced.
 func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	if q.Diverged {
 		rep.diverged.Store(true)
@@ -101,7 +102,7 @@ func (rep *Replica) judgeDifference(d *difference) {
 	case 2*asThis > voters:
 		rep.warn("most replicas match the local one: that of %s is replaced", d.leader)
 		if rep.opt.SendRequest(d.leader, &catchup.Request{Group: rep.opt.Group, Diverged: true}, new(catchup.Response)) != nil {
-			// The leader was not informed. Leave the difference unsettled, so that the next call retries.
+			// The leader was not informed. Leave the difference unresolved, so that the next call retries.
 			return
 		}
 	case silent > 0:

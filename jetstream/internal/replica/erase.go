@@ -6,8 +6,8 @@ import (
 )
 
 // When a message is erased, its content is still in the group's log, in the entry that stored it. To remove it from
-// there too, each server saves its replica early, compacts the log past the erasure, and has the journal rewrite its
-// files. [J-14]
+// there too, each server saves its replica to disk ahead of schedule, compacts the log past the entry that erased the
+// message, and has the journal rewrite its files. [J-14]
 
 const (
 	// eraseCheckInterval is how often the replicas are checked for erasures.
@@ -23,7 +23,7 @@ type erasures struct {
 	nextCheck time.Time           // when to check for erasures next
 }
 
-// expungeIfDue calls expunge if the next check for erasures is due. The caller must hold the lock for saving replicas.
+// expungeIfDue calls expunge if the next check for erasures is due. The caller must hold r.saveMu.
 func (r *Registry) expungeIfDue() {
 	e := &r.erasures
 	if time.Now().Before(e.nextCheck) {
@@ -42,8 +42,8 @@ func (r *Registry) expungeNow() {
 }
 
 // expunge tries to remove each replica's erased messages from the journal, and reports whether any replica had an
-// erasure. A replica's pending erasure is finished before a later one is started. Always moving on to the latest
-// erasure might never finish, because on a busy stream the newest entries can never be compacted.
+// erasure. It finishes a replica's pending erasure before it starts a later one. If it always switched to the latest
+// erasure, it might never finish any, because a busy stream's newest entries cannot be compacted.
 func (r *Registry) expunge() (found bool) {
 	e := &r.erasures
 	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.OfStream(rep.Stream) != rep })
@@ -69,7 +69,8 @@ func (r *Registry) expunge() (found bool) {
 }
 
 // expunge saves the replica and schedules the entries up to index for removal from the journal. It returns false if
-// that is not possible yet, for example because this replica leads and a reachable follower still needs the entries.
+// that is not possible yet, for example because this replica is the leader and a reachable follower still needs the
+// entries.
 func (rep *Replica) expunge(index uint64) (done bool) {
 	if err := rep.saveChanges(); err != nil {
 		rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)

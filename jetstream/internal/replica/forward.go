@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// This file contains the parts of a leadership transfer that the outgoing leader and its successor share. See
+// This file contains the code for leadership transfers that both the outgoing leader and its successor use. See
 // transfer.go for the protocol.
 
 // newForwarding returns the state for a new leadership transfer. Each buffer is limited to half the size of the
@@ -28,14 +28,14 @@ func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 	return rep.streamTerm
 }
 
-// openGate ends a leadership transfer's hold on publishes, and returns the publishes that were held back. If a
-// callback is given, the publishes are passed to it instead. The callback runs between the stream's turns and under
-// the gate's lock, before the stream processes any later publish.
-func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (held []catchup.Publish) {
+// openGate ends a leadership transfer's hold on publishes, and returns the publishes that were held back. If the
+// callback is not nil, it receives the publishes instead. The callback runs between the stream's turns and under the
+// gate's lock, before the stream processes any later publish.
+func (rep *Replica) openGate(r *forwarding, callback func(held []catchup.Publish)) (held []catchup.Publish) {
 	rep.awaitTurn(func() {
 		rep.gate.withLock(func() {
-			if rep.gate.forwarding = nil; then != nil {
-				then(r.held.takeAll())
+			if rep.gate.forwarding = nil; callback != nil {
+				callback(r.held.takeAll())
 			}
 			rep.removeIdleGate()
 		})
@@ -90,7 +90,8 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 	return true
 }
 
-// awaitTurn runs f between the stream's turns and waits for it. If the stream ends first, f does not run.
+// awaitTurn runs f on the stream's goroutine, between two turns, and waits until f returns. If the stream ends first, f
+// does not run.
 func (rep *Replica) awaitTurn(f func()) {
 	var once sync.Once
 	done := make(chan struct{})

@@ -14,21 +14,21 @@ import (
 // stream's subjects, so the successor may receive a publish twice: forwarded by the former leader, and directly. The
 // gate drops the duplicate that was received directly.
 type publishGate struct {
-	mu         sync.Mutex  // guards the fields below, and the mutable fields of *forwarding
-	forwarding *forwarding // the transfer in progress, or nil if publishes are not held back
-	duplicates []*duplicateFilter
+	mu         sync.Mutex         // guards the fields below, and the mutable fields of *forwarding
+	forwarding *forwarding        // the transfer in progress, or nil if publishes are not held back
+	duplicates []*duplicateFilter // one for each recent transfer whose duplicates may still arrive
 }
 
 // forwarding is this replica's state in one leadership transfer.
 type forwarding struct {
-	id          uint64
+	id          uint64        // identifies the transfer to both replicas
 	isLeader    bool          // whether this replica is the outgoing leader, rather than the successor
 	decided     chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
-	peerStepped chan struct{} // signaled for each step of the other replica
+	peerStepped chan struct{} // signaled when a protocol step arrives from the other replica
 
-	held      publishBuffer
+	held      publishBuffer        // the publishes that this replica has received and held back
 	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
-	step      catchup.Step         // the other replica's latest; StepLast once all of them are forwarded
+	step      catchup.Step         // the last protocol step received from the other replica
 	subs      []*core.Subscription // subscriptions to the stream's subjects, kept while this replica does not lead
 }
 
@@ -93,9 +93,9 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// duplicateFilter counts the publishes that a former leader has forwarded, by fingerprint, so that their directly received
-// duplicates can be dropped. A separate publish with identical content is indistinguishable from such a duplicate. It
-// may be dropped, without an acknowledgement, but no publish is ever stored twice.
+// duplicateFilter detects publishes that arrive directly although the former leader has already forwarded them. It
+// counts the forwarded publishes by fingerprint. A separate publish with identical content looks like a duplicate, so
+// it may be dropped without an acknowledgement, but no publish is ever stored twice.
 type duplicateFilter struct {
 	hash   maphash.Hash
 	counts map[uint64]int

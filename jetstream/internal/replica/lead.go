@@ -14,16 +14,19 @@ const (
 	// duplicateTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
 	// on a route.
 	duplicateTimeout = time.Minute
-	// duplicateMargin is extra waiting time for a duplicate that the publisher's server has not yet queued for the route.
+	// duplicateMargin is how much longer the successor waits after the routes are drained, in case the publisher's
+	// server had not yet queued a duplicate for its route.
 	duplicateMargin = time.Second
 )
 
-// runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until this replica leads and
-// has received the publishes that the former leader held back, and then queues both sets for the stream.
+// runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until this replica is
+// the leader and the former leader has forwarded the publishes that it held. It then queues the forwarded publishes for
+// the stream, followed by those held here.
 func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding) {
 	broker := rep.Stream.Env.Broker
-	// Wait for the publishes that are already in flight to this server for other subscribers, and discard any that
-	// were held back so far: the leader may have stored them already.
+	// Publishes may already be in flight to this server, because it has other subscribers to the subjects. Wait for
+	// them to arrive, and then discard everything that the gate has held back: the leader may have stored those
+	// publishes.
 	broker.AwaitRoutes(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() { r.held.takeAll() })
@@ -35,7 +38,7 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 	}
 	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {
-		if r.step != catchup.StepLast || rep.streamTerm != from.Term+1 { // a leader in between may have stored them
+		if r.step != catchup.StepLast || rep.streamTerm != from.Term+1 { // another leader may have stored the publishes
 			return
 		}
 		t = newDuplicateFilter(r.forwarded.list)
@@ -58,8 +61,9 @@ func (g *publishGate) isSuccessor() (takes bool) {
 	return takes
 }
 
-// awaitForwarded waits for the leader's last step, and reports whether it has forwarded all that it has held.
-// The timeout applies to each step, since their number depends on how much was published.
+// awaitForwarded waits until the leader has forwarded all publishes that it held back, and reports whether that
+// succeeded. The timeout applies to each protocol step separately, because the number of steps depends on how much was
+// published.
 func (rep *Replica) awaitForwarded(r *forwarding) bool {
 	step := catchup.StepMore
 	for step == catchup.StepMore && rep.await(r.peerStepped, time.After(forwardTimeout)) {
@@ -68,8 +72,8 @@ func (rep *Replica) awaitForwarded(r *forwarding) bool {
 	return step == catchup.StepLast
 }
 
-// subscribe subscribes a successor to the stream's subjects, unless it leads already. It runs on the
-// stream's goroutine.
+// subscribe subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
+// goroutine.
 func (rep *Replica) subscribe(r *forwarding) {
 	if rep.streamTerm != 0 {
 		return

@@ -26,14 +26,15 @@ func (rep *Replica) LacksLeader(d time.Duration) bool {
 	return who.Leader == "" && time.Since(who.Since) >= d
 }
 
-// IsBehind reports whether this replica has had no leader, or has not been current, for at least d. It returns
-// false for a nil Replica.
+// IsBehind reports whether this replica has no leader or has not caught up with its leader, and the last change of
+// leader was at least d ago. It returns false for a nil Replica.
 func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }
 
-// IsNewlyLeaderless reports whether the last true result of ShouldReportLeaderless was the first since the stream
-// lost its leader. It must be called from the same goroutine as ShouldReportLeaderless.
+// IsNewlyLeaderless reports whether the event that ShouldReportLeaderless has just asked for is the first since the
+// stream lost its leader, rather than a repetition. It must be called from the same goroutine as
+// ShouldReportLeaderless.
 func (rep *Replica) IsNewlyLeaderless() bool {
 	return rep.leaderlessReportedAt.Sub(rep.Leadership().Since) < leaderlessTimeout+leaderlessReportInterval
 }

@@ -35,8 +35,8 @@ func (p proposer) ReadIndex() (request uint64) {
 	return request
 }
 
-// runAsLeader runs f on the groups' goroutine. It returns raft.ErrNotLeader instead if the replica has lost the
-// leadership, even if the stream has not been notified of that yet.
+// runAsLeader runs f on the goroutine that drives the server's Raft groups. It returns raft.ErrNotLeader instead if the
+// replica has lost the leadership, even if the stream has not been notified of that yet.
 func (p proposer) runAsLeader(f func() error) error {
 	err := raft.ErrNotLeader
 	ended := p.opt.Groups.Call(func() {

@@ -16,14 +16,14 @@ type Batch struct {
 	writes  []write
 	purges  []purge
 	sync    bool // whether the batch must be synced
-	sweep   bool // whether to sweep the purged records from the files afterwards
+	sweep   bool // whether to physically remove the purged records from the files afterwards
 }
 
 // write is one record that a batch will append to the store.
 type write struct {
 	log string
-	// content has its own slice of the entries, because the in-memory record may be truncated before it is written.
-	// The entries are still written in full, and a later record expresses the truncation.
+	// content.entries is kept apart from record.entries, which may be truncated before the batch is written. The batch
+	// still writes all entries, and a later record in the journal supersedes the truncated ones.
 	content recordContent
 	record  *record // nil if the write contains only the log's state
 	seq     uint64  // assigned by the store
@@ -34,11 +34,11 @@ type write struct {
 type purge struct {
 	log          string
 	firstKept    *record // the first record to keep, or nil
-	writeIndex   int     // otherwise, the index in Batch.writes of the first record to keep
-	earlierBound uint64  // the sequence to purge below, if an earlier batch has computed it
+	writeIndex   int     // if firstKept is nil: the index in Batch.writes of the first record to keep
+	earlierBound uint64  // if this is a retry: the bound that the failed attempt computed
 
-	bound uint64 // the sequence to purge below, as computed by Batch.Write
-	done  bool
+	bound uint64 // records with a lower sequence are removed; set by Batch.Write
+	done  bool   // false if the disk was full, so the purge must be retried
 }
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.

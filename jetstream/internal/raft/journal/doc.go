@@ -1,10 +1,9 @@
-// Package journal stores many logs in one place on disk, so that all writers share one sync. Without it, a server
-// with a hundred busy streams that each sync their own file does thirteen times as many syncs, at a third of the
-// throughput.
+// Package journal stores many logs in one place on disk, so that all writers share one sync. If each of a hundred busy
+// streams synced its own file, a server would do thirteen times as many syncs, at a third of the throughput.
 //
-// A Journal is a file store (jetstream/store/file) and an index of its contents. Each record of the store contains
-// one write to one log, and the record's subject is the name of the log. So the store handles damage, encryption,
-// full disks and power loss, and the journal only has to define the format of its records (record.go).
+// A Journal is a file store (jetstream/store/file) together with an in-memory index of its contents. Each record of the
+// store contains one write to one log, and the record's subject is the name of the log. So the store handles damage,
+// encryption, full disks and power loss, and the journal only has to define the format of its records (record.go).
 //
 // # A log
 //
@@ -34,6 +33,6 @@
 // # Damage
 //
 // A torn write at the end of a journal is tolerated, because it was never acknowledged. Any other damage causes
-// ErrDamaged: for a member that votes, a log that has silently lost acknowledged entries is worse than no log.
-// Quarantine then renames the journal's directory, so that a new journal can be created.
+// ErrDamaged: a member that votes with a log that has silently lost acknowledged entries is more dangerous than a
+// member with no log. Quarantine then renames the journal's directory, so that a new journal can be created.
 package journal

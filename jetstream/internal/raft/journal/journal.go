@@ -37,7 +37,7 @@ type Options struct {
 type Journal struct {
 	store  *file.Store
 	logs   map[string]*Log
-	staged Batch
+	staged Batch // the next batch, which is still being filled
 	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
 	scratch   []byte
 	syncedSeq uint64 // the store sequence of the last durable record
@@ -61,7 +61,7 @@ func Open(opt Options) (*Journal, error) {
 	if opt.Unsynced {
 		o.Sync = file.SyncInterval
 	}
-	// In mirror mode the store skips no sequences when it recovers from a crash, so the journal's position does not
+	// Without Mirror, the store may skip sequence numbers when it recovers from a crash, which would make SyncedSeq
 	// jump ahead.
 	o.Mirror = true
 	o.EndAtGap = true
@@ -171,8 +171,8 @@ func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq }
 // Bytes returns the size of the records in the journal's store.
 func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
 
-// Maintain frees some of the disk space of compacted entries with each call, and rewrites the files that contain
-// expunged entries. It should be called about once a second, from any goroutine.
+// Maintain frees part of the disk space that compacted entries occupy, and rewrites the files that contain expunged
+// entries. It should be called about once a second, from any goroutine.
 func (j *Journal) Maintain() error {
 	_, err := j.store.Maintain(0)
 	return errors.Join(err, j.sweepIfDue())

@@ -15,9 +15,9 @@ var ErrCompacted = errors.New("entries were compacted from the log")
 type Log struct {
 	journal      *Journal
 	name         string
-	state        []byte
-	base         Mark // the last entry that was compacted
-	resetPending bool // the next record discards all earlier ones
+	state        []byte // opaque data of the log's owner; see SetState
+	base         Mark   // the last entry that was compacted
+	resetPending bool   // the next record must carry the reset flag, which discards all earlier records
 	records      []*record
 }
 
@@ -28,7 +28,7 @@ type record struct {
 	bytes       int           // the memory size of the entries, including their data
 	recent      *list.Element // the element in Journal.recent, or nil if the data is only on disk
 	seq         uint64        // the sequence in the store, 0 until the record is written
-	firstOnDisk uint64        // the index of the first entry on disk, which compaction does not change
+	firstOnDisk uint64        // the first index in the record as written; compaction trims only entries
 }
 
 // entryOverheadBytes is the memory overhead of an entry, in bytes, in addition to its data.
@@ -70,8 +70,8 @@ func (l *Log) Bytes() (n int) {
 	return n
 }
 
-// Term returns the term of the entry at an index, and whether it is known. The term of the base is
-// known.
+// Term returns the term of the entry at an index, and whether that term is known. It is known for the entries in the
+// log, and for the last compacted entry.
 func (l *Log) Term(index uint64) (uint64, bool) {
 	if index == l.base.Index {
 		return l.base.Term, true
@@ -221,8 +221,8 @@ func (l *Log) dropThrough(base Mark) {
 // Reset drops all entries, makes the log continue after base, and sets the state.
 func (l *Log) Reset(base Mark, state []byte) error {
 	if l.Last().Index > 0 {
-		// The dropped entries may contain messages that have been erased since. This log will never receive the
-		// entries that erased them, so remove the data from the files now.
+		// The dropped entries may contain messages that a client has since erased. This log skips the entries that
+		// record those erasures, so nothing else would remove the messages from the files.
 		l.journal.stageSweep()
 	}
 	l.dropRecords(0, len(l.records))

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The format of a journal record, which is the payload of one message in the store. The fields marked 1 take one
-// byte; all other numbers are uvarints.
+// The format of a journal record, which is the payload of one message in the store. A field whose name is followed by 1
+// takes one byte; all other numbers are uvarints.
 //
 //	version 1 | reset 1 | base: index, term | state: length, bytes | first index | entries: n, (term, kind 1, length, bytes)...
 //

@@ -13,15 +13,15 @@ import (
 // sweeper physically removes purged records from the journal's files, so that an erased message can no longer be read
 // from them. [J-14]
 type sweeper struct {
-	requested atomic.Bool
+	requested atomic.Bool // a sweep is pending
 
 	mu          sync.Mutex // held during a sweep; guards the fields below
 	interrupted bool       // set by Open: the previous process may have exited with a sweep pending
 	callsToSkip int64      // how many calls of Maintain must still skip sweeping
 }
 
-// After a sweep, one call of Maintain skips sweeping for each bytesPerSkippedCall that the sweep has rewritten, up to maxCallsToSkip
-// calls. That stops applications that constantly erase messages from keeping the disk busy.
+// Sweeping pauses after each sweep, so that an application that constantly erases messages cannot keep the disk busy.
+// The pause lasts one call of Maintain for every bytesPerSkippedCall bytes rewritten, and at most maxCallsToSkip calls.
 const (
 	bytesPerSkippedCall = 4 << 20
 	maxCallsToSkip      = 15
@@ -37,7 +37,7 @@ func (l *Log) Expunge(index uint64) bool {
 	return true
 }
 
-// stageSweep requests a sweep that runs once the next batch is durable, and with it every purge staged so far.
+// stageSweep requests a sweep. The sweep runs after the next batch is durable, so it covers every purge staged so far.
 func (j *Journal) stageSweep() { j.staged.sweep, j.staged.sync = true, true }
 
 // sweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
