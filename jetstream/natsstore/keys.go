@@ -34,15 +34,17 @@ const (
 	aesKeyFileBytes    = aesNonceBytes + seedBytes + tagBytes
 )
 
-// decrypter decrypts the files that belong to one key file. A nil pointer stands for files that are not encrypted.
+// decrypter decrypts files with the seed from one key file. A nil *decrypter is valid and leaves the data unchanged,
+// for files that are not encrypted.
 type decrypter struct {
-	aes         bool
+	aes         bool // the cipher is AES rather than ChaCha
 	seed, nonce []byte
 }
 
 // openKeyFile decrypts a key file, trying each of the configured keys. The key that encrypts the file is derived from
-// the configured key, the account, and context, which names the stream, consumer or block that the file belongs to.
-func openKeyFile(file []byte, keys Keys, account, context string) (*decrypter, error) {
+// the configured key, the account and ownerName. ownerName identifies the stream, consumer or block that the file
+// belongs to.
+func openKeyFile(file []byte, keys Keys, account, ownerName string) (*decrypter, error) {
 	s := &decrypter{aes: len(file) == aesKeyFileBytes}
 	n := chacha20poly1305.NonceSizeX
 	if s.aes {
@@ -56,7 +58,7 @@ func openKeyFile(file []byte, keys Keys, account, context string) (*decrypter, e
 			continue
 		}
 		mac := hmac.New(sha256.New, []byte(key))
-		mac.Write([]byte(account + context)) // a hash never fails
+		mac.Write([]byte(account + ownerName)) // a hash never fails
 		box, err := s.aead(mac.Sum(nil))
 		if err != nil {
 			return nil, err

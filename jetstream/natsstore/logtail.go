@@ -21,16 +21,18 @@ import (
 type Log struct {
 	// Term and Index identify the newest entry of the log. They are 0 if the log is empty.
 	Term, Index uint64
-	// Behind lists, in log order, the changes that come after the last message in the stream's blocks.
+	// Behind lists, in log order, the changes that the stream's blocks lack: those logged after the last stored
+	// message.
 	Behind []Change
-	// Missing counts the sequences that Behind skips because their messages are neither in the blocks nor in the log.
+	// Missing is the number of messages that are neither in the blocks nor in the log. Behind has Skip changes for
+	// their sequences.
 	Missing uint64
 }
 
 // Change is an entry of a stream's log. One of Message, Skip, Delete and Purge is set.
 type Change struct {
-	// Message is a message to store under the next sequence. The stream may still have to reject it, because releases
-	// before 2.12 log messages first and check them afterwards.
+	// Message is a message to store under the next sequence. The stream may still have to reject it, because
+	// nats-server before 2.12 logs a message first and checks it afterwards.
 	Message *store.Record
 	// Checked is set if the leader verified Nats-Expected-Last-Subject-Sequence before it logged the message.
 	Checked bool
@@ -102,11 +104,16 @@ type logReader struct {
 	size int   // size of log.Behind in bytes
 	err  error // the error that stopped the collection of log.Behind
 
-	last        uint64           // last sequence after applying log.Behind, if no message is rejected
-	numRejected uint64           // rejected messages so far: loggedMessage.number minus the sequence
-	ids         map[string]int64 // time of each message ID that the leader did not check, by ID
-	batch       []loggedMessage  // messages of an atomic batch whose commit has not been read yet
-	batchBytes  int              // size of batch in bytes
+	// last is the last sequence that the stream would have if all of log.Behind were applied and no message rejected.
+	last uint64
+	// numRejected counts the messages so far that were logged but then rejected. A message's stream sequence is its
+	// loggedMessage.number minus numRejected.
+	numRejected uint64
+	// ids maps a Nats-Msg-Id to the time of its message, for messages that the leader did not check for duplicates.
+	ids map[string]int64
+
+	batch      []loggedMessage // messages of an atomic batch whose commit has not been read yet
+	batchBytes int             // size of batch in bytes
 }
 
 // initFromSnapshot initializes the counters from the log's snapshot.
@@ -121,9 +128,9 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	r.lastRecords = slices.DeleteFunc(r.lastRecords, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
 	switch {
 	case s.Last <= r.last:
-	// The stream was empty at the snapshot, so the messages that the blocks lack had been removed and are not
-	// missing.
 	case s.Messages == 0:
+		// The stream was empty at the snapshot, so the messages that the blocks lack had been removed. Skip their
+		// sequences without counting them as missing.
 		r.addSkip(s.Last - r.last)
 	default:
 		r.addMissing(s.Last - r.last)
@@ -172,8 +179,8 @@ func (r *logReader) readEntry(entry []byte) error {
 	return nil
 }
 
-// readBatchMessage buffers a message of an atomic batch. When the message commits the batch, it processes all
-// buffered messages.
+// readBatchMessage buffers a message of an atomic batch. If that message commits the batch, readBatchMessage then
+// processes all buffered messages.
 func (r *logReader) readBatchMessage(entry []byte) error {
 	m, place, err := parseBatchMessage(entry)
 	if err != nil {
@@ -201,9 +208,9 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	return nil
 }
 
-// dropBatch discards the buffered messages of an atomic batch whose leader failed before the commit. next is the
-// message that follows them in the log. If the number of next shows that the discarded messages were counted, they
-// are added to r.refused.
+// dropBatch discards the buffered messages of an atomic batch whose leader failed before the commit. The next argument
+// is the message that follows them in the log. If next.number continues their numbering, they have used up numbers
+// without getting sequences, so dropBatch adds them to r.numRejected.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.numRejected += uint64(n)
@@ -296,8 +303,8 @@ func (r *logReader) add(c Change, size int) {
 }
 
 // findLastRecords returns up to two records that mark the end of the stream's blocks. The first is the newest message in the
-// blocks, whether deleted or not. The second is present if an index or a tombstone shows a higher sequence, and has
-// only that sequence and its time.
+// blocks, whether deleted or not. The second record is returned only if an index or a tombstone shows a higher
+// sequence. Only its Seq and Time are set.
 func (s *Stream) findLastRecords() ([]store.Record, error) {
 	var newest, gone store.Record
 	seen := func(seq uint64, at int64) {

@@ -18,8 +18,8 @@ const (
 	startAt        = 10 // stream sequence, 8 bytes
 )
 
-// Advance updates the states of a stream's consumers by replaying their Raft logs on this server. The state files lag
-// behind the logs, so they are out of date after a crash.
+// Advance brings the states in s.Consumers up to date by replaying the consumers' Raft logs on this server. This is
+// needed after a crash, because nats-server's consumer state files lag behind the logs.
 func (c *Cluster) Advance(s *Stream) {
 	a := c.Streams[s.Ref]
 	if a == nil {
@@ -79,11 +79,11 @@ func isBehind(s, o *store.ConsumerState) bool {
 // consumerReplay is a consumer's state while its log is replayed.
 type consumerReplay struct {
 	*store.ConsumerState
-	noAck, ackAll bool
+	noAck, ackAll bool // the consumer's ack policy is "none" or "all", respectively
 	changed       bool // the snapshot or log has changed the state
 }
 
-// apply applies an entry, unless the state already includes it.
+// apply applies an entry of the consumer's Raft log, unless the state already includes it.
 func (p *consumerReplay) apply(entry []byte) {
 	v := store.Varints{Rest: entry[1:]}
 	switch entry[0] {

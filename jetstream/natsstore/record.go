@@ -26,9 +26,9 @@ const (
 	minRecordBytes    = recordHeaderBytes + sumBytes
 	maxRecordBytes    = 32 << 20
 
-	headerBit    = 1 << 31
-	erasedBit    = 1 << 63
-	tombstoneBit = 1 << 62
+	headerBit    = 1 << 31 // in length: the message has a header
+	erasedBit    = 1 << 63 // in sequence: the message was erased
+	tombstoneBit = 1 << 62 // in sequence: the record marks the message with that sequence as deleted
 )
 
 // newChecksum returns the keyed hash with which nats-server computes the checksums of one file or block. The key is the
@@ -42,10 +42,10 @@ func newChecksum(name string) hash.Hash64 {
 	return h
 }
 
-// parseRecord parses the record at the start of b. The result size is the record's length, or 0 if b does not start
-// with a valid record. The result hashed is the number of bytes hashed to verify the checksum. The slices in m point
-// into b.
-func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashed int) {
+// parseRecord parses the record at the start of b. It returns the record's length as size, which is 0 if b does not
+// start with a valid record. hashedBytes is the number of bytes that it hashed to verify the checksum. The slices in m
+// point into b.
+func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashedBytes int) {
 	if len(b) < minRecordBytes {
 		return m, 0, 0
 	}

@@ -9,6 +9,7 @@ type seqSet struct {
 	bytes  int // approximate memory use
 }
 
+// seqChunk holds the low 16 bits of each sequence in one chunk of a seqSet, in either list or bits.
 type seqChunk struct {
 	list []uint16
 	bits *[1 << 16 / 64]uint64

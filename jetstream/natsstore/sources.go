@@ -8,12 +8,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Source is the position up to which a stream has sourced another one.
+// Source records how far a stream has read one of its sources.
 type Source struct {
 	// Name is the origin stream's name, followed by the filters and destinations as they appear in the
 	// Nats-Stream-Source header.
 	Name string
-	Seq  uint64
+	Seq  uint64 // a sequence in the origin stream
 }
 
 // sourcesFile is the file in which nats-server 2.15 and later save the positions of a stream's sources, so that a
@@ -29,8 +29,8 @@ const (
 	sourcesVersion = 1
 )
 
-// readSources reads sources.db. If the file is damaged it only adds a note, because the headers of the remaining
-// sourced messages have the same information.
+// readSources reads sources.db. If the file is damaged, readSources only adds a note to s.Notes, because the positions
+// can also be found in the headers of the sourced messages that the stream still has.
 func (s *Stream) readSources() {
 	b, err := readFile(s.dir, sourcesFile, maxMetaBytes)
 	if errors.Is(err, fs.ErrNotExist) {

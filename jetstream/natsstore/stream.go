@@ -41,7 +41,7 @@ type Stream struct {
 	ConfigErr error
 	Created   time.Time
 	Consumers []Consumer
-	// Sources are the saved positions of the stream's sources. They reflect the stream's messages with sequences
+	// Sources are the saved positions of the stream's sources. They cover only this stream's messages with sequences
 	// below SourcesUntil.
 	Sources      []Source
 	SourcesUntil uint64
@@ -51,12 +51,12 @@ type Stream struct {
 	Notes []string
 
 	dir           fs.FS
-	msgs          string
+	msgs          string // the subdirectory with the blocks: msgsDir or newMsgsDir
 	keys          Keys
 	decrypter     *decrypter
-	blocks        []uint64
-	index         *index // nil if index.db is missing or invalid
-	indexUpToDate bool   // the index is up to date with the blocks
+	blocks        []uint64 // the numbers of the message blocks
+	index         *index   // nil if index.db is missing or invalid
+	indexUpToDate bool     // the index is up to date with the blocks
 	partialBatch  *partialBatch
 }
 
@@ -125,7 +125,7 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	return s, err
 }
 
-// blockFilePath returns the path of the block's file with the given suffix, such as ".blk" or ".idx".
+// blockFilePath returns the path of one of a block's files, selected by its suffix, such as ".blk" or ".idx".
 func (s *Stream) blockFilePath(block uint64, suffix string) string {
 	return path.Join(s.msgs, strconv.FormatUint(block, 10)+suffix)
 }

@@ -59,8 +59,8 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 	return m, f.err
 }
 
-// parseBatchMessage parses a log entry with a message of an atomic batch. The result place is the message's position
-// in the batch, starting at 1.
+// parseBatchMessage parses a log entry with a message of an atomic batch. It also returns the message's position in the
+// batch, starting at 1.
 func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
 	f := fieldReader{rest: b[1:]}
 	f.next(2)
@@ -94,8 +94,8 @@ func (f *fieldReader) next(lengthBytes int) (field []byte) {
 	return field
 }
 
-// parsePurge parses a log entry that purges messages. Unless the purge keeps a number of messages, it is limited to
-// the sequences that existed when the entry was logged, so that replaying it does not remove newer messages.
+// parsePurge parses a log entry that purges messages. Unless the request sets "keep", the returned purge covers only
+// the sequences that existed when the entry was logged, so that replaying the entry does not remove newer messages.
 func parsePurge(b []byte) (store.Purge, error) {
 	var p struct {
 		Last    uint64 `json:"last_seq"`

@@ -12,24 +12,26 @@ import (
 
 // Visitor receives the messages of a stream in order, block by block.
 type Visitor struct {
-	// Message is called for each message that may be live; its slices stay valid until Block is called.
+	// Message is called for each message that is not yet known to be deleted. The record's slices stay valid until
+	// Block is called.
 	Message func(*store.Record) error
 	// Deleted is called with the sequence of a deleted message. That message may have been passed to Message earlier.
 	Deleted func(seq uint64) error
 	// Dead, if set, is called with the messages that are still in a block although an index marks them as
 	// deleted.
 	Dead func(*store.Record)
-	// Damaged, if set, is called wherever messages were lost to damage. last is the sequence of the last lost message
-	// if an index or the start of a damaged record reveals it, and 0 otherwise. If Damaged is nil, that sequence
-	// counts towards the last sequence that is passed to Block.
+	// Damaged, if set, is called wherever messages were lost to damage. Its argument is the sequence of the last lost
+	// message, or 0 if neither an index nor the start of a damaged record reveals that sequence. If Damaged is nil, the
+	// lost sequences count as used: the last sequence passed to Block includes them.
 	Damaged func(last uint64)
 	// Block is called after each block, with the number of finished blocks and the stream's last sequence and
 	// time so far.
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// reportLost reports that messages up to the sequence last are lost. Without a Damaged callback it passes the sequence
-// to seen, which marks it as used, because it may have been acknowledged to a publisher.
+// reportLost reports that messages up to the sequence last are lost. If v.Damaged is nil, it calls the seen function
+// instead, to mark the sequence as used. The sequence must not be reused, because a publisher may have received an
+// acknowledgement for it.
 func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
@@ -38,9 +40,10 @@ func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// reportIndexEnd reports the last sequence of the index x, which may be nil, after the blocks of that index have been
-// read up to the sequence last. After a power loss the blocks can lack messages that the index lists as live, and
-// these are reported as lost.
+// reportIndexEnd passes the last sequence of the index x to the seen function. It is called after the blocks that x
+// covers have been read, and the last argument is the highest sequence found in them. After a power loss the blocks can
+// end before a message that x lists as live. That sequence is passed to v.Damaged instead, if v.Damaged is set. x may
+// be nil.
 func (v *Visitor) reportIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
@@ -65,9 +68,9 @@ func (s *Stream) Blocks() int {
 // messages are live, and Visit never calls Visitor.Deleted.
 func (s *Stream) Exact() bool { return s.indexUpToDate }
 
-// Visit passes the stream's messages to v, block by block, leaving out the first skip blocks. Damage is described in
-// s.Notes; visiting a block again does not repeat its notes.
-func (s *Stream) Visit(skip int, v *Visitor) error {
+// Visit passes the stream's messages to v, block by block, starting with the block at index firstBlock. Damage is
+// described in s.Notes; visiting a block again does not repeat its notes.
+func (s *Stream) Visit(firstBlock int, v *Visitor) error {
 	var last uint64
 	var lastTime int64
 	seen := func(seq uint64, at int64) {
@@ -76,7 +79,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 		}
 	}
 	for i, number := range s.blocks {
-		if i < skip {
+		if i < firstBlock {
 			continue
 		}
 		if err := s.visitBlock(number, v, seen); err != nil {
@@ -90,7 +93,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 		}
 	}
 	if s.partialBatch != nil {
-		return s.partialBatch.visit(skip-len(s.blocks), v, func(done int, seq uint64) error {
+		return s.partialBatch.visit(firstBlock-len(s.blocks), v, func(done int, seq uint64) error {
 			return v.Block(len(s.blocks)+done, max(last, seq), lastTime)
 		})
 	}
@@ -109,9 +112,9 @@ func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64))
 	return s.visitRecords(number, raw, s.blockIndex(number), v, seen)
 }
 
-// visitRecords passes the records of a decrypted block to v. old is the block's own index as written by nats-server
-// 2.9, or nil if there is none.
-func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor, seen func(uint64, int64)) error {
+// visitRecords passes the records of a decrypted block to v. blockIdx is the block's own index as written by
+// nats-server 2.9, or nil if there is none.
+func (s *Stream) visitRecords(number uint64, raw []byte, blockIdx *index, v *Visitor, seen func(uint64, int64)) error {
 	plain, damaged := decompressBlock(raw)
 	if damaged {
 		s.addNote("%s: parts of it cannot be decompressed", s.blockFilePath(number, ".blk"))
@@ -122,7 +125,7 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 		message: func(m *store.Record) error {
 			seen(m.Seq, m.Time)
 			last = m.Seq
-			if s.isDeleted(m, old) {
+			if s.isDeleted(m, blockIdx) {
 				if v.Dead != nil {
 					v.Dead(m)
 				}
@@ -149,7 +152,7 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 	if err := b.visit(s.Name, number, plain); err != nil {
 		return err
 	}
-	v.reportIndexEnd(old, last, seen)
+	v.reportIndexEnd(blockIdx, last, seen)
 	for _, seq := range deleted {
 		if err := v.Deleted(seq); err != nil {
 			return err
@@ -158,13 +161,13 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 	return nil
 }
 
-// isDeleted reports whether m is marked as deleted by the stream's index or, if that index does not cover m, by the block
-// index old.
-func (s *Stream) isDeleted(m *store.Record, old *index) bool {
+// isDeleted reports whether m is marked as deleted by the stream's index or, if that index does not cover m, by
+// blockIdx, the index of m's block.
+func (s *Stream) isDeleted(m *store.Record, blockIdx *index) bool {
 	if s.indexUpToDate || s.index.covers(m) {
 		return !s.index.isLive(m.Seq)
 	}
-	return old.covers(m) && !old.isLive(m.Seq)
+	return blockIdx.covers(m) && !blockIdx.isLive(m.Seq)
 }
 
 // blockIndex reads the index that nats-server 2.9 keeps for a block. It returns nil if the index is missing or
@@ -198,7 +201,7 @@ func (s *Stream) blockIndex(number uint64) *index {
 // maxNotes limits the number of damage notes for one stream.
 const maxNotes = 100
 
-// addNote adds a note about damage, unless it is a duplicate.
+// addNote adds a note about damage, unless s.Notes already has the same note or is full.
 func (s *Stream) addNote(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	for _, n := range s.Notes {

@@ -11,8 +11,8 @@ import (
 type Delivery struct {
 	ConsumerSeq uint64
 	StreamSeq   uint64
-	Time        int64 // Unix nanoseconds
-	Count       uint64
+	Time        int64  // Unix nanoseconds
+	Count       uint64 // how often the message has been delivered, including this delivery
 }
 
 // SeqPair is a consumer's position, given as a consumer sequence and a stream sequence.
@@ -30,7 +30,7 @@ type Pending struct {
 // methods, so recovery always reproduces the same state.
 //
 // Pending messages are kept in a sorted slice, since they are delivered in stream order. An acknowledgement is a
-// binary search, and acknowledgements at the front of the slice, which are nearly all of them, free their slots
+// binary search, and nearly all acknowledgements are for the front of the slice, where their slots are freed
 // immediately. Invariant: every pending stream sequence is above AckFloor.Stream and not above Delivered.Stream.
 type ConsumerState struct {
 	Delivered SeqPair
@@ -39,7 +39,7 @@ type ConsumerState struct {
 	// that reached max_deliver (see GiveUp).
 	Redelivered map[uint64]uint64
 
-	pending    []Pending // sorted by StreamSeq; ConsumerSeq 0 = acknowledged
+	pending    []Pending // sorted by StreamSeq; an entry whose ConsumerSeq is 0 has been acknowledged
 	numPending int       // number of entries in pending that are not acknowledged
 }
 
@@ -58,8 +58,7 @@ func (s *ConsumerState) NumRedelivered() int {
 	return n
 }
 
-// EachPending calls yield for each pending message in stream order until it
-// returns false.
+// EachPending calls yield for each pending message in stream order, until yield returns false.
 func (s *ConsumerState) EachPending(yield func(Pending) bool) {
 	for _, p := range s.pending {
 		if p.ConsumerSeq != 0 && !yield(p) {
@@ -77,7 +76,8 @@ func (s *ConsumerState) GetPending(streamSeq uint64) (Pending, bool) {
 	return s.pending[i], true
 }
 
-// find returns the index of a pending message, or where it would be inserted.
+// find returns the index in s.pending at which streamSeq is or would be inserted, and reports whether that message is
+// pending.
 func (s *ConsumerState) find(streamSeq uint64) (int, bool) {
 	n := len(s.pending)
 	if n > 0 && s.pending[n-1].StreamSeq < streamSeq {
@@ -92,7 +92,8 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	s.Delivered.Consumer = d.ConsumerSeq
 	s.Delivered.Stream = max(s.Delivered.Stream, d.StreamSeq)
 	if noAck {
-		// Move the ack floor past this message, unless an earlier ack policy has left messages pending.
+		// Move the ack floor past this message, unless messages are still pending from a time when the consumer had a
+		// different ack policy.
 		s.advanceFloor()
 		return
 	}
@@ -197,9 +198,9 @@ func (s *ConsumerState) advanceFloor() {
 	}
 }
 
-// OfAnotherStream reports whether a stored consumer state tracks a position in a different stream. The engine stores
-// the positions of mirrors and sources as consumer states whose names contain a space, which a real consumer's name
-// cannot. Their sequences refer to the origin stream, not to this stream.
+// OfAnotherStream reports whether the consumer state with the given name is the position of a mirror or source, so that
+// its sequences refer to the origin stream. The stream engine stores such positions as consumer states whose names
+// contain a space. The name of a real consumer cannot contain one.
 func OfAnotherStream(name string) bool { return strings.Contains(name, " ") }
 
 // Clamp moves the consumer's position back to lastSeq if it is beyond that sequence, which can happen after the

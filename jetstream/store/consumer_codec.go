@@ -12,8 +12,8 @@ import (
 // A change is encoded as one ConsumerOp byte followed by varints. The sequences of a delivery are relative to the
 // previous delivery, so the timestamp takes up most of a typical delivery:
 //
-//	deliver  | 1 | consumer seq +Δ | stream seq ±Δ | time | count |    time and count follow as
-//	no ack   | 2 | consumer seq +Δ | stream seq ±Δ |                   varint nanoseconds and uvarint
+//	deliver  | 1 | consumer seq +Δ | stream seq ±Δ | time (varint, nanoseconds) | count (uvarint) |
+//	no ack   | 2 | consumer seq +Δ | stream seq ±Δ |
 //	ack      | 3 | stream seq |
 //	ack all  | 4 | stream seq |
 //	give up  | 5 | stream seq | keep 0/1 |
@@ -49,8 +49,8 @@ func (s *ConsumerState) AppendDeliver(b []byte, d Delivery, noAck bool) []byte {
 	return b
 }
 
-// AppendAck applies an acknowledgement and appends its encoding, if there was
-// something to acknowledge.
+// AppendAck applies an acknowledgement and appends its encoding to b. If there was nothing to acknowledge, it returns b
+// unchanged and false.
 func (s *ConsumerState) AppendAck(b []byte, streamSeq uint64, all bool) ([]byte, bool) {
 	if !s.Ack(streamSeq, all) {
 		return b, false
@@ -80,8 +80,9 @@ func (s *ConsumerState) AppendReset(b []byte, n ConsumerState) []byte {
 	return s.AppendState(append(b, byte(ConsumerReset)))
 }
 
-// AppendState appends the whole state: six uvarints, then the pending messages by stream sequence and the
-// redelivery counts, each as the difference from the previous entry.
+// AppendState appends the encoding of the whole state to b. Six uvarints hold Delivered, AckFloor and the lengths of
+// two lists, which follow: the pending messages and the redelivery counts. Both lists are sorted by stream sequence,
+// and their sequences and times are encoded as differences from the previous entry.
 func (s *ConsumerState) AppendState(b []byte) []byte {
 	b = binary.AppendUvarint(b, s.Delivered.Consumer)
 	b = binary.AppendUvarint(b, s.Delivered.Stream)

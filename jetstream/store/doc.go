@@ -1,6 +1,6 @@
-// Package store defines how the stream engine stores messages: the interfaces, the value types and the expiry logic
-// that both implementations share. The implementations are store/file (segment files on a vfs file system) and
-// store/memory; store/storetest is the test suite for both.
+// Package store defines how the stream engine stores messages: the interfaces, the value types and the shared expiry
+// logic. The two implementations are store/file (segment files on a vfs file system) and store/memory; store/storetest
+// is the test suite for both.
 //
 // # Staging and committing
 //
@@ -18,10 +18,10 @@
 // # Failure
 //
 // ErrFull means that the system has run out of disk space or file descriptors. The caller should refuse the publish
-// and try again later. If Commit returns ErrFull, every change since the last Commit has been undone. If another
-// method returns it, the call has changed nothing that the next Commit would keep. [J-70] After a Commit fails with
-// any other error, the stream is read-only (ErrFailed), because the state on disk is unknown. The caller must close
-// and reopen the store, which verifies its files.
+// and try again later. If Commit returns ErrFull, every change since the last Commit has been undone. If another method
+// returns ErrFull, the next Commit stores nothing from that call. [J-70] After a Commit fails with any other error, the
+// stream is read-only (ErrFailed), because the state on disk is unknown. The caller must close and reopen the store,
+// which verifies its files.
 //
 // # Damage
 //

@@ -23,7 +23,8 @@ var (
 	ErrReplicasUnavailable = fmt.Errorf("%w, and other copies of it do not answer", ErrLost)
 )
 
-// Errors with which a message is refused. Their texts are the descriptions of JetStream API error 10077. [J-22]
+// Errors that explain why the store refused a message. Their texts are the descriptions of JetStream API error 10077.
+// [J-22]
 var (
 	// ErrMaxMsgs means that the stream has reached max_msgs and its discard policy is "new".
 	ErrMaxMsgs = errors.New("maximum messages exceeded")
@@ -43,7 +44,7 @@ var (
 	// ErrFull means that the disk is full, or that the system has run out of another resource, such as file
 	// descriptors; the wrapped error says which. Nothing was changed, and the operation can be retried. [J-70]
 	ErrFull = errors.New("the system has run out of what storing takes")
-	// ErrUncommitted means that the operation must wait until all proposed entries are committed.
+	// ErrUncommitted means that the operation must wait until Raft has committed all proposed entries.
 	ErrUncommitted = errors.New("the stream has uncommitted changes")
 	// ErrAhead is the former name of ErrUncommitted.
 	//

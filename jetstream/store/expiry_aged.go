@@ -11,12 +11,12 @@ type AgedMessage struct {
 	TTL  time.Duration
 }
 
-// Aged appends to seqs the sequences of the messages that have reached maxAge at the time now, until seqs has limit
-// elements. The result next is the time at which the next message reaches maxAge, or the argument soonest if that is
-// earlier; in both, 0 means never.
+// Aged appends to seqs the sequences of the messages that have reached maxAge by now, and stops when len(seqs) reaches
+// limit. It also returns the earlier of two times: when the next message reaches maxAge, and the soonest argument. A
+// time of 0 means never.
 //
-// The function read must return the first message at or after a sequence. The search begins at *from, and Aged
-// advances *from past any leading messages that never expire.
+// The read callback must return the first message at or after a sequence. The search begins at *from, and Aged advances
+// *from past any leading messages that never expire.
 func Aged(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (AgedMessage, bool), limit int, seqs []uint64, soonest int64) (aged []uint64, next int64) {
 	if maxAge <= 0 {
 		return seqs, soonest

@@ -2,9 +2,9 @@ package store
 
 import "slices"
 
-// Filter is a set of subject filters that is used for many reads, for example by a consumer. A store resolves the
-// subjects once and caches the result and its read position in the Filter. A Filter without subjects matches every
-// message. It must be used by only one goroutine and with only one stream.
+// Filter is a set of subject filters that is used for many reads, for example by a consumer. A store looks up the
+// matching subjects once, and caches them in the Filter along with the current read position. A Filter without subjects
+// matches every message. A Filter must be used by only one goroutine and with only one stream.
 type Filter struct {
 	subjects []string
 

@@ -8,10 +8,10 @@ type Limits struct {
 	MaxMsgs           int64
 	MaxBytes          int64
 	MaxMsgsPerSubject int64
-	// MaxAge is only used by Expired: the engine supplies the time, so that every replica removes the same
-	// messages.
+	// MaxAge is not enforced by the store itself. The stream engine passes the time to Stream.Expired and removes the
+	// messages, so that every replica removes the same ones.
 	MaxAge time.Duration
-	// DiscardNew refuses messages instead of removing old ones.
+	// DiscardNew makes a full stream refuse new messages instead of removing old ones.
 	DiscardNew bool
 	// DiscardNewPerSubject refuses a new message when its subject has reached MaxMsgsPerSubject, instead of removing
 	// the subject's oldest message.
@@ -24,13 +24,13 @@ type Totals struct {
 	Bytes    uint64
 }
 
-// Arrival describes a new message to Limits.Refuse.
+// Arrival describes a new message that Limits.Refuse checks against the limits.
 type Arrival struct {
 	Size   uint64 // bytes that the message counts toward MaxBytes
 	Rollup Rollup
 
-	// OnSubject is the number of messages already stored on the new message's subject. Oldest is the size of the
-	// oldest of them, and Least is a lower bound on the size of each of the others.
+	// OnSubject is the number of messages already stored on the new message's subject. Oldest is the size in bytes of
+	// the oldest such message. Least is a lower bound on the size of any message on that subject.
 	OnSubject, Oldest, Least uint64
 }
 

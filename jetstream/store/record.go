@@ -9,7 +9,7 @@ import (
 // MaxRecordBytes is the maximum combined size of a message's subject, headers and payload. [J-22: step 2]
 const MaxRecordBytes = 32 << 20
 
-// TTLNever as a Record.TTL exempts the message from max_age. [J-17: Nats-TTL]
+// TTLNever is the value of Record.TTL for a message that never expires, not even through max_age. [J-17: Nats-TTL]
 const TTLNever time.Duration = -1
 
 // Rollup specifies which earlier messages a new message replaces: those on its subject, or all in the stream. They
@@ -43,15 +43,15 @@ type Record struct {
 	// Err is set by Append to the reason why it refused this record.
 	Err error
 	// Evicted is the number of messages that Append removed to make space for this message, and EvictedSubject is the
-	// subject of the last of them. Messages that this message replaced, through a rollup or the per-subject limit,
-	// are not counted.
+	// subject of the last of them. Evicted does not count messages that were replaced through a rollup or the
+	// per-subject limit.
 	Evicted        int
 	EvictedSubject []byte
 
-	buf []byte
+	buf []byte // reusable storage for Subject, Header and Payload; see Bytes
 }
 
-// Expires returns the time at which the record's TTL ends, in Unix nanoseconds, or 0 if it has no TTL that ends.
+// Expires returns the time at which the record's TTL ends, in Unix nanoseconds, or 0 if its TTL is 0 or TTLNever.
 func (r *Record) Expires() int64 {
 	if r.TTL <= 0 {
 		return 0
@@ -59,12 +59,13 @@ func (r *Record) Expires() int64 {
 	return Later(r.Time, r.TTL)
 }
 
-// Later returns at + d in Unix nanoseconds. It saturates at the largest value, in the year 2262.
-func Later(at int64, d time.Duration) int64 {
-	if at > 0 && int64(d) > math.MaxInt64-at {
+// Later returns the time d after unixNano, in Unix nanoseconds. Instead of overflowing, it returns math.MaxInt64, which
+// is in the year 2262.
+func Later(unixNano int64, d time.Duration) int64 {
+	if unixNano > 0 && int64(d) > math.MaxInt64-unixNano {
 		return math.MaxInt64
 	}
-	return at + int64(d)
+	return unixNano + int64(d)
 }
 
 // The range of times that Unix nanoseconds can represent.
@@ -81,8 +82,8 @@ func Nanos(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Bytes returns the record's own buffer with length n, for a store to fill. It invalidates the record's
-// previous contents.
+// Bytes resizes the record's own buffer to n bytes and returns it, so that a store can read a message into it. It
+// invalidates the record's previous contents.
 func (r *Record) Bytes(n int) []byte {
 	if cap(r.buf) < n {
 		r.buf = make([]byte, n, max(n+n/4, 512))
@@ -106,8 +107,9 @@ func (r *Record) Equal(o *Record) bool {
 		bytes.Equal(r.Header, o.Header) && bytes.Equal(r.Payload, o.Payload)
 }
 
-// FileMsgBytes returns the size with which a message is counted in a file stream's state.bytes, max_bytes and account
-// usage. It uses nats-server's formula, not the actual size of the message's frame on disk. [J-25: A 8.6]
+// FileMsgBytes returns how many bytes a message counts toward a file stream's state.bytes, max_bytes and account usage,
+// given the lengths of its parts. It uses nats-server's formula, not the actual size of the message's frame on disk.
+// [J-25: A 8.6]
 func FileMsgBytes(subject, header, payload int) uint64 {
 	n := 30 + subject + payload
 	if header > 0 {
@@ -116,8 +118,8 @@ func FileMsgBytes(subject, header, payload int) uint64 {
 	return uint64(n)
 }
 
-// MemoryMsgBytes returns the size with which a message is counted in a memory stream's state and limits. [J-25: A
-// 8.6]
+// MemoryMsgBytes returns how many bytes a message counts toward a memory stream's state and limits, given the lengths
+// of its parts. [J-25: A 8.6]
 func MemoryMsgBytes(subject, header, payload int) uint64 {
 	return uint64(16 + subject + header + payload)
 }

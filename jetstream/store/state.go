@@ -5,7 +5,7 @@ import "time"
 // State is the store's part of the "state" object in a stream info response. [J-13: A 6.1]
 type State struct {
 	Messages uint64
-	Bytes    uint64
+	Bytes    uint64 // total size of the messages, as FileMsgBytes or MemoryMsgBytes counts it
 	// Overhead is non-zero only for a memory stream that is kept in a file store. It is the number of bytes by which
 	// Bytes would be larger if the messages were counted as in a file stream.
 	Overhead uint64
@@ -30,7 +30,7 @@ type State struct {
 // Lost describes the messages that are damaged on disk. It is the "lost" field of a stream's state, and lost messages
 // make /healthz report an error. [J-66]
 type Lost struct {
-	// Seqs lists the lost sequences in ascending order, up to LostListed of them.
+	// Seqs lists the lost sequences in ascending order. It has at most LostListed elements.
 	Seqs []uint64
 	// Count is the total number of lost messages, including those that Seqs omits.
 	Count uint64

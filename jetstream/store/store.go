@@ -11,9 +11,9 @@ type Stream interface {
 	// Err field set; the other records are stored. If atomic is set, one refused record causes all of them to be
 	// refused. [J-101] Append returns the number of records stored, and an error only if no record could be stored.
 	Append(recs []Record, atomic bool) (stored int, err error)
-	// Skip advances the stream's next sequence to next without storing anything. It is used for the gaps in a mirror,
-	// and for messages that no consumer is interested in under interest retention.
-	Skip(next uint64) error
+	// Skip advances the stream without storing anything, so that the next message gets the sequence nextSeq. It is used
+	// for the gaps in a mirror, and for messages that no consumer is interested in under interest retention.
+	Skip(nextSeq uint64) error
 	// Remove deletes one message and reports whether it existed. If secure is set, the next Commit also overwrites
 	// the message's bytes on disk. [J-14]
 	Remove(seq uint64, secure bool) (bool, error)
@@ -21,13 +21,13 @@ type Stream interface {
 	Purge(p Purge) (uint64, error)
 	// SetLimits changes the limits and enforces them.
 	SetLimits(l Limits) error
-	// Commit makes all staged changes durable and records applied, the index of the last log entry that they include.
-	// It never blocks if nothing is staged.
-	Commit(applied uint64) error
+	// Commit makes all staged changes durable and records appliedIndex, the index of the last Raft log entry that the
+	// changes include. It never blocks if nothing is staged.
+	Commit(appliedIndex uint64) error
 	// Quick reports whether a Commit of a few messages would currently return without waiting for the disk.
 	Quick() bool
-	// Consumer returns a handle to the named consumer's state, creating an empty state if there is none. The handle's
-	// methods may also be called only by the stream's goroutine.
+	// Consumer returns a handle to the named consumer's state, creating an empty state if there is none. Only the
+	// stream's goroutine may call the handle's methods.
 	Consumer(name string) (Consumer, error)
 	// RemoveConsumer stages the deletion of a consumer's state.
 	RemoveConsumer(name string) error
@@ -36,19 +36,19 @@ type Stream interface {
 
 	// Load reads one message. If there is no message to return, it fails with ErrNotFound, ErrDeleted or ErrLost.
 	Load(seq uint64, into *Record) error
-	// Next reads the first message at or after the sequence from that the filter matches. If that message is damaged,
+	// Next reads the first message that matches f and whose sequence is at least fromSeq. If that message is damaged,
 	// Next returns its sequence with ErrLost, so that the caller can count it and continue after it. If no further
 	// message matches, Next returns ErrNotFound.
-	Next(f *Filter, from uint64, into *Record) (seq uint64, err error)
-	// LastFor reads the last message at or below the sequence upTo whose subject matches filter, which may contain
-	// wildcards. An upTo of 0 means no upper bound.
+	Next(f *Filter, fromSeq uint64, into *Record) (seq uint64, err error)
+	// LastFor reads the last message whose subject matches filter and whose sequence is at most upTo. The filter may
+	// contain wildcards. An upTo of 0 means no upper bound.
 	LastFor(filter string, upTo uint64, into *Record) error
 	// LastSeqs returns, in ascending order, the last sequence at or below upTo of each subject that the filter
-	// matches. An upTo of 0 means no upper bound. If there are more than limit such sequences, LastSeqs returns nil,
-	// false.
+	// matches. An upTo of 0 means no upper bound. If the number of such sequences exceeds limit, LastSeqs returns nil
+	// and false.
 	LastSeqs(f *Filter, upTo uint64, limit int) ([]uint64, bool)
-	// NumPending counts the messages at or after from that the filter matches.
-	NumPending(f *Filter, from uint64) uint64
+	// NumPending counts the messages that match f and whose sequence is at least fromSeq.
+	NumPending(f *Filter, fromSeq uint64) uint64
 	// SeqByTime returns the sequence of the first message whose timestamp is at or after unixNano, or LastSeq+1 if
 	// there is none.
 	SeqByTime(unixNano int64) uint64
@@ -59,29 +59,30 @@ type Stream interface {
 	Subjects(f *Filter) iter.Seq[SubjectState]
 	// Deleted returns the gaps between the first and the last sequence. [J-13]
 	Deleted() iter.Seq[SeqRange]
-	// Expired returns up to limit sequences whose TTL or max_age has passed at the time now (Unix nanoseconds), those
-	// with an expired TTL first. The result next is the time at which to call Expired again, or 0 if no message is
-	// waiting to expire. Expired does not remove the messages; the caller must. [J-26] [J-97]
+	// Expired returns the sequences of the messages whose TTL or max_age has passed by now (in Unix nanoseconds). The
+	// limit argument caps their number, and those with an expired TTL come first. The second result is the time at
+	// which to call Expired again, or 0 if no message is waiting to expire. Expired does not remove the messages; the
+	// caller must. [J-26] [J-97]
 	Expired(now int64, limit int, into []uint64) (due []uint64, next int64)
-	// Consumers lists the consumers that have state, sorted.
+	// Consumers returns the sorted names of the consumers whose state is in the store.
 	Consumers() []string
 	// CheckRoom returns the error with which the limits would currently refuse the message, or nil if it fits.
 	CheckRoom(r *Record) error
-	// State returns the totals; it does not read messages.
+	// State returns the stream's totals and its first and last sequence, without scanning the messages.
 	State() State
 
 	// Sync writes all committed changes to stable storage, regardless of the sync level.
 	Sync() error
-	// Maintain does background work: it writes checkpoints, compacts files and releases caches. It copies at most
-	// about budget bytes (0 selects a default) and reports whether more work is worth doing. Any goroutine may call
-	// it, but only one at a time. [J-74]
+	// Maintain does background work: it writes checkpoints, compacts files and releases caches. The budget argument is
+	// roughly the most bytes that it copies; 0 selects a default. Maintain reports whether more work is worth doing.
+	// Any goroutine may call it, but calls must not overlap. [J-74]
 	Maintain(budget int64) (more bool, err error)
 	// Close commits, writes the checkpoint and releases everything.
 	Close() error
 }
 
-// Consumer is the persistent state of one consumer. The state is read in place through State and is changed only by
-// the other methods, each of which stages a few bytes in the stream's batch. A pull of a thousand messages with its
+// Consumer is the persistent state of one consumer. State gives read access to it without copying. Only the other
+// methods change it, and each of them stages a few bytes in the stream's batch. A pull of a thousand messages with its
 // acknowledgements therefore costs one write. [J-71]
 type Consumer interface {
 	// Name returns the consumer's name.

@@ -35,11 +35,11 @@ func (v *Varints) advance(n int) {
 
 func (v *Varints) fail() { v.Rest, v.Bad = nil, true }
 
-// Count reads the length of a list whose items take at least size bytes each. It fails if that many items cannot fit
+// Count reads the length of a list whose items take at least minItemBytes each. It fails if that many items cannot fit
 // into Rest, so that a malicious length causes no allocation.
-func (v *Varints) Count(size int) int {
+func (v *Varints) Count(minItemBytes int) int {
 	x := v.Uint()
-	if x > uint64(len(v.Rest)/size) {
+	if x > uint64(len(v.Rest)/minItemBytes) {
 		v.fail()
 		return 0
 	}

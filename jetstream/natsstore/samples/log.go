@@ -6,20 +6,20 @@ import (
 	"testing/fstest"
 )
 
-// AppendWork appends to the block b of a Raft group's log a record with one state machine entry, whose data is work.
-// The record is written as by a leader in term 3.
-func AppendWork(b []byte, group string, index uint64, work string) []byte {
+// AppendWork appends a record to b, which is a block of a Raft group's log. The record holds one state machine entry
+// with the given data, as a leader in term 3 would write it.
+func AppendWork(b []byte, group string, index uint64, data string) []byte {
 	p := []byte("leaderID")
 	for _, n := range []uint64{3, index - 1, 3, index - 1} {
 		p = binary.LittleEndian.AppendUint64(p, n)
 	}
 	p = binary.LittleEndian.AppendUint16(p, 1)
-	p = append(binary.LittleEndian.AppendUint32(p, uint32(len(work)+1)), 0)
-	return AppendRecord(b, group+"-1", index, 1, "", "", string(p)+work)
+	p = append(binary.LittleEndian.AppendUint32(p, uint32(len(data)+1)), 0)
+	return AppendRecord(b, group+"-1", index, 1, "", "", string(p)+data)
 }
 
-// StoreWork returns a log entry that stores a message, in the format of releases before 2.11. Later releases append a
-// byte of flags. The parameter before is the number of the previous message in the log.
+// StoreWork returns a log entry that stores a message, in the format of nats-server before 2.11. Later releases append
+// a byte of flags. The parameter before is the number of the previous message in the log.
 func StoreWork(before uint64, at int64, subject, header, payload string) string {
 	b := binary.LittleEndian.AppendUint64([]byte{4}, before)
 	b = binary.LittleEndian.AppendUint64(b, uint64(at))
@@ -29,18 +29,18 @@ func StoreWork(before uint64, at int64, subject, header, payload string) string 
 	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
 }
 
-// BatchWork wraps an entry from StoreWork as the message at position place of an atomic batch. The parameter commit
+// BatchWork wraps an entry from StoreWork as a message of an atomic batch, at the given position. The parameter commit
 // marks the batch's last message, which commits the batch.
-func BatchWork(place byte, commit bool, message string) string {
+func BatchWork(position byte, commit bool, message string) string {
 	kind := byte(16)
 	if commit {
 		kind = 17
 	}
-	return string([]byte{kind, 1, 0, 'B', place}) + message
+	return string([]byte{kind, 1, 0, 'B', position}) + message
 }
 
 // AddLog adds the files that make a stream a replicated stream in a cluster of three servers: its assignment in the
-// meta group, its Raft snapshot, which may be empty, and a Raft log with the entries that follow the snapshot.
+// meta group, its Raft snapshot (which may be empty), and a Raft log with the entries that follow the snapshot.
 func AddLog(to fstest.MapFS, account, stream, snapshot string, entries ...string) {
 	assigned := fmt.Sprintf(`{"client":{"acc":%q},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`, account, stream)
 	to["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: AppendWork(nil, "_meta_", 1, "\x00"+assigned)}

@@ -43,13 +43,13 @@ func AppendRecord(b []byte, block string, seq uint64, at int64, subject, header,
 	return binary.LittleEndian.AppendUint64(append(b, payload...), Sum(block, sealed))
 }
 
-// AddStream adds a stream to the file system to, which represents a server's directory of accounts. config is the
-// stream's configuration as JSON, and must include its name. The blocks are numbered from 1.
-func AddStream(to fstest.MapFS, account, name, config string, blocks ...[]byte) {
+// AddStream adds a stream to fsys, which represents a server's directory of accounts. config is the stream's
+// configuration as JSON, and must include its name. The blocks are numbered from 1.
+func AddStream(fsys fstest.MapFS, account, name, config string, blocks ...[]byte) {
 	dir := path.Join(account, "streams", name)
-	addMeta(to, dir, name, config)
+	addMeta(fsys, dir, name, config)
 	for i, b := range blocks {
-		to[path.Join(dir, "msgs", fmt.Sprint(i+1)+".blk")] = &fstest.MapFile{Data: b}
+		fsys[path.Join(dir, "msgs", fmt.Sprint(i+1)+".blk")] = &fstest.MapFile{Data: b}
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 
 // A replicated memory stream is kept in a file store, but its state, its limits and its account usage must count
 // message sizes as a memory stream does (Options.MemorySizes). Internally the store still keeps the totals of a file
-// stream, because replicas compare their totals with replicas that run earlier versions. The totals are converted
-// wherever they are reported or compared with limits.
+// stream, because a replica's totals must match those of replicas that run earlier versions of midge. The totals are
+// converted wherever they are reported or compared with limits.
 //
 // The conversion needs the number of messages that have headers. That number may be too low for segments that were
-// damaged or written by an earlier version, so it must be used only to compute sizes.
+// damaged or written by an earlier version, so nothing but this conversion may rely on it.
 
 // The extra bytes that a file stream counts, compared with a memory stream, for each message and for each header
 // block. [J-25]
@@ -21,8 +21,8 @@ var (
 	headerOverhead  = store.FileMsgBytes(0, 1, 0) - store.MemoryMsgBytes(0, 1, 0) - messageOverhead
 )
 
-// accountedSize converts a message's size as a file stream counts it to the size used for this stream's state and
-// limits.
+// accountedSize returns how many bytes a message counts toward this stream's state and limits. The size argument is the
+// message's store.FileMsgBytes.
 func (s *Store) accountedSize(size uint64, hasHeader bool) uint64 {
 	if !s.opt.MemorySizes {
 		return size

@@ -14,14 +14,15 @@ import (
 // Hot path.
 
 const (
-	// maxPreallocBytes is the most that the active segment is preallocated with zeros in one step at SyncAlways. Writing
-	// into preallocated space makes the sync a third cheaper, because the file's size and extents do not change. A
-	// stream that writes little preallocates only as much as it has written so far, but at least minPreallocBytes.
+	// maxPreallocBytes is the maximum number of zero bytes that one preallocation adds to the active segment. Only
+	// SyncAlways preallocates. Writing into preallocated space makes the sync a third cheaper, because the file's size
+	// and extents do not change. A stream that writes little preallocates only as much as it has written so far, but at
+	// least minPreallocBytes.
 	maxPreallocBytes = 1 << 20
 	minPreallocBytes = 24 << 10
 	// paddingBytes is the minimum number of zero bytes after the log in a segment's file.
 	paddingBytes = 8
-	// batchReserveBytes is the space reserved for a batch's frames other than messages.
+	// batchReserveBytes is the space reserved in each batch for the frames that are not messages.
 	batchReserveBytes = 4 << 10
 	// While the in-memory tail of the log is smaller than smallTailBytes, its buffer grows only as needed. A buffer
 	// that has grown for a large batch is kept for the next batch if its capacity is at most keptTailBytes.
@@ -90,10 +91,10 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// admitLocked checks one message against the limits, given the stream's totals in have, and returns the message's
-// size as a file stream counts it. The parameter before is the number of earlier messages in the same batch that have
-// the same subject and are not stored yet.
-func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (size uint64, err error) {
+// admitLocked checks one message against the limits, given the stream's current totals, and returns the message's size
+// as a file stream counts it. earlierInBatch is the number of earlier messages in the same batch that have the same
+// subject and are not stored yet.
+func (s *Store) admitLocked(r *store.Record, have store.Totals, earlierInBatch uint64) (size uint64, err error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
 		return 0, store.ErrTooLarge
 	}
@@ -117,7 +118,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 			}
 		}
 	}
-	a.OnSubject += before
+	a.OnSubject += earlierInBatch
 	return size, s.limits.Refuse(have, &a)
 }
 
@@ -133,7 +134,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 		s.skipLocked(r.Seq)
 	}
 	if r.Seq-s.active.base > math.MaxInt32 {
-		return store.ErrSequence // too far for this segment; the next batch starts a new one
+		return store.ErrSequence // r.Seq is too far above the segment's base; the next batch starts a new segment
 	}
 	off := s.encodeMessage(r)
 	s.addMessageLocked(s.active, r, off, int64(len(s.tail.buf))+s.tail.off-off, size)
@@ -191,7 +192,8 @@ func (s *Store) encodeMessage(r *store.Record) int64 {
 // SetCompress changes Options.Compress for the messages that are appended from now on.
 func (s *Store) SetCompress(on bool) { s.compress.Store(on) }
 
-// compressMessage compresses headers and payload as one block. It returns nil if they are stored uncompressed.
+// compressMessage compresses the headers and payload of r as one block. It returns nil if they should be stored
+// uncompressed.
 func (s *Store) compressMessage(r *store.Record) []byte {
 	if !s.compress.Load() {
 		return nil
@@ -239,7 +241,7 @@ func (s *Store) Skip(next uint64) error {
 	return nil
 }
 
-// skipLocked stages a skip frame and advances the stream's next sequence to next.
+// skipLocked stages a skip frame and sets the stream's next sequence to the given value.
 func (s *Store) skipLocked(next uint64) {
 	s.closeFrame(binary.LittleEndian.AppendUint64(s.openFrame(format.KindSkip, 0), next))
 	s.setNextSeqLocked(next)
@@ -254,8 +256,8 @@ func (s *Store) setNextSeqLocked(next uint64) {
 	}
 }
 
-// prepareToStage makes sure that there is an active segment with space on disk for size more bytes, so that they can be
-// staged. It may do I/O. If it fails, the stream is unchanged. REQUIRES: wmu.
+// prepareToStage makes sure that there is an active segment, and that it has space on disk for staging the given number
+// of bytes. It may do I/O. If it fails, the stream is unchanged. REQUIRES: wmu.
 func (s *Store) prepareToStage(size int64) error {
 	if err := s.checkWritable(); err != nil {
 		return err
@@ -276,8 +278,9 @@ func (s *Store) prepareToStage(size int64) error {
 	return s.preallocate(size)
 }
 
-// preallocate preallocates at least size zero bytes after the end of the log. At SyncAlways a segment file is therefore
-// always longer than the log in it, and recovery can treat a file without trailing zeros as truncated. REQUIRES: wmu.
+// preallocate makes sure that at least the given number of zero bytes follow the log in the active segment's file. It
+// does so only at SyncAlways. At that level a segment file is therefore always longer than the log in it, and recovery
+// can treat a file without trailing zeros as truncated. REQUIRES: wmu.
 func (s *Store) preallocate(size int64) error {
 	need := s.active.end + size
 	if s.opt.Sync != SyncAlways || need <= s.allocatedEnd {
@@ -334,8 +337,9 @@ func (s *Store) trimTail() {
 	}
 }
 
-// growTail makes space in the in-memory tail for size more bytes of the log. It grows the buffer in large steps,
-// because append would copy a busy stream's tail twenty times, each time into fresh memory that causes page faults.
+// growTail makes space for the given number of additional bytes in the in-memory tail of the log. It grows the buffer
+// in large steps, because append would copy a busy stream's tail twenty times, each time into fresh memory that causes
+// page faults.
 func (s *Store) growTail(size int) {
 	need := len(s.tail.buf) + size
 	if need <= cap(s.tail.buf) || len(s.tail.buf) < smallTailBytes {

@@ -21,7 +21,7 @@ type fileCache struct {
 	// Guarded by mu.
 	mu        sync.Mutex
 	open      []*cachedFile
-	clockHand int // position in open of the clock hand that picks a file to close
+	clockHand int // index into the open slice, for the second-chance (clock) algorithm in evictLocked
 }
 
 // newFileCache returns a cache for the files in dir.
@@ -33,9 +33,9 @@ type cachedFile struct {
 
 	// Guarded by fileCache.mu.
 	file         vfs.File
-	readers      int
+	readers      int // calls of Acquire that have not been released yet
 	recentlyUsed bool
-	retired      bool
+	retired      bool // close the file when readers drops to 0; see Retire
 }
 
 // Acquire returns the file of a handle, opening it if necessary. The caller must call Release when it is done with
@@ -70,7 +70,8 @@ func (p *fileCache) adoptLocked(h *cachedFile, f vfs.File) {
 	p.open = append(p.open, h)
 }
 
-// evictLocked closes one idle file: the next that was not used since the clock hand last passed it.
+// evictLocked closes one idle file, using the second-chance (clock) algorithm: it picks the next file that has not been
+// used since the clock hand last passed it.
 func (p *fileCache) evictLocked() {
 	for range 2 * len(p.open) {
 		p.clockHand = (p.clockHand + 1) % len(p.open)

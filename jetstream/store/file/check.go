@@ -15,9 +15,9 @@ import (
 
 // CheckReport is the result of running Check on a stream directory.
 type CheckReport struct {
-	Segments int
-	Messages uint64
-	Bytes    int64
+	Segments int    // number of segments checked
+	Messages uint64 // number of intact message frames, including those of removed messages
+	Bytes    int64  // total size on disk of the frames counted in Messages
 	// Torn describes the incomplete batch at the end of the log, if any. A torn batch is normal after a crash.
 	Torn *Torn
 	// Problems lists the damage that has caused message loss or requires Repair.
@@ -240,7 +240,7 @@ func (readOnlyFS) Rename(string, string) error { return errReadOnly }
 // RepairReport is the result of Repair.
 type RepairReport struct {
 	Recovery Recovery
-	// Lost are the sequences that cannot be read. The stream has recorded them as lost.
+	// Lost describes the messages that cannot be read. The stream has recorded them as lost.
 	Lost store.Lost
 	// Kept lists the original damaged files, which stay in the stream's directory under lost-* names.
 	Kept []string

@@ -18,10 +18,11 @@ import (
 // that position. It is replaced atomically by a rename. Everything in it can also be derived from the log, so a
 // damaged checkpoint only costs a scan of the whole log.
 //
-// The body consists of uvarints; the values marked ± are signed (zigzag) varints:
+// The body consists of uvarints; the values marked ± are signed (zigzag) varints. "n, (...)..." is a count followed by
+// that many items:
 //
-//	position: segment, offset | next | floor | last time± | applied | messages | bytes | used | age from
-//	snapshot at | logged | lost bytes | ranges: n, (first, length-1)...
+//	position: segment, offset | nextSeq | firstLiveSeq | lastTime± | applied | messages | bytes | everUsed
+//	ageScanFrom | consumerSnapshotSeg | loggedSinceSnapshot | lostBytes | lost ranges: n, (first, length-1)...
 //	segments: n, (id, last, generation, base, last sequence-base+1, end, live, live bytes, accounted bytes,
 //	              first time±, last time±, damaged, bitmap of removed sequences: n, 8 bytes each)...
 //	subjects: n, (length, name, messages, first, last-first, stale)...
@@ -319,8 +320,8 @@ func (s *Store) isShorterThanLog(g *segment) bool {
 	return err != nil || size < g.end
 }
 
-// findCoveringSegment returns the segment on disk that has the number id, or into which that segment was merged. It returns nil
-// if there is none.
+// findCoveringSegment returns the segment on disk with the given ID or, if a compaction has merged that segment, the
+// result of the merge. It returns nil if there is neither.
 func (r *recoverer) findCoveringSegment(id uint64) *segment {
 	for _, g := range r.segments {
 		if g.id <= id && id <= g.header.Last {
@@ -339,8 +340,8 @@ func (r *recoverer) seqAfter(g *segment) uint64 {
 	return r.s.nextSeq
 }
 
-// mergeSegment adds the totals and removed sequences of t, a segment listed in the checkpoint, to g, into which a
-// compaction has merged t.
+// mergeSegment adds the totals and removed sequences of t to g. t is a segment listed in the checkpoint, and g is the
+// segment into which a compaction has since merged it.
 func mergeSegment(g, t *segment) {
 	g.lastSeq = max(g.lastSeq, t.lastSeq)
 	g.addTotals(t)

@@ -20,13 +20,13 @@ const maxUnwrittenBytes = 1 << 20
 
 // Commit implements store.Stream.
 //
-// ErrFull means that everything staged since the last Commit was undone, and the stream stays usable. After
-// any other error it is read only. [J-70]
+// ErrFull means that everything staged since the last Commit was undone, and the stream stays usable. After any other
+// error the stream is read-only. [J-70]
 func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.Sync) }
 
-// CommitAt is like Commit, but uses the given sync level instead of the store's. A level that leaves data unsynced
-// may be used only if the store's own level does so too, because recovery goes by the store's level to decide what a
-// power loss may have dropped.
+// CommitAt is like Commit, but uses the given sync level instead of the store's. If the store's level is SyncAlways,
+// the given level must be SyncAlways too, because recovery uses the store's level to decide what a power loss may have
+// dropped.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -172,8 +172,8 @@ func (s *Store) writeActive(end int64) error {
 }
 
 // undoUnwritten discards all unwritten changes by reloading the state from disk, typically because the disk is full. None of
-// these changes was acknowledged. The next batch starts a new segment, which leaves any partial write behind. If the
-// reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
+// these changes was acknowledged. The next batch starts a new segment, so nothing is appended after a partial write. If
+// the reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
 func (s *Store) undoUnwritten(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,7 +184,7 @@ func (s *Store) undoUnwritten(cause error) error {
 	if err := s.reloadLocked(true); vfs.IsShortage(err) {
 		s.retireAllFiles()
 		s.state = before
-		s.writtenEnd, s.syncedEnd = 0, 0 // recordUnsyncedPart has recorded the unsynced part
+		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedPart has saved what still needs a sync
 		s.brokenErr.Store(&err)
 		return wrapShortage(cause)
 	} else if err != nil {
@@ -304,9 +304,9 @@ func (s *Store) overwriteErased() error {
 	return nil
 }
 
-// finishErasures overwrites the messages whose erase frames recovery has replayed. It must run before a checkpoint is
-// written, because the next recovery has to replay those frames again if this one is interrupted too. If the log
-// could not be synced, the erasures are left to the next batch.
+// finishErasures overwrites the messages that are named in the erase frames replayed during recovery. It must run
+// before a checkpoint is written, because the next recovery has to replay those frames again if the current recovery is
+// interrupted. If the log could not be synced, the erasures are left to the next batch.
 func (s *Store) finishErasures() error {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
 	if len(s.unsyncedParts) > 0 {

@@ -54,7 +54,8 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	return true, nil
 }
 
-// compactionInput is one segment to compact, with a copy of its removed sequences as of the latest checkpoint.
+// compactionInput is one segment to compact. It records which of the segment's messages had been removed at the latest
+// checkpoint.
 type compactionInput struct {
 	seg          *segment
 	removedBits  []uint64
@@ -64,7 +65,7 @@ type compactionInput struct {
 }
 
 // planMaintenance writes a checkpoint if one is due or if there is something to compact, and returns the
-// segments to compact. It returns ErrUncommitted if it has to wait for the writer.
+// segments to compact. It returns ErrUncommitted if staged or uncommitted changes prevent the checkpoint.
 func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -83,8 +84,8 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 		return nil, nil
 	}
 	// The checkpoint includes consumer changes that are not committed yet. That is harmless unless they can be rolled
-	// back, so only a replicated stream waits until there are none. An unreplicated stream does not wait, because
-	// with busy consumers there are always uncommitted changes.
+	// back, which happens only in a replicated stream. A replicated stream therefore waits until it has no such
+	// changes. An unreplicated stream does not wait, because busy consumers would delay its checkpoint forever.
 	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 {
 		return nil, store.ErrUncommitted
 	}
@@ -103,7 +104,8 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	return plan, nil
 }
 
-// maxMergedSeqSpan bounds the sequences of segments that are merged: positions in a segment have 32 bits for them.
+// maxMergedSeqSpan limits the range of sequences that a merged segment may cover, because a format.Position stores a
+// sequence as a 32-bit offset from the segment's base.
 const maxMergedSeqSpan = 1 << 30
 
 // chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment, because each is small or at
@@ -223,7 +225,7 @@ func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 }
 
 // copySegment copies the frames of one segment that are still needed into the new segment. Unless c.repairing is set,
-// it stops and reports if the segment is damaged.
+// it stops at the first damage and returns true.
 func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	s := c.s
 	b := make([]byte, e.seg.end-format.DataStart)
@@ -283,9 +285,10 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 	return true
 }
 
-// copyVoid copies the void frame of an erased message that the state still counts as live. That happens if damage has
-// ended the log before the message's erase frame. The position is kept so that the removal, when it is applied again,
-// can subtract the message from the totals.
+// copyVoid copies a void frame, the placeholder that overwrites an erased message, when the in-memory state still
+// counts that message as live. That happens if recovery cut the log off at damage before the message's erase frame. The
+// message keeps its position in the segment, so that it can be subtracted from the totals when its removal is applied
+// again.
 func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
 	if v.Seq < c.newSeg.base {
 		return false
@@ -327,7 +330,8 @@ func (c *compaction) recordMessage(seq uint64, subject []byte, at int64, size ui
 	}
 }
 
-// copyFrame copies a frame that is not a message, if it is still needed.
+// copyFrame copies a frame that is not a message, if the frame is still needed. It returns false if the frame is
+// invalid.
 func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64, snapshotAt uint64) bool {
 	k := frame.Kind()
 	b, ok := e.seg.codec.Open(frame, off)
@@ -388,8 +392,8 @@ func (c *compaction) finish() {
 	c.newSeg.header.End = c.newSeg.end
 }
 
-// replaceSegments replaces the old segments with the new segment. If an old segment was dropped, had a message erased or was
-// found damaged during the compaction, the new segment is out of date and is discarded instead.
+// replaceSegments replaces the old segments with the new segment. It discards the new segment instead if that is out of
+// date: if, during the compaction, an old segment was dropped, was found damaged, or had a message erased.
 func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	s := c.s
 	s.wmu.Lock()

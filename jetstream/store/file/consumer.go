@@ -31,8 +31,8 @@ type consumer struct {
 	name            string
 	state           store.ConsumerState
 	deliveredBefore store.SeqPair // state.Delivered before the first staged change
-	stagedChanges   []byte
-	removed         bool
+	stagedChanges   []byte        // encoded as described at store.ConsumerOp
+	removed         bool          // RemoveConsumer has deleted the consumer
 }
 
 // Name implements store.Consumer.
@@ -160,7 +160,7 @@ func (s *Store) snapshotConsumers() error {
 	return nil
 }
 
-// replayConsumer applies one frame about a consumer.
+// replayConsumer applies a consumer frame of kind k with the body b, and reports whether the body is valid.
 func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 	if k == format.KindConsumers {
 		for name := range s.consumers {

@@ -19,19 +19,20 @@
 //
 // Open reads the checkpoint and then the frames after the checkpoint's position; after a clean shutdown there are
 // none. A final batch without a commit frame is a torn tail. It was never acknowledged and is not applied, its bytes
-// stay where they are, and the next batch goes into a new segment. If the contents of the tail do not prove that it
-// was never acknowledged (see tail.go), recovery skips as many sequences as the tail may have contained. A frame that
-// fails verification anywhere else is damage: the scan resumes at the next valid frame, and the sequences that are
-// missing between the neighbouring frames are recorded as lost. [J-65] [J-66] [J-67]
+// stay where they are, and the next batch goes into a new segment. Damage can make an acknowledged batch look torn,
+// however. Unless the contents of the tail rule that out (see tail.go), recovery skips as many sequences as the tail
+// may have contained, so that none is reused. A frame that fails verification anywhere else is damage: the scan resumes
+// at the next valid frame, and the sequences that are missing between the neighbouring frames are recorded as lost.
+// [J-65] [J-66] [J-67]
 //
 // # Replication
 //
-// The leader of a replicated stream ends each batch by calling Changes, which writes nothing, and the followers pass
-// the result to Apply. WriteCommitted writes the batches that Raft has committed, and Rollback discards the others
-// (replicate.go). Data that a power loss drops is still in the Raft log, so the recovery of a replicated store ends
-// the store's log before the first part that fails verification (cut.go). A replica that is too far behind to catch
-// up from the Raft log receives a Snapshot (snapshot.go). Damaged messages are fetched from other replicas
-// (repair.go).
+// The leader of a replicated stream ends each batch by calling Changes, which returns the batch's changes without
+// writing them. The followers pass those changes to Apply. WriteCommitted writes the batches that Raft has committed,
+// and Rollback discards the others (replicate.go). Data that a power loss drops is still in the Raft log, so the
+// recovery of a replicated store ends the store's log before the first part that fails verification (cut.go). A replica
+// that is too far behind to catch up from the Raft log receives a Snapshot (snapshot.go). Damaged messages are fetched
+// from other replicas (repair.go).
 //
 // # Locks
 //

@@ -20,8 +20,8 @@ func (s *Store) hasGarbageLocked() bool {
 	return len(s.obsoleteSegs) > 0 || g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes)
 }
 
-// recordDiskFull records whether err reports a full disk, in which case the next Maintain frees as much space as it
-// can. It returns err. REQUIRES: wmu.
+// recordDiskFull sets s.diskFull if err reports a full disk, so that the next Maintain frees as much space as it can.
+// It returns err. REQUIRES: wmu.
 func (s *Store) recordDiskFull(err error) error {
 	s.diskFull = s.diskFull || err != nil && vfs.IsNoSpace(err)
 	return err

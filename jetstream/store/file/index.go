@@ -44,10 +44,10 @@ func (x *index) page(n int) ([]byte, error) {
 	return p, nil
 }
 
-// entry returns the ith position.
+// entry returns the position of the segment's ith message, in sequence order.
 func (x *index) entry(i int) (format.Position, error) { return x.position(x.EntryAt(i)) }
 
-// post returns the ith message position in the index's posts section, which is grouped by subject.
+// post returns the ith message position in the index's posting lists, which group the positions by subject.
 func (x *index) post(i int) (format.Position, error) { return x.position(x.PostAt(i)) }
 
 func (x *index) position(page, off int) (format.Position, error) {
@@ -130,9 +130,10 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 	return x, nil
 }
 
-// indexBuilder sorts the positions of a segment by subject. It is reused for its scratch space.
+// indexBuilder sorts the positions of a segment by subject. One builder is used for many segments, so that its buffers
+// are reused.
 type indexBuilder struct {
-	rowOf []uint32 // by subject ID: row+1
+	rowOf []uint32 // maps a subject ID to its index in rows, plus 1
 	ids   []subjects.ID
 	rows  []format.IndexRow
 	posts []format.Position

@@ -33,14 +33,14 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) messageInfo {
 	f := messageInfo{seg: g, off: off, frameBytes: s.frameSizeLocked(g, off), seq: seq, subjectID: s.subjectOfLocked(g, seq)}
 	if f.subjectID == subjects.None && g.idx != nil && s.opt.Replicated && !s.isLoadingLocked() {
-		_ = s.reindexLocked(g) // marks the store as broken if the index is damaged, too
+		_ = s.reindexLocked(g) // if both the message and the index are damaged, this marks the store as broken
 	}
 	f.accountedBytes = uint64(max(f.frameBytes-format.MinMessageSize+30, 30))
 	return f
 }
 
-// recordLostNewestLocked records the loss of the message seq if it is the newest on its subject, so that a key-value read reports
-// the loss instead of returning the key's previous value. [J-66]
+// recordLostNewestLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject, so that a
+// key-value read reports the loss instead of returning the key's previous value. [J-66]
 func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
 	if s.subjects.Entry(id).Last != seq || seq < s.lostNewestBySubject[name] || len(s.lostNewestBySubject) >= store.LostListed {
@@ -53,7 +53,7 @@ func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 }
 
 // dismissLostLocked takes the sequences from first to last off the list of lost messages, and stages that change. It is
-// called when these messages or newer ones are removed, after which their loss no longer matters.
+// called when a removal covers the lost messages or newer messages, because the loss then no longer matters.
 func (s *Store) dismissLostLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))
@@ -89,8 +89,8 @@ func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 	return next - off
 }
 
-// subjectOfLocked looks up the subject of the message seq without reading the message. It returns subjects.None if
-// the subject is unknown.
+// subjectOfLocked looks up the subject of the message with sequence seq, without reading the message. It returns
+// subjects.None if the subject is unknown.
 func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 	if g.idx == nil {
 		if i, err := g.seek(seq); err == nil && i < len(g.subjectIDs) {
@@ -114,7 +114,7 @@ func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 	return subjects.None
 }
 
-// subjectByHash returns a subject with this hash, subjects.None if there is none.
+// subjectByHash returns the ID of a subject with the given hash, or subjects.None if there is no such subject.
 func (s *Store) subjectByHash(hash uint64) subjects.ID {
 	found := subjects.None
 	s.subjects.ByHash(hash, func(id subjects.ID) bool {

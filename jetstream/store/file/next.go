@@ -74,17 +74,18 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 	}
 }
 
-// locateNext finds the cursor's next matching message at or after the sequence from, and reads it if it is still in
-// memory. On an error seq is 0, except that with ErrLost it is the sequence of the lost message.
-func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint64, at location, err error) {
+// locateNext finds the cursor's next matching message whose sequence is at least fromSeq. If the message is still in
+// the in-memory tail, locateNext also reads it. On an error seq is 0, except that with ErrLost it is the sequence of
+// the lost message.
+func (s *Store) locateNext(c *cursor, fromSeq uint64, into *store.Record) (seq uint64, at location, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
 		return 0, at, store.ErrClosed
 	}
-	seq, at.seg, at.off, err = s.nextLocked(c, from)
-	if i := s.lost.Search(from); i < len(s.lost.Ranges) && !s.opt.Replicated {
-		if l := max(s.lost.Ranges[i].First, from); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
+	seq, at.seg, at.off, err = s.nextLocked(c, fromSeq)
+	if i := s.lost.Search(fromSeq); i < len(s.lost.Ranges) && !s.opt.Replicated {
+		if l := max(s.lost.Ranges[i].First, fromSeq); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
 			return l, at, store.ErrLost
 		}
 	}
@@ -98,14 +99,14 @@ func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint
 	return seq, at, nil
 }
 
-// loadThroughWindow reads a message through the cursor's read-ahead window. If prefetch is set and the message is shortly
-// after the previous read, the window is refilled at the message's offset. The window never extends past the offset
-// end, because later data is in memory and may not have been written yet.
-func (s *Store) loadThroughWindow(c *cursor, g *segment, off, end int64, prefetch bool, into *store.Record) error {
+// loadThroughWindow reads a message through the cursor's read-ahead window. If prefetch is set and the message lies
+// just past the previous read in the file, the window is refilled at the message's offset. The window never extends
+// past endOff, because later data is in memory and may not have been written yet.
+func (s *Store) loadThroughWindow(c *cursor, g *segment, off, endOff int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
 	if f == nil && prefetch && w.isNear(g, off) {
-		w.refill(s, g, off, end)
+		w.refill(s, g, off, endOff)
 		f = w.frame(g, off)
 	}
 	if f != nil {
@@ -117,19 +118,20 @@ func (s *Store) loadThroughWindow(c *cursor, g *segment, off, end int64, prefetc
 	return s.loadFromDisk(g, off, into)
 }
 
-// nextLocked finds the first matching live message at or after from.
-func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, error) {
-	from = max(from, s.firstLiveSeq)
+// nextLocked finds the first matching live message whose sequence is at least fromSeq. It returns the message's
+// sequence, segment and offset.
+func (s *Store) nextLocked(c *cursor, fromSeq uint64) (uint64, *segment, int64, error) {
+	fromSeq = max(fromSeq, s.firstLiveSeq)
 	last := s.nextSeq - 1
 	c.match.Update(&s.subjects)
 	if !c.match.MatchesAllSeen() {
 		first, end := s.matchBoundsLocked(c.match)
-		from, last = max(from, first), min(last, end)
+		fromSeq, last = max(fromSeq, first), min(last, end)
 	}
-	if from > last || s.totals.Messages == 0 {
+	if fromSeq > last || s.totals.Messages == 0 {
 		return 0, nil, 0, store.ErrNotFound
 	}
-	for i := s.findSegment(from); i < len(s.segs); i++ {
+	for i := s.findSegment(fromSeq); i < len(s.segs); i++ {
 		g := s.segs[i]
 		if g.numLive == 0 {
 			continue
@@ -137,7 +139,7 @@ func (s *Store) nextLocked(c *cursor, from uint64) (uint64, *segment, int64, err
 		if g.base > last {
 			break
 		}
-		p, ok, err := s.nextInSegmentLocked(c, g, from)
+		p, ok, err := s.nextInSegmentLocked(c, g, fromSeq)
 		if err != nil {
 			return 0, g, 0, err
 		}
@@ -270,8 +272,8 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// searchPosts searches one subject's positions in the index of g, the count posts starting at first. It returns the
-// index of the first post whose sequence is at least seq.
+// searchPosts searches one subject's posting list, which is the range [first, first+count) of the posts (message
+// positions) in g's index. It returns the number of the first post whose sequence is at least seq.
 func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	var err error
 	i := sort.Search(count, func(i int) bool {
@@ -284,8 +286,9 @@ func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	return first + i, err
 }
 
-// firstOfSubjectLocked returns the first sequence of a subject, which must have messages. If the subject table has only a
-// lower bound, it searches for the sequence and caches it. REQUIRES: mu for writing.
+// firstOfSubjectLocked returns the first sequence of a subject, which must have messages. If the subject table has only
+// a lower bound, firstOfSubjectLocked searches for the exact sequence and stores it in the table. REQUIRES: mu for
+// writing.
 func (s *Store) firstOfSubjectLocked(id subjects.ID) (uint64, error) {
 	e := s.subjects.Entry(id)
 	if !e.FirstStale {
@@ -306,17 +309,17 @@ func (s *Store) firstOfSubjectLocked(id subjects.ID) (uint64, error) {
 	return seq, nil
 }
 
-// nextOfSubjectLocked finds the first live message of one subject at or after from.
-func (s *Store) nextOfSubjectLocked(id subjects.ID, from uint64) (uint64, error) {
+// nextOfSubjectLocked finds the first live message of one subject whose sequence is at least fromSeq.
+func (s *Store) nextOfSubjectLocked(id subjects.ID, fromSeq uint64) (uint64, error) {
 	e := s.subjects.Entry(id)
-	from = max(from, s.firstLiveSeq)
-	for i := s.findSegment(from); i < len(s.segs) && s.segs[i].base <= e.Last; i++ {
+	fromSeq = max(fromSeq, s.firstLiveSeq)
+	for i := s.findSegment(fromSeq); i < len(s.segs) && s.segs[i].base <= e.Last; i++ {
 		g := s.segs[i]
 		if g.numLive == 0 {
 			continue
 		}
 		if g.idx == nil {
-			k, _ := g.seek(from)
+			k, _ := g.seek(fromSeq)
 			for ; k < len(g.subjectIDs); k++ {
 				if g.subjectIDs[k] == id && !g.isRemoved(g.seqOf(g.positions[k])) {
 					return g.seqOf(g.positions[k]), nil
@@ -331,7 +334,7 @@ func (s *Store) nextOfSubjectLocked(id subjects.ID, from uint64) (uint64, error)
 		if count == 0 {
 			continue
 		}
-		k, err := searchPosts(g, first, count, from)
+		k, err := searchPosts(g, first, count, fromSeq)
 		for ; err == nil && k < first+count; k++ {
 			var p format.Position
 			if p, err = g.idx.post(k); err == nil && !g.isRemoved(g.seqOf(p)) {

@@ -71,11 +71,11 @@ type Options struct {
 	// Without EndAtGap that data is kept, and the messages in the gap are reported as lost.
 	EndAtGap bool
 
-	// DiskFull reports whether the disk is low on space. While it is, the store frees space as early as it can and
-	// does not preallocate. DiskFull may be nil. [J-70]
+	// DiskFull reports whether the disk is low on space. While it returns true, the store frees space as early as it
+	// can and does not preallocate. DiskFull may be nil. [J-70]
 	DiskFull func() bool
 
-	// Drain pauses the writer of a Replicated store until resume is called. It returns once no changes are staged or
+	// Drain pauses the writer of a Replicated store until resume is called. Drain returns once no changes are staged or
 	// uncommitted, or after a timeout. Maintain needs such a pause, so without Drain it makes no progress on a busy
 	// leader.
 	Drain func() (resume func())
@@ -103,7 +103,8 @@ type Options struct {
 
 const (
 	minSegmentBytes = 4 << 10
-	// Offsets have 32 bits, and the last batch of a segment may extend beyond this limit.
+	// maxSegmentBytes is well below the range of the 32-bit offsets, because the last batch of a segment may extend
+	// past the segment's size limit.
 	maxSegmentBytes = 1 << 30
 )
 

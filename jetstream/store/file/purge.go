@@ -46,9 +46,9 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, s.checkWritable()
 }
 
-// purgeBoundForKeepLocked returns the sequence below which matching messages must be purged so that only the newest keep of
-// them remain.
-func (s *Store) purgeBoundForKeepLocked(filter string, keep uint64) uint64 {
+// purgeBoundForKeepLocked returns the sequence below which matching messages must be purged so that only the newest
+// numToKeep messages remain.
+func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 {
 	f := store.NewFilter()
 	if filter != "" {
 		f = store.NewFilter(filter)
@@ -57,13 +57,13 @@ func (s *Store) purgeBoundForKeepLocked(filter string, keep uint64) uint64 {
 	if err != nil {
 		return s.firstLiveSeq
 	}
-	if have <= keep {
+	if have <= numToKeep {
 		return s.firstLiveSeq
 	}
-	// Step over the oldest matching messages until only keep of them are left.
+	// Step over the oldest matching messages until only numToKeep are left.
 	c := s.cursorFor(f)
 	seq := s.firstLiveSeq
-	for range have - keep {
+	for range have - numToKeep {
 		at, g, _, err := s.nextLocked(c, seq)
 		if errors.Is(err, format.ErrIndex) {
 			if err = s.reindexLocked(g); err == nil {
@@ -71,7 +71,7 @@ func (s *Store) purgeBoundForKeepLocked(filter string, keep uint64) uint64 {
 			}
 		}
 		if err != nil {
-			_ = s.markBroken(err) // the count above showed that more messages match
+			_ = s.markBroken(err) // even ErrNotFound is a fault here: the count above showed that more messages match
 			break
 		}
 		seq = at + 1
@@ -103,8 +103,9 @@ func (s *Store) purgeSubjectIDLocked(id subjects.ID, below uint64) {
 	}
 }
 
-// dropBelowLocked removes all messages before the given sequence: whole segments by means of their index, and the
-// remaining messages one by one. The removals need no frame, because the Floor in the commit frame implies them.
+// dropBelowLocked removes all messages before the given sequence: it drops whole segments first, reading only their
+// indexes, and then the remaining messages one by one. The removals need no frame, because the Floor in the commit
+// frame implies them.
 func (s *Store) dropBelowLocked(below uint64) {
 	if below >= s.nextSeq {
 		s.dropAllLocked()

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// rewriteDamagedSegment rewrites a damaged segment without its damaged regions, which an ordinary compaction does not do. It
-// keeps a copy of the original file.
+// rewriteDamagedSegment rewrites a damaged segment without its damaged regions, and keeps a copy of the original file.
+// An ordinary compaction, by contrast, stops when it finds damage.
 func (s *Store) rewriteDamagedSegment(g *segment) error {
 	if !g.damaged || g.file == nil {
 		return nil
@@ -23,7 +23,8 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 	s.wmu.Lock()
 	err := s.prepareToStage(batchReserveBytes)
 	if err == nil {
-		// Log the lost sequences first, because the rewrite removes the damaged regions that show them to be lost.
+		// Log the lost sequences first, because the damaged regions are the evidence of the loss, and the rewrite
+		// removes them.
 		s.mu.Lock()
 		for _, x := range s.lost.Ranges {
 			if x.Last >= g.base && x.First <= g.lastSeq {

@@ -126,9 +126,9 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	return n
 }
 
-// numPendingLocked counts matching messages at or after from.
-func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
-	if from <= s.firstLiveSeq {
+// numPendingLocked counts the matching messages whose sequence is at least fromSeq.
+func (s *Store) numPendingLocked(c *cursor, fromSeq uint64) (n uint64, err error) {
+	if fromSeq <= s.firstLiveSeq {
 		c.match.Update(&s.subjects)
 		if c.match.MatchesAllSeen() {
 			return s.totals.Messages, nil
@@ -141,12 +141,12 @@ func (s *Store) numPendingLocked(c *cursor, from uint64) (n uint64, err error) {
 	c.match.Update(&s.subjects)
 	if !c.match.MatchesAllSeen() {
 		first, last := s.matchBoundsLocked(c.match)
-		if from = max(from, first); from > last {
+		if fromSeq = max(fromSeq, first); fromSeq > last {
 			return 0, nil
 		}
 	}
-	for i := s.findSegment(from); i < len(s.segs); i++ {
-		k, err := s.countInSegmentLocked(c, s.segs[i], from)
+	for i := s.findSegment(fromSeq); i < len(s.segs); i++ {
+		k, err := s.countInSegmentLocked(c, s.segs[i], fromSeq)
 		if err != nil {
 			return 0, err
 		}
@@ -269,9 +269,9 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	return s.nextSeq
 }
 
-// timeAtLocked returns the sequence and timestamp of the ith message of a segment. It returns ok false if the message
-// is damaged or removed; the timestamp of a removed message may have been erased. If a resource shortage prevents the
-// read, it returns the maximum timestamp, so that a search by time does not skip the message.
+// timeAtLocked returns the sequence and timestamp of the ith message of a segment. ok is false if the message is
+// damaged, or if it was removed, because a removed message's timestamp may have been erased. If a resource shortage
+// prevents the read, it returns the maximum timestamp, so that a search by time does not skip the message.
 func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
 	e, err := g.entry(i)
 	if err != nil {
