@@ -6,9 +6,9 @@ package protocol
 //
 //	PUB SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //
-// It returns the number of bytes consumed. If it returns 0, the general parser must parse the line, and reports any
-// error. Finding the line end first and then splitting the line takes more than twice as long, and sharing one
-// function between PUB and HPUB takes a third longer.
+// It returns the number of bytes consumed. If it returns 0, the caller must use the general parser, which also reports
+// any error. The simpler designs are slower: finding the line end first and then splitting the line takes more than
+// twice as long, and one function for both PUB and HPUB takes a third longer.
 func (p *Parser) parsePubFast(buf []byte) int {
 	const head = 4 // "PUB "
 	if len(buf) < head+4 || buf[0]|0x20 != 'p' || buf[1]|0x20 != 'u' || buf[2]|0x20 != 'b' || buf[3] != ' ' {
@@ -17,7 +17,7 @@ func (p *Parser) parsePubFast(buf []byte) int {
 	return p.parsePlainFast(buf, head, head)
 }
 
-// parseMsgFast is like parsePubFast, for a message on a link that has no headers and no queue groups:
+// parseMsgFast is like parsePubFast, for a message without headers or queue groups that arrives on a link:
 //
 //	RMSG SP <account> SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
 //	LMSG SP <subject> SP [<reply> SP] <#bytes> CRLF <payload> CRLF
@@ -49,10 +49,10 @@ func (p *Parser) parseMsgFast(buf []byte) int {
 	return n
 }
 
-// parsePlainFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message without headers,
-// starting with the subject at index head. The parameter args is the index of the line's first argument.
-func (p *Parser) parsePlainFast(buf []byte, args, head int) int {
-	subjectEnd := tokenEnd(buf, head)
+// parsePlainFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message without
+// headers. The line's first argument begins at buf[argsStart], and the subject at buf[subjectStart].
+func (p *Parser) parsePlainFast(buf []byte, argsStart, subjectStart int) int {
+	subjectEnd := tokenEnd(buf, subjectStart)
 	var reply []byte
 	start := subjectEnd + 1
 	size, end := parseSizeFast(buf, start)
@@ -72,12 +72,12 @@ func (p *Parser) parsePlainFast(buf []byte, args, head int) int {
 		}
 	}
 	total := end + 2 + size + 2
-	if subjectEnd == head || buf[subjectEnd] != ' ' || end-args > p.controlLineLimit() ||
+	if subjectEnd == subjectStart || buf[subjectEnd] != ' ' || end-argsStart > p.controlLineLimit() ||
 		p.limitsPayload() && int64(size) > p.MaxPayload ||
 		!isLineEnd(buf, total-2) {
 		return 0
 	}
-	p.Subject = buf[head:subjectEnd:subjectEnd]
+	p.Subject = buf[subjectStart:subjectEnd:subjectEnd]
 	p.Reply = reply
 	p.HdrLen, p.HdrText = 0, nil
 	p.Size, p.SizeText = size, buf[start:end:end]

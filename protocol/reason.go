@@ -77,7 +77,7 @@ const (
 	MinimumVersionRequired
 	// ClusterNamesIdentical means that a hub and its leafnode have the same cluster name.
 	ClusterNamesIdentical
-	// Kicked means that an operator closed the connection.
+	// Kicked means that an administrator had the server close the connection.
 	Kicked
 	// ProxyNotTrusted means that the connection came through a proxy that is not trusted.
 	ProxyNotTrusted

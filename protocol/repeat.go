@@ -2,10 +2,10 @@ package protocol
 
 // Hot path.
 
-// Lead returns the prefix of the message that Next parsed last: its control line up to the sizes. [Parser.Repeat] can
-// then parse later messages that begin with the same bytes. Lead returns nil if the message has a reply subject, or
-// if its control line has extra whitespace between or after the sizes. The result points into the buffer that was
-// passed to Next.
+// Lead returns the leading bytes of the message that Next parsed last: its control line up to, but not including, the
+// sizes. [Parser.Repeat] can then parse later messages that begin with the same bytes. Lead returns nil if the message
+// has a reply subject, or if its control line has extra whitespace between or after the sizes. The result points into
+// the buffer that was passed to Next.
 func (p *Parser) Lead() []byte {
 	line := p.controlLine
 	end := len(line) - len("\r\n") - len(p.SizeText)
@@ -22,10 +22,10 @@ func (p *Parser) Lead() []byte {
 	return line[:end:end]
 }
 
-// Repeat is the fast path for a complete message that begins with lead, the prefix that Lead returned for an earlier
-// message. The parameter headers specifies whether the earlier message had a header block. Repeat sets HdrLen, Size,
-// Wire and Rest, and leaves the other fields unchanged. It returns the number of bytes consumed; if that is 0, the
-// caller must use Next instead.
+// Repeat is the fast path for a complete message that begins with the same bytes as an earlier message. The lead
+// argument is what Lead returned for the earlier message, and the headers argument specifies whether that message had a
+// header block. Repeat sets HdrLen, Size, Wire and Rest, and leaves the other fields unchanged. It returns the number
+// of bytes consumed; if that is 0, the caller must use Next instead.
 func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	start := len(lead)
 	if len(buf) < start || string(buf[:start]) != string(lead) {

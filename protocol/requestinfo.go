@@ -9,11 +9,11 @@ const RequestInfoHeader = "Nats-Request-Info"
 // RequestInfo is the JSON value of RequestInfoHeader. Unless the service import is configured to share the
 // requester's details, only the account and the round-trip time are filled in.
 type RequestInfo struct {
-	Start      time.Time     `json:"start,omitzero"`
+	Start      time.Time     `json:"start,omitzero"` // when the requester connected
 	Host       string        `json:"host,omitempty"`
-	ID         uint64        `json:"id,omitempty"`
+	ID         uint64        `json:"id,omitempty"` // the id of the requester's connection
 	Account    string        `json:"acc,omitempty"`
-	Service    string        `json:"svc,omitempty"`
+	Service    string        `json:"svc,omitempty"` // the account that forwards the request, if any
 	User       string        `json:"user,omitempty"`
 	Name       string        `json:"name,omitempty"`
 	Lang       string        `json:"lang,omitempty"`

@@ -1,7 +1,7 @@
 package protocol
 
-// The prefixes of subjects that servers use among themselves. Clients may not publish to gateway reply
-// subjects or Raft subjects, nor use any of these as a reply subject. [P-20]
+// The prefixes of subjects that servers use among themselves. Clients may not publish to gateway reply subjects or Raft
+// subjects, and may not use any of these prefixes in a reply subject. [P-20]
 const (
 	GatewayReplyPrefix    = "_GR_."    // reply subjects that are routed across gateways [gateway.md 8.2]
 	OldGatewayReplyPrefix = "$GR."     // the gateway reply prefix of servers up to 2.15.0

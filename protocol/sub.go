@@ -14,7 +14,7 @@ func (p *Parser) parseSubArgs(arg []byte) error {
 	return nil
 }
 
-// parseUnsubArgs parses the arguments of a client's UNSUB: <sid> [max]. If max is not a number it is ignored, and the
+// parseUnsubArgs parses the arguments of a client's UNSUB: <sid> [max]. A max that is not a number is ignored, so the
 // subscription ends immediately. [client.md 5.1]
 func (p *Parser) parseUnsubArgs(arg []byte) error {
 	var tokens [2][]byte

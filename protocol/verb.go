@@ -104,8 +104,8 @@ func (p *Parser) verbs() []verb {
 	return verbs[p.Dialect]
 }
 
-// findVerb returns the verb that buf starts with, ignoring case. It returns nil and no error if buf ends in the
-// middle of a verb, so that more input is needed. [P-1]
+// findVerb returns the verb that buf starts with, ignoring case. It returns nil and no error if buf ends in the middle
+// of a verb, which means that more input is needed. [P-1]
 func findVerb(list []verb, buf []byte) (*verb, error) {
 	err := ErrUnknownOp
 	for i := range list {

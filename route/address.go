@@ -24,7 +24,7 @@ func (m *Manager) peerAddress(t *dialTarget) string {
 	return t.address
 }
 
-// connectedAddresses returns the remote addresses of a server's open connections.
+// connectedAddresses returns the route addresses of the server with the given id, one for each connection to it.
 func (m *Manager) connectedAddresses(id string) (list []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,7 +43,7 @@ func (m *Manager) connectedAddresses(id string) (list []string) {
 	return list
 }
 
-// configuredAddresses returns all addresses of the configured routes.
+// configuredAddresses resolves the host names of the configured routes, and returns all their addresses.
 func (m *Manager) configuredAddresses() (list []string) {
 	for _, u := range m.settings().Routes {
 		host, port, err := netx.SplitHostPort(u.Host, defaultPort)

@@ -25,19 +25,19 @@ type Conn struct {
 	url            *url.URL  // the URL that was dialed; nil for an accepted connection
 	address        string    // the address that url resolved to
 	explicit       bool      // url is a configured route
-	configuredHost string    // see dialTarget.configuredHost
+	configuredHost string    // host of the configured route that supplies the credentials; "" if there is none
 	gossipMode     int       // the gossip mode, if the server was discovered by gossip
-	serverID       string    // id of the server for an additional connection; "" for a first connection
+	serverID       string    // expected id of the other server, if c was dialed as an additional connection
 
 	// Owned by the read loop.
 	core.Operations
-	compressionNegotiated bool // compression has been negotiated
-	connectAccepted       bool // the dialer's CONNECT was accepted
-	registered            bool
-	authServerID          string // the other server's id, if its first INFO says that it requires credentials
-	unauthorized          bool   // the other server has refused the credentials
-	dialedNext            bool   // the next connection of the pool is being dialed
-	accounts              link.AccountCache
+	compressionNegotiated bool              // compression has been negotiated
+	connectAccepted       bool              // the dialer's CONNECT was accepted
+	registered            bool              // the connection has been added to the Manager
+	authServerID          string            // the other server's id, if its first INFO says that it requires credentials
+	unauthorized          bool              // the other server has refused this server's credentials
+	dialedNext            bool              // the next connection of the pool is being dialed
+	accounts              link.AccountCache // speeds up the lookup of accounts by name
 
 	// Set on registration and immutable from then on.
 	slot             int    // index in the connection pool
@@ -51,16 +51,17 @@ type Conn struct {
 	open    atomic.Bool // the handshake is complete, so the connection may be used
 	refused atomic.Bool // the other server refused this dedicated connection
 
-	timedOutProbe atomic.Pointer[<-chan struct{}] // the last probe on which AwaitInterest timed out
+	timedOutProbe atomic.Pointer[<-chan struct{}] // result of the last core.Conn.Probe that timed out in AwaitInterest
 
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
-	authTimer atomic.Pointer[time.Timer]
+	authTimer atomic.Pointer[time.Timer]    // closes the connection if CONNECT or INFO does not arrive in time
 
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
 
-	// sentAccounts is the set of accounts whose complete interest was sent to the other server. An account's entry changes
-	// under that account's interest lock; the set's mutex guards against concurrent changes for different accounts.
+	// sentAccounts is the set of accounts whose complete interest was sent to the other server. An account is added
+	// while its interest lock is held. The set also has its own mutex, because different accounts can be added
+	// concurrently.
 	sentAccounts sentAccounts
 }
 
@@ -88,7 +89,7 @@ func (c *Conn) Core() *core.Conn { return c.conn }
 // Info returns the other server's INFO, nil before it has arrived.
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
-// Solicited reports whether this server dialed, and whether the route is configured.
+// Solicited reports whether this server dialed the connection, and whether it did so because of a configured route.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.explicit }
 
 // PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
@@ -131,7 +132,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // A+, A- and +OK are ignored on routes
 }
 
-// Refused logs input that the parser refused. Such messages are not traced.
+// Refused logs input that the parser has rejected. No trace is published for a rejected message.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
@@ -147,7 +148,7 @@ func (c *Conn) Compression() string {
 	return c.compressionMode
 }
 
-// Regrant does nothing: a route has no user.
+// Regrant does nothing, because a route has no user whose permissions could change.
 func (c *Conn) Regrant(*core.Grant) {}
 
 // Closed is called when the connection has closed. It removes the connection from the Manager.

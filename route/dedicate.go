@@ -2,21 +2,21 @@ package route
 
 import "slices"
 
-// moveToDedicatedRoute moves an account from the pool to a dedicated connection with the server id, which requests this after a
-// configuration reload. Both sides send their interest in the account again on the new connection. Until then, no
-// messages of the account pass between the two servers. [route.md 7.5]
-func (c *Conn) moveToDedicatedRoute(id, account string) {
+// moveToDedicatedRoute moves an account from the pool to a dedicated connection. The other server, identified by
+// serverID, requests the move after it has reloaded its configuration. Both sides send their interest in the account
+// again on the new connection. Until then, no messages of the account pass between the two servers. [route.md 7.5]
+func (c *Conn) moveToDedicatedRoute(serverID, account string) {
 	m := c.manager
 	if !m.deps.AccountExists(account) {
 		return
 	}
 	m.mu.Lock()
-	if p := m.peers[id]; p != nil && p.pooled && !p.settings.isDedicated(account) {
+	if p := m.peers[serverID]; p != nil && p.pooled && !p.settings.isDedicated(account) {
 		s := *p.settings
 		s.DedicatedAccounts = append(slices.Clip(s.DedicatedAccounts), account)
 		next := *p
 		next.settings = &s
-		m.peers[id] = &next
+		m.peers[serverID] = &next
 		m.publishPeersLocked()
 	}
 	m.mu.Unlock()
@@ -27,12 +27,12 @@ func (c *Conn) moveToDedicatedRoute(id, account string) {
 	}
 }
 
-// isDedicated reports whether an account has a dedicated connection to the server id, either by this server's
+// isDedicated reports whether an account has a dedicated connection to the given server, either by this server's
 // configuration or because that server has requested one.
-func (m *Manager) isDedicated(id, account string) bool {
+func (m *Manager) isDedicated(serverID, account string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if p := m.peers[id]; p != nil {
+	if p := m.peers[serverID]; p != nil {
 		return p.settings.isDedicated(account)
 	}
 	return m.settings().isDedicated(account)

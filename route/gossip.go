@@ -8,13 +8,13 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The gossip modes, which say which ends of a new route announce the other end to the rest of the cluster. A server
-// that dials because of gossip repeats the gossip's mode in its INFO, so that both ends know whether to gossip in
-// turn. [route.md 10]
+// The gossip modes. To gossip is to announce a newly connected server to the rest of the cluster. Each announcement
+// carries a mode, which says which ends of the resulting route should gossip in turn. The server that dials that route
+// repeats the mode in its INFO, so that both ends know it. [route.md 10]
 const (
 	gossipDefault  = iota // only the accepting end gossips
-	gossipDisabled        // neither end gossips; the original sender informs all servers itself
-	gossipOverride        // both ends gossip; the original sender may not know all servers
+	gossipDisabled        // neither end gossips; the announcing server informs all servers itself
+	gossipOverride        // both ends gossip; the announcing server may not know all servers
 )
 
 // gossip announces the server at the other end of c to the other servers, so that they connect to it. If c is
@@ -43,10 +43,10 @@ func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	}
 }
 
-// gossipModeFor returns the gossip mode to use when the server at the end of c is announced on the connection other.
-func (c *Conn) gossipModeFor(other *Conn) int {
+// gossipModeFor returns the gossip mode for announcing c's remote server to the server at the far end of recipient.
+func (c *Conn) gossipModeFor(recipient *Conn) int {
 	switch {
-	case c.url != nil && c.explicit, c.url == nil && other.explicit:
+	case c.url != nil && c.explicit, c.url == nil && recipient.explicit:
 		return gossipOverride
 	case c.url == nil:
 		return gossipDisabled

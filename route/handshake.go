@@ -40,8 +40,8 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// serveDialed serves a connection that this server dialed. CONNECT is sent at once, INFO after the
-// other server's INFO.
+// serveDialed serves a connection that this server dialed. This server sends its CONNECT at once, and its INFO after
+// the other server's INFO has arrived.
 func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 	c := m.newConn(nc, t)
 	if m.settings().TLS != nil {
@@ -87,7 +87,7 @@ func (c *Conn) credentials(s *Settings) link.Credentials {
 	return link.CredentialsOf(cmp.Or(s.findRoute(&url.URL{Host: c.configuredHost}), c.url))
 }
 
-// awaitInfo closes the connection if the other server sends no INFO in time.
+// awaitInfo starts a timer that closes the connection if the other server sends no INFO in time.
 func (c *Conn) awaitInfo() {
 	c.authTimer.Store(c.manager.settings().pingPolicy().StartHandshakeTimer(c.conn))
 }
@@ -170,9 +170,9 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return c.manager.register(c, info)
 }
 
-// negotiateCompression negotiates compression with the other server, and starts it if both sides agree. In that case the result
-// again is true, because the other server sends its INFO a second time, compressed.
-func (c *Conn) negotiateCompression(info *protocol.Info) (again bool, err error) {
+// negotiateCompression negotiates compression with the other server, and starts it if both sides agree. In that case
+// the other server sends its INFO a second time, compressed, and expectInfo is true.
+func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err error) {
 	c.compressionNegotiated = true
 	s := c.manager.settings().Compression
 	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {

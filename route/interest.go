@@ -31,9 +31,9 @@ func (t *sentAccounts) add(acc *core.Account) (already bool) {
 }
 
 // SubscriptionChanged announces a change in the interest of this server or its leafnodes to every registered server.
-// Interest that arrived over other kinds of link is not passed on, because those servers announce it themselves.
-// SubscriptionChanged is called with the account's interest lock held, so the protocol lines are sent in the order of
-// the changes. [R-22] [R-23] [R-26] [L-12]
+// Interest that arrived over other kinds of link is not passed on, because the servers where it originates announce it
+// themselves. SubscriptionChanged is called with the account's interest lock held, so the protocol lines are sent in
+// the order of the changes. [R-22] [R-23] [R-26] [L-12]
 func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	if s.Private() {
 		return
@@ -88,7 +88,8 @@ func (m *Manager) AwaitInterest(acc *core.Account) {
 	}
 }
 
-// hasOverdueProbe reports whether the other server has not yet responded to a probe that timed out.
+// hasOverdueProbe reports whether the other server has still not responded to a PING for which AwaitInterest stopped
+// waiting.
 func (c *Conn) hasOverdueProbe() bool {
 	done := c.timedOutProbe.Load()
 	if done == nil {
@@ -102,8 +103,9 @@ func (c *Conn) hasOverdueProbe() bool {
 	}
 }
 
-// EachSentInterest calls fn for each interest in an account that was sent to the cluster. For a queue group, n is the
-// number of members. It assumes that all servers of the cluster have the same route permissions.
+// EachSentInterest calls fn for each interest that this server has announced to the cluster for the account. For a
+// queue group, n is the number of members. EachSentInterest assumes that all servers of the cluster have the same route
+// permissions.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n int32)) {
 	s := m.settings()
 	acc.WithInterestLock(func() {
@@ -115,8 +117,8 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n
 	})
 }
 
-// sendSnapshot sends a new connection the complete interest of the accounts that it carries. The connection is
-// already visible to SubscriptionChanged, which sends any changes that happen in the meantime.
+// sendSnapshot sends this server's complete interest on a new connection, for the accounts that the connection carries.
+// The connection is already visible to SubscriptionChanged, which sends any changes that happen in the meantime.
 func (c *Conn) sendSnapshot() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		if !c.carriesInterest(acc.Name()) {
@@ -177,7 +179,7 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 }
 
 // origin returns the origin cluster to send to the other server for an interest whose origin is o. It returns "" if
-// that server does not support origins at all, or if o is core.NoOrigin and that server does not support this value.
+// that server does not support origins at all, or if o is core.NoOrigin and that server does not support core.NoOrigin.
 //
 func (c *Conn) origin(o string) string {
 	info := c.info.Load()

@@ -25,10 +25,10 @@ type Deps struct {
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
-	// CheckStaple returns an error if another server sent no OCSP staple although it should have, judging by its
-	// first INFO. It may be nil.
+	// CheckStaple returns an error if another server's first INFO shows that it should have sent an OCSP staple, but it
+	// sent none. It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
-	// AccountExists reports whether an account exists, even if it has not been used here yet.
+	// AccountExists reports whether an account exists, even if this server has not used it yet.
 	AccountExists func(account string) bool
 	// ClientURLs returns the addresses at which clients can reach this server.
 	ClientURLs func() []string
@@ -128,18 +128,18 @@ func sortByID(list []*Conn) []*Conn {
 	return list
 }
 
-// ClientURLs returns the client URLs of the cluster's servers. If own is true, it includes this server's URLs and
-// lists them first. It returns nil until the first route has been established. [P-27]
-func (m *Manager) ClientURLs(own bool) []string {
-	return m.urls(own, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
+// ClientURLs returns the client URLs of the cluster's servers. If includeSelf is true, it includes this server's URLs
+// and lists them first. It returns nil until the first route has been established. [P-27]
+func (m *Manager) ClientURLs(includeSelf bool) []string {
+	return m.urls(includeSelf, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
 }
 
 // WebSocketURLs is like ClientURLs, but returns the URLs for WebSocket clients.
-func (m *Manager) WebSocketURLs(own bool) []string {
-	return m.urls(own, m.deps.WebSocketURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
+func (m *Manager) WebSocketURLs(includeSelf bool) []string {
+	return m.urls(includeSelf, m.deps.WebSocketURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
 }
 
-func (m *Manager) urls(own bool, here func() []string, there func(*protocol.Info) []string) []string {
+func (m *Manager) urls(includeSelf bool, ownURLs func() []string, urlsOf func(*protocol.Info) []string) []string {
 	if m.settings().NoAdvertise {
 		return nil
 	}
@@ -150,10 +150,10 @@ func (m *Manager) urls(own bool, here func() []string, there func(*protocol.Info
 		return nil
 	}
 	var urls []string
-	if own {
-		urls = here()
+	if includeSelf {
+		urls = ownURLs()
 	}
-	return m.peerURLs(urls, there)
+	return m.peerURLs(urls, urlsOf)
 }
 
 // LeafURLs returns the addresses at which leafnodes can reach the other servers of the cluster. [L-32]
@@ -161,12 +161,12 @@ func (m *Manager) LeafURLs() []string {
 	return m.peerURLs(nil, func(i *protocol.Info) []string { return i.LeafURLs })
 }
 
-// peerURLs appends the URLs of the other servers to urls, skipping duplicates and servers in lame duck mode. The
-// function there selects the URLs from a server's INFO.
-func (m *Manager) peerURLs(urls []string, there func(*protocol.Info) []string) []string {
+// peerURLs appends the URLs of the other servers to urls, skipping duplicates and servers in lame duck mode. The urlsOf
+// function selects the URLs from a server's INFO.
+func (m *Manager) peerURLs(urls []string, urlsOf func(*protocol.Info) []string) []string {
 	for _, c := range m.Peers() {
 		if info := c.info.Load(); info != nil && !info.LameDuck {
-			for _, u := range there(info) {
+			for _, u := range urlsOf(info) {
 				if !slices.Contains(urls, u) {
 					urls = append(urls, u)
 				}
@@ -185,7 +185,7 @@ func (m *Manager) AnnounceLameDuck() {
 	}
 }
 
-// info returns the INFO of this server on routes.
+// info returns the INFO that this server sends on routes.
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
 	i.Proto = protocolLevel

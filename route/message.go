@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// accountName returns the name of the account that a protocol line applies to. That is name, the account given in the
-// line, except on a dedicated connection, whose lines omit the account.
+// accountName returns the name of the account that a protocol line applies to. Normally this is the name argument,
+// which comes from the line. Lines on a dedicated connection omit the account, so there it is the connection's account.
+//
 func (c *Conn) accountName(name []byte) []byte {
 	if c.dedicatedName != nil {
 		return c.dedicatedName

@@ -8,9 +8,9 @@ import (
 )
 
 // adoptClusterName switches to another server's cluster name if this server's name was generated and the other name
-// takes precedence. A configured name takes precedence over a generated name, and of two generated names the greater
-// one does. It reports whether the two names match afterwards. Routes that were established under the old name are
-// closed and have to reconnect.
+// takes precedence. A configured name takes precedence over a generated name, and of two generated names the one that
+// sorts later wins. adoptClusterName reports whether the two names match afterwards. Routes that were established under
+// the old name are closed and have to reconnect.
 func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	if name == "" || name == core.NoOrigin || strings.ContainsAny(name, " \t") {
 		return false

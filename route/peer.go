@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Slot returns the index of the connection, in a pool of the given size, that carries the interest in an account.
-// Each server computes the slot for its own interest from its own pool size, and sends a message on the connection on
-// which the matching interest arrived.
-func Slot(account string, pool int) int {
-	if pool <= 1 {
+// Slot returns the index of the pool connection that carries the interest in an account. Each server computes the slot
+// for its own interest from its own pool size, and sends a message on the connection on which the matching interest
+// arrived.
+func Slot(account string, poolSize int) int {
+	if poolSize <= 1 {
 		return 0
 	}
 	h := fnv.New32a()
 	h.Write([]byte(account))
-	return int(h.Sum32() % uint32(pool))
+	return int(h.Sum32() % uint32(poolSize))
 }
 
 // peer is another server of the cluster together with the connections to it: a pool of connections, plus one
@@ -22,8 +22,8 @@ func Slot(account string, pool int) int {
 // change replaces it with a modified copy.
 type peer struct {
 	id        string
-	settings  *Settings // the settings at the time its connections were created
-	pooled    bool
+	settings  *Settings        // the settings at the time its connections were created
+	pooled    bool             // both servers have pooling turned on
 	slots     []*Conn          // the pool; nil for a slot without a connection
 	dedicated map[string]*Conn // by account
 }
@@ -68,26 +68,26 @@ func (p *peer) connFor(account string) *Conn {
 	return p.slots[Slot(account, p.settings.PoolSize)]
 }
 
-// replace returns a copy of the peer in which the connection at, which may be nil, occupies the pool slot or
-// dedicated account of c.
-func (p *peer) replace(c, at *Conn) *peer {
+// replace returns a copy of the peer in which replacement takes the place of c, as a pool connection or as a dedicated
+// connection. A nil replacement leaves that place empty.
+func (p *peer) replace(c, replacement *Conn) *peer {
 	n := &peer{id: p.id, settings: p.settings, pooled: p.pooled, slots: slices.Clone(p.slots), dedicated: make(map[string]*Conn)}
 	for acc, d := range p.dedicated {
 		n.dedicated[acc] = d
 	}
 	switch {
 	case c.dedicatedAccount == "":
-		n.slots[c.slot] = at
-	case at == nil:
+		n.slots[c.slot] = replacement
+	case replacement == nil:
 		delete(n.dedicated, c.dedicatedAccount)
 	default:
-		n.dedicated[c.dedicatedAccount] = at
+		n.dedicated[c.dedicatedAccount] = replacement
 	}
 	return n
 }
 
-// connInSlotOf returns the connection that currently occupies the pool slot or dedicated account of c, or nil if
-// there is none.
+// connInSlotOf returns the connection that currently has the same pool slot or dedicated account as c, or nil if there
+// is none.
 func (p *peer) connInSlotOf(c *Conn) *Conn {
 	if c.dedicatedAccount != "" {
 		return p.dedicated[c.dedicatedAccount]
@@ -95,25 +95,25 @@ func (p *peer) connInSlotOf(c *Conn) *Conn {
 	return p.slots[c.slot]
 }
 
-// negotiatePool reports whether pooling is used with a server whose pool size is theirs. It also returns the number of pool
-// connections, which is the greater of the two servers' pool sizes.
-func (s *Settings) negotiatePool(theirs int) (yes bool, size int) {
-	if s.PoolSize <= 0 || theirs <= 0 {
+// negotiatePool reports whether pooling is used with a server that has announced peerPoolSize. It also returns the
+// number of pool connections, which is the greater of the two servers' pool sizes.
+func (s *Settings) negotiatePool(peerPoolSize int) (pooled bool, size int) {
+	if s.PoolSize <= 0 || peerPoolSize <= 0 {
 		return false, 1
 	}
-	return true, min(max(s.PoolSize, theirs), maxPoolSize)
+	return true, min(max(s.PoolSize, peerPoolSize), maxPoolSize)
 }
 
 // maxPoolSize is the maximum number of pool connections to one server, whatever pool size that server announces.
 const maxPoolSize = 256
 
-// missingConn checks the connections to the server id. The result linked reports whether there is any connection to
-// the server. The result lacks reports whether the dedicated connection for account is missing or, if account is
-// empty, whether a pool slot is free.
-func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
+// missingConn reports whether there is any connection to the given server (connected), and whether a particular
+// connection to it is missing (missing). That connection is the one dedicated to the account or, if account is empty,
+// any connection of the pool.
+func (m *Manager) missingConn(serverID, account string) (connected, missing bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p := m.peers[id]
+	p := m.peers[serverID]
 	switch {
 	case p == nil || len(p.conns()) == 0:
 		return false, true
@@ -123,10 +123,10 @@ func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
 	return true, p.freeSlot() >= 0
 }
 
-// claimSlot assigns a connection to a slot of the peer id. That is the next free slot if this server dialed, and
-// otherwise the slot that the other server chose. It returns the connection that c displaces, if any, whether c is
-// the first pool connection to that server, and whether c got a slot.
-func (m *Manager) claimSlot(c *Conn, id string, theirs int) (displaced *Conn, first, ok bool) {
+// claimSlot assigns c to a slot among the connections to the server with the given id. If this server dialed, c gets
+// the next free slot; otherwise it gets the slot that the other server chose. claimSlot returns the connection that c
+// displaces, or nil. It also reports whether c is the first pool connection to that server, and whether c got a slot.
+func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Conn, first, ok bool) {
 	greater := m.deps.Info().ServerID > id // this server's id is greater than the other server's
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,7 +136,7 @@ func (m *Manager) claimSlot(c *Conn, id string, theirs int) (displaced *Conn, fi
 	}
 	p := m.peers[id]
 	if p == nil {
-		yes, size := s.negotiatePool(theirs)
+		yes, size := s.negotiatePool(peerPoolSize)
 		p = &peer{id: id, settings: s, pooled: yes, slots: make([]*Conn, size)}
 	}
 	if c.url != nil && c.dedicatedAccount == "" && p.pooled {
@@ -159,19 +159,19 @@ func (m *Manager) claimSlot(c *Conn, id string, theirs int) (displaced *Conn, fi
 	return old, first, true
 }
 
-// releaseSlot frees a connection's slot. It reports whether c was the last pool connection to the server id, and
+// releaseSlot frees a connection's slot. It reports whether c was the last pool connection to the given server, and
 // whether it was the last connection of any kind.
-func (m *Manager) releaseSlot(c *Conn, id string) (lastOfPool, last bool) {
+func (m *Manager) releaseSlot(c *Conn, serverID string) (lastOfPool, last bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p := m.peers[id]
+	p := m.peers[serverID]
 	if p == nil || c.slot >= len(p.slots) || p.connInSlotOf(c) != c {
 		return false, false
 	}
 	p = p.replace(c, nil)
-	m.peers[id] = p
+	m.peers[serverID] = p
 	if last = len(p.conns()) == 0; last {
-		delete(m.peers, id)
+		delete(m.peers, serverID)
 	}
 	m.publishPeersLocked()
 	return c.dedicatedAccount == "" && p.empty(), last

@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// register adds a connection to the routes of the server that sent info. If another connection already occupies the
-// slot, the older connection normally stays. But when two servers dial each other at the same time, each may see a
-// different connection first, and both connections would be closed. So a connection dialed by the server with the
-// greater id takes precedence. [route.md 6]
+// register adds a connection to the Manager, given the INFO that the other server sent on it. If another connection
+// already occupies the slot, the older connection normally stays. But when two servers dial each other at the same
+// time, each may see a different connection first, and both connections would be closed. To prevent this, a connection
+// dialed by the server with the greater id takes precedence. [route.md 6]
 func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
@@ -65,11 +65,11 @@ func (c *Conn) setFormat(info *protocol.Info) {
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 
-// replaces reports whether the connection later takes the slot of the earlier connection first, which leads to the
-// same server. The parameter greater is true if this server's id is greater than the other server's.
-func replaces(later, first *Conn, greater bool) bool {
-	dialedByGreater := func(c *Conn) bool { return (c.url != nil) == greater }
-	return dialedByGreater(later) && !dialedByGreater(first)
+// replaces reports whether newConn takes the slot of oldConn, an earlier connection to the same server. ownIDIsGreater
+// is true if this server's id is greater than the other server's.
+func replaces(newConn, oldConn *Conn, ownIDIsGreater bool) bool {
+	dialedByGreater := func(c *Conn) bool { return (c.url != nil) == ownIDIsGreater }
+	return dialedByGreater(newConn) && !dialedByGreater(oldConn)
 }
 
 func (m *Manager) unregister(c *Conn) {

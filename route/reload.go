@@ -42,7 +42,7 @@ func (m *Manager) Apply(next *Settings) {
 
 // renewLogin sends a new CONNECT on a dialed connection if the credentials have changed, so that the connection stays
 // open when the other server stops accepting the old credentials. It closes the connection if the other server is no
-// longer trusted. It does nothing during the handshake, when compression may be starting.
+// longer trusted. It does nothing during the handshake, because the connection may then be switching to compression.
 func (c *Conn) renewLogin() {
 	if c.url != nil && c.open.Load() {
 		c.login.SendConnect(c.conn, c.buildConnect, c.manager.deps.Trust)

@@ -14,12 +14,12 @@ import (
 // Settings holds the cluster configuration. It is immutable.
 type Settings struct {
 	Network        netx.Network
-	Name           string // of the cluster
-	DynamicName    bool   // the name was generated
+	Name           string // the cluster's name
+	DynamicName    bool   // Name was generated, not configured
 	Host           string
-	Port           int // 0 selects a free port
-	Advertise      string
-	NoAdvertise    bool
+	Port           int    // 0 selects a free port
+	Advertise      string // address announced to other servers instead of Host and Port
+	NoAdvertise    bool   // do not announce the servers' client URLs
 	Username       string // required of servers that dial in; empty for no authentication
 	Password       string
 	AuthTimeout    time.Duration
@@ -32,9 +32,9 @@ type Settings struct {
 	// DedicatedAccounts lists the accounts that have dedicated connections.
 	DedicatedAccounts []string
 	Compression       link.Compression
-	ConnectBackoff    bool
+	ConnectBackoff    bool                  // double the pause after each failed connection attempt
 	FailureLog        link.FailureLogPolicy // how often failed connection attempts are logged
-	ConnectRetries    int                   // for routes learned by gossip
+	ConnectRetries    int                   // maximum number of retries for a route learned by gossip
 	// Import restricts the subjects that other servers may send to this server, and Export those that this server
 	// sends to them. A nil value allows every subject.
 	Import, Export *access.Permissions
@@ -53,8 +53,8 @@ func (s *Settings) pingPolicy() link.PingPolicy {
 	return link.NewPingPolicy(s.PingInterval, s.MaxPingsOut, maxPingInterval)
 }
 
-// knownURLs returns the URLs of which a dialing server's certificate must match one, or nil if there is no such
-// restriction.
+// knownURLs returns the URLs of the configured routes if a dialing server's certificate must match one of them.
+// Otherwise it returns nil.
 func (s *Settings) knownURLs() []*url.URL {
 	if !s.KnownHostsOnly {
 		return nil

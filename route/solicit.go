@@ -12,15 +12,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The parameters for dialing routes. The pauses between attempts have jitter, so that two servers dialing each other
-// do not keep colliding. They are a second longer for configured routes, which are retried forever.
+// The parameters for dialing routes. The pauses between attempts have jitter, so that two servers dialing each other do
+// not keep colliding. The pauses are a second longer for configured routes, which are retried forever.
 const (
 	dialTimeout  = time.Second
 	dialJitter   = 100 * time.Millisecond
 	dialPause    = time.Second
 	maxDialPause = 30 * time.Second // upper limit if connect_backoff is set
 	defaultPort  = 6222
-	// maxNameConflicts is how often a server that was learned by gossip is dialed again after a cluster name conflict.
+	// maxNameConflicts limits how many times a server learned by gossip is dialed again after a cluster name conflict.
 	maxNameConflicts = 3
 )
 
@@ -28,13 +28,13 @@ const (
 // connection to a server that is already connected.
 type dialTarget struct {
 	url            *url.URL
-	explicit       bool
+	explicit       bool   // url is a configured route
 	configuredHost string // host of the configured route that supplies the credentials; "" if learned by gossip
 	maxRetries     int    // maximum number of retries, unless the route is configured
 	gossipMode     int    // the gossip mode, if the server was learned by gossip
-	serverID       string // id of the server for an additional connection; "" for a first connection
-	// address is the resolved address at which that server was reached. The URL's host name may also resolve to other
-	// servers.
+	serverID       string // id of the server, if this is an additional connection to it; otherwise ""
+	// address is the resolved address at which the server with serverID was reached. It is dialed instead of url, whose
+	// host name may also resolve to other servers.
 	address string
 	account string // the account that the connection is dedicated to; "" for the pool
 
@@ -152,15 +152,15 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 		return 0, false
 	}
 	reason, _ := t.lastConn.conn.Closed()
-	// Skip the longer pause of configured routes if the connection was closed only so that it reconnects after a
-	// reload, or if it led to this server itself and another address is to be tried.
+	// Configured routes normally pause longer. Skip that pause if a reload closed the connection only to make it
+	// reconnect, or if the connection led to this server itself, so that the next address is tried at once.
 	atOnce := reason == protocol.RouteRemoved || t.lastConn.isThisServer()
 	return t.manager.settings().retryDelay(t.explicit && !atOnce || t.lastConn.unauthorized, failures), true
 }
 
 // isWanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
-// configuration. An additional connection is wanted if its slot is empty and the server is still connected, so when
-// all connections to a server are lost, only the first one is dialed again.
+// configuration. An additional connection is wanted if its slot is empty and the server is still connected. When all
+// connections to a server are lost, only the target of the first connection is therefore dialed again.
 func (m *Manager) isWanted(t *dialTarget) bool {
 	if t.serverID == "" {
 		return !t.explicit || m.refreshConfiguredTarget(t)

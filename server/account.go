@@ -86,7 +86,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	if err != nil {
 		return err
 	}
-	// Applying the accounts again adds this account's imports of the JetStream API.
+	// Apply the accounts again, so that this account gets its imports of the JetStream API.
 	return s.applyAccounts(st)
 }
 

@@ -88,10 +88,10 @@ func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject
 	return as, err
 }
 
-// compileMappings compiles an account's subject mappings. The server's built-in mappings (rules) come first, followed
-// by the configured mappings (list).
-func compileMappings(rules []subject.Mapping, list []*conf.Mapping, cluster string) (*subject.Mappings, error) {
-	for _, m := range list {
+// compileMappings compiles an account's subject mappings. The server's built-in mappings, passed in rules, come before
+// the configured mappings.
+func compileMappings(rules []subject.Mapping, configured []*conf.Mapping, cluster string) (*subject.Mappings, error) {
+	for _, m := range configured {
 		r := subject.Mapping{Source: m.Source}
 		for _, d := range m.Destinations {
 			r.Dests = append(r.Dests, subject.MappingDest{Subject: d.Subject, Percent: int(d.Weight), Cluster: d.Cluster})
@@ -134,8 +134,8 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 	return nil
 }
 
-// defaultPermissions returns the permissions for those users of account a that have none configured. A nil account
-// selects the server-wide default.
+// defaultPermissions returns the permissions that a user of the account gets if the user has none configured. If a is
+// nil, it returns the server-wide default.
 func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
 	if a == nil {
 		return opts.DefaultPermissions
@@ -204,8 +204,8 @@ func (s *Server) applyAccounts(st *compiledAccounts) error {
 	return nil
 }
 
-// withSystemServices returns services, the service imports of acc, together with the imports that every account gets
-// from the system account.
+// withSystemServices returns the given service imports of acc, preceded by the imports that every account gets from the
+// system account.
 func (s *Server) withSystemServices(acc *core.Account, services []*core.ServiceImport) ([]*core.ServiceImport, error) {
 	if s.system == nil {
 		return services, nil

@@ -32,7 +32,7 @@ type AccountInfo struct {
 	LastUpdate  time.Time          `json:"update_time"`
 	IsSystem    bool               `json:"is_system,omitempty"`
 	Expired     bool               `json:"expired"`
-	Complete    bool               `json:"complete"`
+	Complete    bool               `json:"complete"` // always true
 	JetStream   bool               `json:"jetstream_enabled"`
 	LeafCnt     int                `json:"leafnode_connections"`
 	ClientCnt   int                `json:"client_connections"`
@@ -42,7 +42,7 @@ type AccountInfo struct {
 	NameTag     string             `json:"name_tag,omitempty"`
 	Tags        jwt.TagList        `json:"tags,omitempty"`
 	Claim       *jwt.AccountClaims `json:"decoded_jwt,omitempty"`
-	Sublist     *SublistStats      `json:"sublist_stats,omitempty"`
+	Sublist     *SublistStats      `json:"sublist_stats,omitempty"` // statistics of the subscription index
 }
 
 // KickClientReq asks a server to close a connection.

@@ -101,10 +101,11 @@ func addrPort(l net.Listener) (int, bool) {
 	return a.Port, true
 }
 
-// chosenPort links a listener to its port option. The option may be -1, which lets the server choose a free port.
+// chosenPort pairs a listener with the option that sets its port. The option may be -1, which lets the server choose a
+// free port.
 type chosenPort struct {
-	listener net.Listener // nil if the listener is not open
-	option   func(*Options) *int
+	listener net.Listener        // nil if the listener is not open
+	option   func(*Options) *int // returns the port field in the given options
 }
 
 // chosenPorts returns the listeners whose ports an embedding program can read back from its options. These are the
@@ -136,8 +137,9 @@ func (s *Server) writeBackChosenPorts() {
 	}
 }
 
-// restoreRandomPorts prepares next for a reload. Where next contains a port or store directory that the server chose
-// itself, it restores the value from old, so that the reload does not see a change.
+// restoreRandomPorts prepares the new options, next, for a reload. They may contain a port or store directory that the
+// server chose itself. restoreRandomPorts resets such a value to the one in the old options, so that the reload does
+// not see a change.
 func (s *Server) restoreRandomPorts(old, next *Options) {
 	for _, p := range s.chosenPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.option(old) == RANDOM_PORT && *p.option(next) == port {

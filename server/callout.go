@@ -48,7 +48,7 @@ func (s *Server) calloutRules(opts *Options) *callout.Rules {
 	}
 }
 
-// calloutServer describes this server to authorization services.
+// calloutServer returns the description of this server that is sent to auth callout services.
 func (s *Server) calloutServer() jwt.ServerID {
 	opts := s.getOpts()
 	return jwt.ServerID{Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.ClusterName(), Tags: opts.Tags}
@@ -68,7 +68,8 @@ func (s *Server) restrictCalloutGrant(g *core.Grant) *core.Grant {
 		return g
 	}
 	next, err := s.callout.DenyAuthRequests(g, nil)
-	// An error is not expected: Guard only adds one denied subject to permissions that have already compiled.
+	// An error is not expected: DenyAuthRequests only adds one denied subject to permissions that have already
+	// compiled.
 	if err != nil {
 		s.log.Errorf("Permissions of %q: %v", g.User, err)
 		return g

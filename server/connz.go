@@ -12,24 +12,24 @@ const (
 	ConnAll
 )
 
-// SortOpt is the key that connections are sorted by, as /connz names it.
+// SortOpt is a key by which connections are sorted. Its values are those of the sort parameter of /connz.
 type SortOpt string
 
 // The keys by which connections can be sorted.
 const (
-	ByCid      SortOpt = "cid"
+	ByCid      SortOpt = "cid" // connection id
 	ByStart    SortOpt = "start"
 	BySubs     SortOpt = "subs"
-	ByPending  SortOpt = "pending"
+	ByPending  SortOpt = "pending" // bytes waiting to be sent
 	ByOutMsgs  SortOpt = "msgs_to"
 	ByInMsgs   SortOpt = "msgs_from"
 	ByOutBytes SortOpt = "bytes_to"
 	ByInBytes  SortOpt = "bytes_from"
-	ByLast     SortOpt = "last"
+	ByLast     SortOpt = "last" // time of the last activity
 	ByIdle     SortOpt = "idle"
 	ByUptime   SortOpt = "uptime"
-	ByStop     SortOpt = "stop"
-	ByReason   SortOpt = "reason"
+	ByStop     SortOpt = "stop"   // time of closing; only for closed connections
+	ByReason   SortOpt = "reason" // reason for closing; only for closed connections
 	ByRTT      SortOpt = "rtt"
 )
 
@@ -64,8 +64,8 @@ type TLSPeerCert = monitor.TLSPeerCert
 type SubDetail = monitor.SubDetail
 
 // SubszOptions are the options of Subsz. If Subscriptions is set, the individual subscriptions are listed, paged by
-// Offset and Limit. Account restricts the list to one account, and Test restricts it to the subscriptions that match
-// that subject.
+// Offset and Limit. Account restricts the list to one account, and Test is a subject that the listed subscriptions must
+// match.
 type SubszOptions = monitor.SubszOptions
 
 // Subsz describes the subscriptions of a server. It contains SublistStats and, if requested, the individual

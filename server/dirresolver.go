@@ -24,8 +24,8 @@ type DirAccResolver struct {
 	settings conf.Resolver
 	dir      *resolver.Dir
 
-	mu     sync.Mutex // guards the field below
-	update func(id, token string) error
+	mu     sync.Mutex                   // guards the field below
+	update func(id, token string) error // does the work of Store; see setUpdate
 }
 
 // NewDirAccResolver opens a directory of account JWTs, creating it if necessary. The resolver stores at most limit
@@ -46,7 +46,7 @@ func NewDirAccResolver(path string, limit int64, syncInterval time.Duration, del
 // Load implements AccountResolver.
 func (r *DirAccResolver) Load(id string) (string, error) { return r.dir.Load(id) }
 
-// Store implements AccountResolver. A running server applies the token at once.
+// Store implements AccountResolver. If a server is running with this resolver, it applies the JWT at once.
 func (r *DirAccResolver) Store(id, token string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,13 +15,13 @@ type SpanExporter interface {
 	// Prepare validates the exporter's options without applying them. It is called at startup and on each reload. The
 	// returned function applies the options, and reports whether exporting is enabled.
 	Prepare(opts *Options) (apply func() (on bool), err error)
-	// Admit reports whether a message in the given account may be exported. It is called when the message arrives.
-	// The parameter announced is true if another server has already admitted the message for export. [O-6]
+	// Admit reports whether a message in the given account may be exported. It is called when the message arrives. The
+	// announced argument is true if another server has already admitted the message for export. [O-6]
 	Admit(account string, announced bool) bool
 	// Adhoc reports whether traced messages that carry no trace context are exported too, each as a new trace. [O-5]
 	Adhoc() bool
-	// Export exports the trace r of an admitted message; server describes the server that recorded it. The exporter
-	// may retain both arguments, but must not modify them.
+	// Export exports the trace r of an admitted message. The server argument describes the server that recorded the
+	// trace. The exporter may retain both arguments, but must not modify them.
 	Export(r *trace.Recorder, server *trace.Server)
 	// ExportLife exports a lifecycle event of a message in a stream, such as a delivery or an acknowledgement.
 	// [otel.md 10]
@@ -30,8 +30,8 @@ type SpanExporter interface {
 	Close(within time.Duration)
 }
 
-// ExportSpans sets the exporter of traced messages. The otlp block of the options and the
-// environment configure it. Call it before Start.
+// ExportSpans sets the exporter of traced messages. The exporter is configured by the otlp block of the options and by
+// environment variables. ExportSpans must be called before Start.
 func (s *Server) ExportSpans(e SpanExporter) { s.exporter = e }
 
 // exportTimeout is how long a shutdown waits for the collector. [O-33]

@@ -94,12 +94,12 @@ func (w debugWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// monitoringTLS returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses the
-// current client TLS configuration, so that a reload can change the certificates. If a reload removes that
-// configuration, the callback falls back to first, the configuration at startup.
-func (s *Server) monitoringTLS(first *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
+// monitoringTLS returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses the current
+// client TLS configuration, so that a reload can change the certificates. If a reload removes that configuration, the
+// callback falls back to startupConfig.
+func (s *Server) monitoringTLS(startupConfig *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		cfg := cmp.Or(s.getOpts().TLSConfig, first)
+		cfg := cmp.Or(s.getOpts().TLSConfig, startupConfig)
 		// The configuration's own callback adds the OCSP staples.
 		if cfg.GetConfigForClient != nil {
 			own, err := cfg.GetConfigForClient(hello)
@@ -151,8 +151,8 @@ func (s *Server) MonitorSnapshot() (*monitor.Snapshot, error) { return s.monitor
 // errNoSurvey means that the server cannot query other servers, because it has no system account.
 var errNoSurvey = errors.New("no system account: other servers cannot be asked")
 
-// NewSurvey returns a survey, which requests monitoring pages from all servers and passes each response to receive.
-// It is meant for HTTP handlers in other midge packages.
+// NewSurvey returns a survey, which requests monitoring pages from all servers and passes each response to the receive
+// function. It is meant for HTTP handlers in other midge packages.
 func (s *Server) NewSurvey(receive func(page string, body []byte)) (*system.Survey, error) {
 	if s.system == nil {
 		return nil, errNoSurvey
@@ -170,8 +170,8 @@ func (s *Server) Explain(q explain.Question) (*explain.Answer, error) {
 }
 
 // WatchTraces subscribes to the trace destination of every account that has one, and calls receive for each trace
-// message until stop is called. It is meant for HTTP handlers in other midge packages. encoding is the content
-// encoding of body. receive may be called concurrently and must return quickly.
+// message until stop is called. The receive function gets the body of the message and its content encoding; it may be
+// called concurrently and must return quickly. WatchTraces is meant for HTTP handlers in other midge packages.
 func (s *Server) WatchTraces(receive func(account string, body []byte, encoding string)) (stop func(), err error) {
 	var ends []func()
 	stop = func() {

@@ -24,7 +24,7 @@ type identity struct {
 	signer    func() (nkeys.KeyPair, error)
 	curveKey  nkeys.KeyPair // encrypts authorization requests
 	publicKey string        // server id, in the form of a public nkey ("N...")
-	xkey      string        // public key of curve ("X...")
+	xkey      string        // public key of curveKey ("X...")
 	name      string
 }
 
@@ -46,10 +46,11 @@ func newIdentity(opts *Options) (*identity, error) {
 	return id, nil
 }
 
-// newID returns the server's id. If an auth callout is configured, or in operator mode, where accounts may configure
-// one, the id is the public key that signs the authorization requests. Otherwise the id is random bytes encoded like
-// a public key, because generating the first key in a process takes a tenth of the startup time. If a reload later
-// adds a callout, the signing key is generated then, and the requests identify that key.
+// newID returns the server's id. If an auth callout is configured, the id is the public half of the key that signs the
+// authorization requests. The same holds in operator mode, where any account may configure a callout. Otherwise the id
+// is random bytes encoded like a public key, because generating the first key in a process takes a tenth of the startup
+// time. If a reload later adds a callout, the signing key is generated then, and the requests name that key as their
+// issuer.
 func (id *identity) newID(opts *Options) (string, error) {
 	if opts.AuthCallout != nil || hasOperators(opts) {
 		keys, err := id.signer()

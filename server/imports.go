@@ -7,8 +7,7 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// buildImports compiles the exports and imports of accounts, which Options.Validate has
-// checked.
+// buildImports compiles the exports and imports of the accounts. Options.Validate has already checked them.
 func (s *Server) buildImports(st *compiledAccounts, accounts []*conf.Account) error {
 	exports := make(map[*conf.Export]*core.Export)
 	byName := make(map[string]*conf.Account)

@@ -59,13 +59,13 @@ func (s *Server) applyClientAdvertise(opts *Options, info *protocol.Info) {
 	}
 }
 
-// parseClientAdvertise parses the client_advertise address. If the address has no port, the listening port is returned. The
+// parseClientAdvertise parses the client_advertise address. If the address has no port, listenPort is returned. The
 // host is empty if the option is not set.
-func parseClientAdvertise(opts *Options, listening int) (host string, port int, err error) {
+func parseClientAdvertise(opts *Options, listenPort int) (host string, port int, err error) {
 	if opts.ClientAdvertise == "" {
 		return "", 0, nil
 	}
-	if host, port, err = netx.SplitHostPort(opts.ClientAdvertise, listening); err != nil {
+	if host, port, err = netx.SplitHostPort(opts.ClientAdvertise, listenPort); err != nil {
 		return "", 0, fmt.Errorf("client_advertise: %w", err)
 	}
 	return host, port, nil

@@ -42,8 +42,8 @@ func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 	return list
 }
 
-// gatewayInterest returns one entry for each gateway connection. An outbound connection has the interest received
-// from the other cluster, and an inbound connection has the interest sent to it.
+// gatewayInterest returns one entry for each gateway connection. The entry of an outbound connection holds the interest
+// received from the other cluster. The entry of an inbound connection holds the interest sent to that cluster.
 func (s *Server) gatewayInterest() (list []monitor.LinkInterest) {
 	if s.gateways == nil {
 		return nil

@@ -77,8 +77,8 @@ var findDisk = func(string) (vfs.FS, func(dir string) int64) {
 // ackV2Flag is the feature flag for version 2 of the acknowledgement subjects. [J-110]
 const ackV2Flag = "js_ack_fc_v2"
 
-// syncsAlways reports whether messages are synced before they are acknowledged, which is the
-// default unless sync_interval is set.
+// syncsAlways reports whether messages are synced before they are acknowledged. They are by default, when sync_interval
+// is not set.
 func syncsAlways(opts *Options) bool { return opts.SyncAlways || opts.SyncInterval == 0 }
 
 // nearestExistingDir returns dir if it exists, and otherwise its nearest existing ancestor.
@@ -198,7 +198,8 @@ func limitsFromClaims(l *jwt.JetStreamLimits) api.AccountLimits {
 // jetStreamExport is the system account's service export of the JetStream API.
 var jetStreamExport = &core.Export{Subject: "$JS.API.>", IsService: true}
 
-// accountHasJetStream reports whether JetStream is enabled for an account, whether this server or another one runs it.
+// accountHasJetStream reports whether JetStream is enabled for an account. JetStream itself may run on this server or
+// on another one.
 func (s *Server) accountHasJetStream(acc *core.Account) bool {
 	if _, ok := s.jwtLimits.Load(acc); ok {
 		return true
@@ -278,7 +279,8 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 	return s.startJetStreamAtRuntime(next)
 }
 
-// startJetStreamAtRuntime starts a new engine on a running server. After an error JetStream is off.
+// startJetStreamAtRuntime starts a newly created engine while the server is already running. If it fails, JetStream is
+// left disabled.
 func (s *Server) startJetStreamAtRuntime(opts *Options) error {
 	wait, err := s.resumeJetStreamRole(opts)
 	if err == nil && wait {
@@ -290,7 +292,7 @@ func (s *Server) startJetStreamAtRuntime(opts *Options) error {
 	return err
 }
 
-// restartJetStream closes and reopens all streams, in a new engine.
+// restartJetStream stops the engine and starts a new one, which reopens all streams.
 func (s *Server) restartJetStream() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
@@ -306,7 +308,7 @@ func (s *Server) restartJetStream() {
 	}
 	e.Stop()
 	s.jetstream.Store(s.newJetStream(opts))
-	err := s.enableJetStream(opts) // first, or requests would be told that their accounts have no JetStream
+	err := s.enableJetStream(opts) // before the start, or early requests would fail as if their accounts had no JetStream
 	if err == nil {
 		err = s.startJetStreamAtRuntime(opts)
 	}
@@ -345,9 +347,9 @@ func (s *Server) streams() monitor.Streams {
 	return nil
 }
 
-// announcesJetStream reports whether this server tells other servers that it has JetStream. It does not while it is on
-// standby. Nor does it if it has routes or gateways but runs JetStream unclustered, because the other servers would
-// then treat it as a member of their meta group.
+// announcesJetStream reports whether this server tells other servers that it has JetStream. The result is false on
+// standby. It is also false if the server has routes or gateways but runs JetStream unclustered, because the other
+// servers would then treat it as a member of their meta group.
 func (s *Server) announcesJetStream(opts *Options) bool {
 	clustered := opts.Cluster.Port != 0 || opts.Gateway.Name != ""
 	return opts.JetStream && (!clustered || isJetStreamClustered(opts)) && !s.isStandby()

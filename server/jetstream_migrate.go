@@ -33,7 +33,7 @@ func (s *Server) checkClientPort(opts *Options) error {
 	if open || opts.DontListen || opts.Port <= 0 {
 		return nil
 	}
-	// Dial first, and try to listen only if something accepts the connection. Listening on a free port as a test
+	// Dial first, and try to listen only if something accepts the connection. If the port were free, a trial listener
 	// could accept a real client and then drop it.
 	nc, err := net.DialTimeout("tcp", netx.JoinHostPort(opts.Host, opts.Port), time.Second)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 // from the configuration: each configured route and each configured gateway URL counts as one server, except for
 // servers that turn out to have no JetStream. [JC-2] [JC-3]
 
-// isJetStreamClustered reports whether this server runs clustered JetStream, which requires a stable name.
+// isJetStreamClustered reports whether this server runs clustered JetStream. It does if cluster_size is set, or if it
+// has routes or gateways and a configured server name, which stays the same across restarts.
 func isJetStreamClustered(opts *Options) bool {
 	return opts.JetStreamClusterSize > 0 || opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != "")
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// defaultMemoryStore returns the default of max_memory_store: 75 % of the smallest of the
-// machine's memory, the container's limit and GOMEMLIMIT.
+// defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory, the container's limit or
+// GOMEMLIMIT, whichever is smallest.
 func defaultMemoryStore() int64 {
 	return min(totalMemoryBytes(), cgroupMemoryLimit(os.DirFS("/")), debug.SetMemoryLimit(-1)) / 4 * 3
 }

@@ -30,9 +30,10 @@ func dialsOtherServers(opts *Options) bool {
 		slices.ContainsFunc(opts.LeafNode.Remotes, func(r *conf.RemoteLeafOpts) bool { return r.LocalAccount == opts.SystemAccount })
 }
 
-// resumeJetStreamRole decides from the state of the previous run whether this server serves streams, and starts JetStream
-// if it does. A server that was on standby stays on standby. If the role is undecided and this server dials other
-// servers, the result wait is true, and the caller must call startJetStreamUnlessReplaced once the links are started.
+// resumeJetStreamRole decides from the state of the previous run whether this server serves streams, and starts
+// JetStream if it does. A server that was on standby stays on standby. If the role is undecided and this server dials
+// other servers, it returns wait = true, and the caller must call startJetStreamUnlessReplaced once the links are
+// started.
 func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	if s.jetstream.Load() == nil {
 		return false, nil
@@ -95,7 +96,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 			quiet = 0
 		}
 	}
-	// Exclude reloads, which may disable JetStream.
+	// Block reloads, because a reload may disable JetStream.
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	if s.jetstream.Load() != e {
@@ -113,7 +114,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	}
 }
 
-// isStandby reports whether this server has JetStream on, but another one serves the streams.
+// isStandby reports whether this server has JetStream enabled, but another server serves the streams.
 func (s *Server) isStandby() bool {
 	e := s.jetstream.Load()
 	return e != nil && e.Standby().StandsBy()
@@ -136,8 +137,8 @@ func (m systemAdapter) SendLameDuck(id uint64) bool {
 	return m.clients.SendLameDuck(id) || m.webSocket != nil && m.webSocket.clients.SendLameDuck(id)
 }
 
-// ServerSeen implements system.Server. If the other server's claim shows that it leads in the same JetStream domain,
-// this server stops serving streams and goes on standby.
+// ServerSeen implements system.Server. The argument c is the other server's claim to serve streams. If that server is
+// in the same JetStream domain and its claim takes precedence, this server stops serving streams and goes on standby.
 func (m systemAdapter) ServerSeen(name, domain string, c *api.Claim) {
 	e := m.jetstream.Load()
 	if e == nil || domain != m.getOpts().JetStreamDomain || !e.Standby().NoteClaim(name, c) {

@@ -68,9 +68,9 @@ func (s *Server) streamsDir(opts *Options) string {
 }
 
 // findStoreDir chooses a store directory if none is configured. It prefers the default directory, which may contain
-// streams from an earlier run. If another server is using that directory, as happens when the tests of several
-// packages run at once, it creates a temporary directory. The temporary directory is recorded in the caller's
-// options, so that a server restarted with those options finds its streams. [E-3]
+// streams from an earlier run. If another server is using that directory, as happens when the tests of several packages
+// run at once, findStoreDir creates a temporary directory. The temporary directory is recorded in the caller's options,
+// so that a server restarted with those options finds its streams. [E-3]
 func (s *Server) findStoreDir(opts *Options) error {
 	if opts.StoreDir != "" || isDirFree(s.streamsDir(opts)) {
 		return nil

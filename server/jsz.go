@@ -21,16 +21,16 @@ type (
 
 // JSzOptions are the options of Jsz.
 type JSzOptions struct {
-	Account        string `json:"account,omitempty"`
-	Accounts       bool   `json:"accounts,omitempty"`
-	Streams        bool   `json:"streams,omitempty"`
-	Consumer       bool   `json:"consumer,omitempty"`
-	DirectConsumer bool   `json:"direct_consumer,omitempty"`
-	Config         bool   `json:"config,omitempty"`
-	LeaderOnly     bool   `json:"leader_only,omitempty"`
-	Offset         int    `json:"offset,omitempty"`
-	Limit          int    `json:"limit,omitempty"`
-	RaftGroups     bool   `json:"raft,omitempty"`
+	Account        string `json:"account,omitempty"`         // report only this account
+	Accounts       bool   `json:"accounts,omitempty"`        // include details of each account
+	Streams        bool   `json:"streams,omitempty"`         // include details of each stream
+	Consumer       bool   `json:"consumer,omitempty"`        // include details of each consumer
+	DirectConsumer bool   `json:"direct_consumer,omitempty"` // include the consumers of mirrors and sources
+	Config         bool   `json:"config,omitempty"`          // include stream and consumer configurations
+	LeaderOnly     bool   `json:"leader_only,omitempty"`     // fail unless this server is the meta leader
+	Offset         int    `json:"offset,omitempty"`          // index of the first account to report
+	Limit          int    `json:"limit,omitempty"`           // maximum number of accounts to report
+	RaftGroups     bool   `json:"raft,omitempty"`            // include Raft group names
 }
 
 // JSInfo describes the streams of a server.
@@ -46,7 +46,7 @@ type JSInfo struct {
 	Bytes          uint64           `json:"bytes"`
 	Meta           *MetaClusterInfo `json:"meta_cluster,omitempty"`
 	AccountDetails []*AccountDetail `json:"account_details,omitempty"`
-	Total          int              `json:"total"`
+	Total          int              `json:"total"` // number of accounts, before Offset and Limit apply
 }
 
 // AccountDetail describes an account's JetStream usage and streams.
@@ -65,7 +65,7 @@ type StreamDetail struct {
 	Config         *StreamConfig       `json:"config,omitempty"`
 	State          StreamState         `json:"state"`
 	Consumer       []*ConsumerInfo     `json:"consumer_detail,omitempty"`
-	DirectConsumer []*ConsumerInfo     `json:"direct_consumer_detail,omitempty"`
+	DirectConsumer []*ConsumerInfo     `json:"direct_consumer_detail,omitempty"` // consumers of mirrors and sources
 	Mirror         *StreamSourceInfo   `json:"mirror,omitempty"`
 	Sources        []*StreamSourceInfo `json:"sources,omitempty"`
 	RaftGroup      string              `json:"stream_raft_group,omitempty"`

@@ -69,8 +69,8 @@ func (s *Server) lameDuckConns() []*core.Conn {
 func (s *Server) closeGradually(conns []*core.Conn, d time.Duration) {
 	rand.Shuffle(len(conns), func(i, j int) { conns[i], conns[j] = conns[j], conns[i] })
 	gap := min(d/time.Duration(max(len(conns), 1)), maxLameDuckPause)
-	// With thousands of clients the pauses would be too short for a timer: then
-	// several are closed at a time.
+	// With thousands of clients the pauses would be too short for a timer. In that case, close several clients between
+	// pauses.
 	each := 1
 	if gap < time.Millisecond {
 		each = max(1, int(time.Millisecond/max(gap, time.Microsecond)))

@@ -38,8 +38,8 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthentica
 	}, set), nil
 }
 
-// loadAccount returns the named account. In operator mode it first loads the account's claims, which may not have
-// happened yet if none of the account's users has connected.
+// loadAccount returns the named account. In operator mode it first loads the account's claims, because they may not be
+// loaded yet if none of the account's users has connected.
 func (s *Server) loadAccount(name string) (*core.Account, error) {
 	if s.operators != nil && name != core.GlobalAccount {
 		if err := s.operators.manager.LoadAccount(name); err != nil {
@@ -232,7 +232,7 @@ func (s *Server) leafnodeVarz() monitor.LeafNodeOptsVarz {
 	return i
 }
 
-// leafAddrs returns the addresses for leafnodes that this server announces to others.
+// leafAddrs returns the addresses at which leafnodes can reach this server, as announced to other servers.
 func (s *Server) leafAddrs() []string {
 	if s.leafListener() == nil || s.getOpts().LeafNode.NoAdvertise {
 		return nil
@@ -251,7 +251,7 @@ func (s *Server) otherLeafAddrs() []string {
 // leafListener returns the leafnode listener, or nil if there is none.
 func (s *Server) leafListener() net.Listener { return s.leafnodes.Listener() }
 
-// sign returns the public key and the signature of a nonce.
+// sign signs a nonce with the key pair. It returns the pair's public key and the signature.
 func sign(keys nkeys.KeyPair, nonce []byte) (public, sig string, err error) {
 	if public, err = keys.PublicKey(); err != nil {
 		return "", "", fmt.Errorf("leafnode nkey: %w", err)

@@ -25,10 +25,10 @@ type Routez struct {
 
 // RouteInfo is one connection to another server of the cluster.
 type RouteInfo struct {
-	Rid          uint64             `json:"rid"`
+	Rid          uint64             `json:"rid"` // connection id
 	RemoteID     string             `json:"remote_id"`
 	RemoteName   string             `json:"remote_name"`
-	DidSolicit   bool               `json:"did_solicit"`
+	DidSolicit   bool               `json:"did_solicit"` // this server dialed the connection
 	IsConfigured bool               `json:"is_configured"`
 	IP           string             `json:"ip"`
 	Port         int                `json:"port"`
@@ -39,7 +39,7 @@ type RouteInfo struct {
 	Idle         string             `json:"idle"`
 	Import       *SubjectPermission `json:"import,omitempty"`
 	Export       *SubjectPermission `json:"export,omitempty"`
-	Pending      int                `json:"pending_size"`
+	Pending      int                `json:"pending_size"` // bytes waiting to be sent
 	InMsgs       int64              `json:"in_msgs"`
 	OutMsgs      int64              `json:"out_msgs"`
 	InBytes      int64              `json:"in_bytes"`
@@ -71,7 +71,7 @@ type LeafzOptions struct {
 	Account       string `json:"account"`
 }
 
-// Leafz lists the leafnodes of a server in Leafs.
+// Leafz describes a server's leafnode connections, which are listed in the Leafs field.
 type Leafz = monitor.Leafz
 
 // LeafInfo is one leafnode connection.

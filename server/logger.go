@@ -14,8 +14,8 @@ import (
 type Logger = logging.Logger
 
 // ConfigureLogger sets up the log destination that the options select: standard error, a file, or syslog. If the
-// destination cannot be opened, the error is logged to standard error and the server refuses to start, since nobody
-// would look for its log there. ConfigureLogger does nothing if NoLog is set.
+// destination cannot be opened, the error is logged to standard error and the server refuses to start, because nobody
+// would look for the log on standard error. ConfigureLogger does nothing if NoLog is set.
 func (s *Server) ConfigureLogger() {
 	opts := s.getOpts()
 	if opts.NoLog {
@@ -77,8 +77,8 @@ func (s *Server) fallBackToStderr(format logging.Format, err error) {
 // logLevels are the optional log levels that a program has enabled with SetLogger or SetLoggerV2.
 type logLevels struct{ debug, trace, systemTrace bool }
 
-// SetLogger makes the server log to l; a nil l disables logging. debug and trace override the log levels in the
-// options.
+// SetLogger makes the server log to l; a nil l disables logging. The debug and trace arguments override the log levels
+// in the options.
 func (s *Server) SetLogger(l Logger, debug, trace bool) { s.SetLoggerV2(l, debug, trace, false) }
 
 // SetLoggerV2 is like SetLogger. If systemTrace is set, the operations of the system account are traced too.

@@ -19,7 +19,7 @@ type (
 	OCSPConfig = conf.OCSPConfig
 	// OCSPMode selects which certificates get a staple.
 	OCSPMode = conf.OCSPMode
-	// OCSPResponseCacheConfig configures the cache of ocsp_peer.
+	// OCSPResponseCacheConfig configures the cache of OCSP responses that the ocsp_peer option uses.
 	OCSPResponseCacheConfig = conf.OCSPResponseCacheConfig
 	// OCSPResponseCacheVarz describes the ocsp_peer response cache in Varz.
 	OCSPResponseCacheVarz = monitor.OCSPCacheInfo
@@ -37,9 +37,9 @@ const (
 // ShutdownError and a reload may wrap it. [V-11]
 var ErrCertificateRevoked = revocation.ErrRevoked
 
-// newRevocation creates the OCSP manager, and replaces the TLS configurations in opts with configurations that
-// perform OCSP stapling and checks. Because the current options always contain the replacements, no listener or
-// dialer can bypass OCSP.
+// newRevocation creates the OCSP manager, and replaces the TLS configurations in opts with configurations that perform
+// OCSP stapling and checks. Listeners and dialers take their TLS configurations from the options, so none of them can
+// bypass OCSP.
 func (s *Server) newRevocation(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
 		Log: s.log, Goroutines: s.goroutines, OnOwnCertRevoked: s.shutDownWithError,
@@ -73,8 +73,8 @@ func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 	return plan, s.revocation.FetchNewStaples(plan)
 }
 
-// shutDownWithError stops the server because of an error, and leaves the process running. It
-// does not log the error as fatal, since a program's logger may exit then.
+// shutDownWithError stops the server because of an error, and leaves the process running. It does not log the error as
+// fatal, because an embedding program's logger might exit the process on a fatal error.
 func (s *Server) shutDownWithError(err error) {
 	if s.shutdownErr.CompareAndSwap(nil, &err) {
 		s.log.Errorf("Shutting down: %v", err)
