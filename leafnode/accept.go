@@ -20,7 +20,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// nonceBytes is the length of a nonce.
+// nonceBytes is the length of the nonce in INFO, which a spoke signs to authenticate.
 const nonceBytes = 15
 
 // Accept serves a leafnode connection that another server has dialed. [L-1]
@@ -135,8 +135,9 @@ func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 // errSameCluster is the error that closes a leafnode connection between two servers with the same cluster name.
 var errSameCluster = &protocol.Error{Text: "remote leafnode has same cluster name", Close: true, Reason: protocol.ClusterNamesIdentical}
 
-// handleConnect validates a spoke's CONNECT, and responds with INFO and all interest. It authenticates first,
-// so only a peer with valid credentials learns that it has the wrong port or cluster. [L-2] [L-19]
+// handleConnect validates a spoke's CONNECT, and responds with INFO and this server's current interest. It
+// authenticates before the other checks, so only a peer with valid credentials learns that it has dialed the wrong port
+// or has an unacceptable cluster name. [L-2] [L-19]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.remote != nil || c.registered {
 		return nil
@@ -208,8 +209,8 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 		allow, none := subscribeRules(r)
 		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(plainSubjects(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
-		// If the user may publish responses, announce no publish rules, because the spoke would apply them to
-		// responses too and not send those.
+		// Announce the publish rules only if the user does not have allow_responses. The spoke would apply the rules to
+		// responses too, and so would withhold responses that the user is allowed to send.
 		if !p.MayRespond() {
 			info.Export.Allow, info.Export.Deny = r.PublishAllow, r.PublishDeny
 		}
@@ -229,8 +230,8 @@ func plainSubjects(rules []string) []string {
 }
 
 // subscribeRules converts the subscribe allow list in r to the allow and deny lists for a leafnode connection. The
-// leafnode protocol cannot express rules for queue groups, so they are left out. If only such rules exist, everything
-// is denied, because an empty allow list would allow every subject.
+// leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
+// rules, every subject is denied, because an empty allow list would allow every subject.
 func subscribeRules(r access.Rules) (allow, deny []string) {
 	if allow = plainSubjects(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
 		return nil, []string{">"}
@@ -266,8 +267,8 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	return c.setAPIRules(denied, connect.JetStream || connect.Domain != "")
 }
 
-// setPermissions compiles the rules r and stores them in c.permissions and c.receivePermissions. If this server is
-// the spoke, the hub may send it any subject that this server may subscribe to. [L-14] [L-15]
+// setPermissions compiles the rules r and stores them in c.permissions and c.receivePermissions. If this server is the
+// spoke, it accepts messages from the hub on the subjects that r allows it to subscribe to. [L-14] [L-15]
 func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.IsSpoke() {
@@ -278,8 +279,8 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	// A user that may publish responses can send to any subject, because any subject can be a reply subject. So a hub
-	// does not restrict c.permissions by the publish rules.
+	// A user with allow_responses may have to publish to any subject, because any subject can be a reply subject. So a
+	// hub does not restrict c.permissions by the publish rules.
 	if r.Responses != nil {
 		r.Responses = nil
 		if !c.IsSpoke() {
@@ -304,9 +305,9 @@ func reverseRules(r access.Rules) access.Rules {
 	}
 }
 
-// isOlder reports whether version is older than the version lowest. It reports false if lowest is empty.
-func isOlder(version, lowest string) bool {
-	return lowest != "" && slices.Compare(versionNumbers(version), versionNumbers(lowest)) < 0
+// isOlder reports whether version is older than minVersion. It reports false if minVersion is empty.
+func isOlder(version, minVersion string) bool {
+	return minVersion != "" && slices.Compare(versionNumbers(version), versionNumbers(minVersion)) < 0
 }
 
 // versionNumbers splits a version into numbers; a malformed part counts as 0.

@@ -26,12 +26,12 @@ type Conn struct {
 	remote          *Remote    // the remote that was dialed; nil for an accepted connection
 	compressionMode string     // compression mode, as negotiated
 	compressedConn  *link.Conn // nil without compression
-	dialer          *dialer    // the dialer of remote; its goroutine runs the read loop
+	dialer          *dialer    // the dialer that made the connection, if any; its goroutine runs the read loop
 
 	// Set on registration and immutable from then on.
 	account       *core.Account
 	cluster       string // the other server's cluster name
-	origin        []byte // cluster as bytes, set as the origin of received messages
+	origin        []byte // the cluster field as bytes; received messages get it as their Origin
 	remoteAccount string // the connection's account on the other server
 	// extendsDomain is set if this is a connection of the system account and both servers are in the same JetStream
 	// domain. The other server then sends JetStream API requests on behalf of all accounts.
@@ -40,14 +40,14 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	registered            bool
-	compressionNegotiated bool // compression has been negotiated
-	peerConnect           *protocol.LinkConnect
-	retryAfter            time.Duration // pause before the hub is dialed again; 0 for the default
+	registered            bool                  // the handshake is complete; see Manager.register
+	compressionNegotiated bool                  // compression has been negotiated
+	peerConnect           *protocol.LinkConnect // the other server's CONNECT; nil if this server dialed
+	retryAfter            time.Duration         // pause before the hub is dialed again; 0 for the default
 	requestInfo           requestInfoCorrector
-	// mappedPermissions holds the subjects that the configuration denies the other server, not including those that
-	// are denied because of JetStream domains. JetStream API requests in the system account are checked against it
-	// after subject mappings have been applied.
+	// mappedPermissions is checked for JetStream API requests in the system account, after subject mappings have been
+	// applied. It denies the subjects that the configuration forbids the other server to send. It leaves out the
+	// subjects that are denied only because of JetStream domains.
 	mappedPermissions *access.Permissions
 	peerUsesJetStream bool // the other server has JetStream, a domain, or interest in the JetStream API
 
@@ -55,9 +55,9 @@ type Conn struct {
 	// messages the other server may send to this server. Both may be read from any goroutine.
 	permissions, receivePermissions atomic.Pointer[access.Permissions]
 
-	timer atomic.Pointer[time.Timer]
+	timer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
 
-	// sentInterest counts the interest that was sent to the other server. Guarded by the
+	// sentInterest counts the subscriptions behind each interest that was announced to the other server. Guarded by the
 	// account's interest lock.
 	sentInterest link.Tally
 }

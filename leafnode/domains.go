@@ -15,22 +15,22 @@ var (
 	raftSubjects      = []string{"$JSC.>", "$NRG.>"}
 )
 
-// hubHasSeparateMetaGroup reports whether this server and its hub each belong to a midge JetStream cluster. Two such
+// hubHasSeparateMetaGroup reports whether this server and its hub belong to two midge JetStream clusters. Two such
 // clusters never form a single meta group, so both would respond to every API request. The problem does not arise if
-// the hub is a nats-server, because midge then goes into standby.
+// the hub is a nats-server, because midge then goes into standby and serves no streams.
 func (c *Conn) hubHasSeparateMetaGroup(hub *protocol.Info) bool {
 	has := c.manager.deps.HasMetaGroup
 	return hub.Intents && hub.JetStream && hub.Cluster != "" && has != nil && has()
 }
 
-// subjectsDeniedByDomain returns the subjects that the connection must not carry because of the JetStream domains of the two
-// servers, where domain is that of the other server. The subjects in both are denied in both directions, and those in
-// sending are not sent to the other server. If separate is true, a connection of the system account is treated as if
-// the domains differed. [L-23]
-func (c *Conn) subjectsDeniedByDomain(acc *core.Account, domain string, separate bool) (both, sending []string) {
+// subjectsDeniedByDomain returns the subjects that the connection must not carry because of the JetStream domains of
+// the two servers. The subjects in bothWays are denied in both directions, and those in outgoing only toward the other
+// server. If separateMetaGroups is true, a connection of the system account is treated as if the domains differed.
+// [L-23]
+func (c *Conn) subjectsDeniedByDomain(acc *core.Account, peerDomain string, separateMetaGroups bool) (bothWays, outgoing []string) {
 	own, system := c.manager.deps.Info(), c.manager.deps.SystemAccount()
-	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil
-	c.extendsDomain = acc == system && !differ && !separate
+	differ := own.Domain != peerDomain || !own.JetStream && own.Domain == "" || system == nil
+	c.extendsDomain = acc == system && !differ && !separateMetaGroups
 	if to, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok && to == "" {
 		return nil, nil
 	}
@@ -38,17 +38,17 @@ func (c *Conn) subjectsDeniedByDomain(acc *core.Account, domain string, separate
 	case acc == system && differ:
 		c.log().Noticef("%s - JetStream not extended, domains differ", c.conn)
 		return slices.Concat(raftSubjects, jetStreamSubjects), nil
-	case acc == system && separate:
+	case acc == system && separateMetaGroups:
 		c.log().Warnf("%s - JetStream not extended: a cluster of leafnodes never joins the meta group of its hub, and each has its own streams: give this cluster its own domain to reach the other's", c.conn)
 		return slices.Concat(raftSubjects, jetStreamSubjects), nil
 	case acc == system:
-		c.log().Noticef("%s - Extending JetStream domain %q as System Account connected from server %s", c.conn, domain, c.conn.Name())
+		c.log().Noticef("%s - Extending JetStream domain %q as System Account connected from server %s", c.conn, peerDomain, c.conn.Name())
 		return nil, nil
 	case differ:
-		c.log().Noticef("%s - JetStream using domains: local %q, remote %q", c.conn, own.Domain, domain)
+		c.log().Noticef("%s - JetStream using domains: local %q, remote %q", c.conn, own.Domain, peerDomain)
 		if own.JetStream && own.Domain != "" {
-			sending = []string{"$JS." + own.Domain + ".API.>"}
+			outgoing = []string{"$JS." + own.Domain + ".API.>"}
 		}
 	}
-	return jetStreamSubjects, sending
+	return jetStreamSubjects, outgoing
 }

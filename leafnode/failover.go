@@ -20,11 +20,11 @@ func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 	}
 }
 
-// probeServerID serves link.Failover: it connects to the address a, using the timeouts of the remote r, and returns
-// the server ID in the INFO that it receives, or "" on failure. It sends no credentials.
-func (d *dialer) probeServerID(r *Remote, a string) (serverID string) {
+// probeServerID implements link.Failover.ProbeServerID. It connects to addr, using the timeouts of the remote r, and
+// returns the server ID in the INFO that it receives, or "" on failure. It sends no credentials.
+func (d *dialer) probeServerID(r *Remote, addr string) (serverID string) {
 	urls := *d.knownURLs.Load()
-	i := indexOfAddress(urls, a)
+	i := indexOfAddress(urls, addr)
 	if i < 0 {
 		return ""
 	}

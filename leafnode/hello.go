@@ -16,8 +16,8 @@ import (
 // signature of the hub's nonce. It is called for each connection. If the Identity is nil, no key is sent.
 type Identity func(nonce []byte) (jwt, nkey, sig string, err error)
 
-// sendConnect sends CONNECT to a hub. If the hub's first INFO, info, says that the hub will not send another INFO in
-// response, sendConnect completes the handshake at once. [L-3] [L-4]
+// sendConnect sends CONNECT to a hub. The info argument is the hub's first INFO. If it says that the hub will not
+// respond to CONNECT with another INFO, sendConnect completes the handshake at once. [L-3] [L-4]
 func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	m, r := c.manager, c.remote
 	own := m.deps.Info()
@@ -91,7 +91,7 @@ func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info
 }
 
 // handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its
-// addresses or the permissions change. A spoke sends an INFO only to negotiate compression. [L-15]
+// addresses or the spoke's permissions change. A spoke sends an INFO only to negotiate compression. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
 	if c.remote == nil {
 		return c.negotiateCompression(arg)

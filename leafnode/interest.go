@@ -13,8 +13,8 @@ import (
 )
 
 // gatewayReplies is the interest in responses that are addressed to other clusters, which a server with gateways
-// announces to its leafnodes. A directly connected server forwards the responses of its own clients even without this
-// interest, but not the responses of leafnodes that are connected to it in turn. [leafnode.md 7.1] [gateway.md 8.3]
+// announces to its leafnodes. Without this interest, a leafnode would still forward the responses of its own clients,
+// but not the responses of further leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
 var gatewayReplies = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
 // SubscriptionChanged announces a change of a subscription to each leafnode of the account that needs to know of it.
@@ -29,8 +29,8 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 }
 
 // GatewayInterestChanged announces a change in the interest of a remote cluster to the account's spokes, because a
-// spoke's messages reach that cluster only through this server's gateways. The change is not announced to hubs,
-// because every server in the spoke's cluster would then forward the hub's messages to the remote cluster. [L-7]
+// spoke's messages reach that cluster only through this server's gateways. The change is not announced to hubs, because
+// every server in this server's cluster would then forward the hub's messages to the remote cluster. [L-7]
 func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int32) {
 	acc := m.deps.Broker.LookupAccount(account)
 	if acc == nil {
@@ -106,9 +106,9 @@ func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 	})
 }
 
-// withholdsInterest reports whether an interest must not be sent to the other server. That is the case for replication
-// subjects, because leafnodes take no part in replication. If this server is the spoke, it is also the case for
-// subjects that it may not subscribe to. [leafnode.md 7.2] [P-32]
+// withholdsInterest reports whether an interest must not be sent to the other server. Interest in replication subjects
+// is always withheld, because leafnodes take no part in replication. A spoke also withholds interest in subjects that
+// it is not allowed to subscribe to. [leafnode.md 7.2] [P-32]
 func (c *Conn) withholdsInterest(i link.Interest) bool {
 	if strings.HasPrefix(i.Subject, core.ReplicationPrefix) {
 		return true
@@ -116,8 +116,8 @@ func (c *Conn) withholdsInterest(i link.Interest) bool {
 	return c.IsSpoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
 }
 
-// isIgnoredBySpoke reports whether the other server is a spoke that ignores an interest, because it is not allowed to
-// publish to the subject.
+// isIgnoredBySpoke reports whether the other server is a spoke that is not allowed to publish to the subject of i. Such
+// a spoke ignores the interest.
 func (c *Conn) isIgnoredBySpoke(i link.Interest) bool {
 	p := c.permissions.Load()
 	return !c.IsSpoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
@@ -188,8 +188,9 @@ func ruleFor(rule, queue string) (subj string, ok bool) {
 
 // checkInterest checks an interest announced by the other server against that server's permissions. If the interest
 // violates the rules that were sent to the server in INFO, checkInterest returns an error that closes the connection.
-// In two cases forbidden interest is only ignored: if it violates a rule for a queue group, because INFO does not
-// carry those rules, and if it has a wildcard, because a wildcard only has to overlap the rules.
+// Two kinds of forbidden interest are ignored instead, and the connection stays open. One is interest that violates
+// only a rule for a queue group, because INFO does not carry those rules. The other is interest in a wildcard subject,
+// which only has to overlap an allowed subject to be announced.
 func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {
@@ -217,7 +218,7 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 		return err
 	}
 	if c.IsSpoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
-		// This server may not publish the subject to the hub, so the interest is of no use.
+		// This server is not allowed to send messages on this subject to the hub, so the interest is of no use.
 		return nil
 	}
 	c.recordAPIInterest(p.Subject)

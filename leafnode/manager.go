@@ -22,10 +22,11 @@ type Deps struct {
 	Info func() *protocol.Info
 	// Authenticate checks a spoke's CONNECT and returns the spoke's grant. If the error is a *protocol.Error, it is
 	// sent to the spoke. [leafnode.md 5]
-	Authenticate func(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error)
-	// Trust checks another server's certificate against the current options. It may be nil.
+	Authenticate func(c *core.Conn, connect *protocol.LinkConnect) (*core.Grant, error)
+	// Trust checks whether another server's certificate is still trusted under the current TLS options. It may be nil.
 	Trust link.TrustCheck
-	// Account returns the local account that a remote is bound to. It may block while the account's JWT is fetched.
+	// Account returns the local account with the given name, to which a dialed connection is then bound. It may block
+	// while the account's JWT is fetched.
 	Account func(name string) (*core.Account, error)
 	// WebSocketURLs returns the WebSocket addresses at which spokes can reach this cluster. It may be nil.
 	WebSocketURLs func() []string
@@ -38,8 +39,8 @@ type Deps struct {
 	SystemAccount func() *core.Account
 	// HasMetaGroup reports whether this server runs clustered JetStream. It may be nil.
 	HasMetaGroup func() bool
-	// HasGateways is set if this server has gateways. Its leafnodes must then send it the responses that are addressed
-	// to other clusters.
+	// HasGateways is set if this server has gateways. The server then asks its leafnodes for the responses that are
+	// addressed to other clusters; see gatewayReplies.
 	HasGateways bool
 }
 
@@ -57,9 +58,9 @@ type Manager struct {
 	loopSubjects   map[*core.Account]string  // each account's loop detection subject [L-8]
 	dialers        []*dialer
 
-	// gatewayInterest holds the interest of remote clusters, by account name. It is guarded by gatewayMu, and an
-	// account's entry is changed only with that account's interest lock held too. The interest lock is taken first,
-	// and no other lock is taken while gatewayMu is held.
+	// gatewayInterest holds the interest of remote clusters, by account name. It is guarded by gatewayMu. Changing an
+	// account's entry also requires that account's interest lock. The interest lock is taken first, and no other lock
+	// is taken while gatewayMu is held.
 	gatewayMu       sync.Mutex
 	gatewayInterest map[string]link.Tally
 }

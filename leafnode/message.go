@@ -38,9 +38,9 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	m.Origin = c.origin
 	system := c.account == c.manager.deps.SystemAccount()
 	if !system && (len(m.Reply) > 0 || !c.IsSpoke()) {
-		// Correct the account in the request info header, with two exceptions. Connections of the system account are
-		// trusted. So is a hub for messages without a reply subject, which keep their original sender, as in
-		// nats-server. [L-30]
+		// Replace the account in the request info header, because the other server could claim any account. The header
+		// is trusted in two cases, which skip this branch: on a connection of the system account and, as in
+		// nats-server, in a message from a hub that has no reply subject. [L-30]
 		c.requestInfo.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject) {
@@ -66,16 +66,15 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	return false, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Publish to %q", m.Subject) // [T-51]
 }
 
-// mayReceive reports whether the permissions allow the other server to send messages on a subject. It does not
-// consider the permission to respond to requests. A gateway reply prefix is removed from the subject before the
-// check.
+// mayReceive reports whether the permissions allow the other server to send messages on a subject. It does not consider
+// allow_responses. A gateway reply prefix is removed from the subject before the check.
 func (c *Conn) mayReceive(subj []byte) bool {
 	subj = core.FinalSubject(subj)
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 
-// applyMappings applies the account's subject mappings to m. It reports whether the mappings discard the message, and
-// the reason. A mapped message is no longer restricted to the queue groups that the sender selected. [T-24]
+// applyMappings applies the account's subject mappings to m. If the message must be dropped, it returns the reason and
+// true. A mapped message is no longer restricted to the queue groups that the sender selected. [T-24]
 func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	maps := c.account.Mappings()
 	if maps == nil {
@@ -95,8 +94,8 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	return why, false
 }
 
-// mayTrace reports whether the other server may use dest as a trace destination, which requires that it may publish
-// to dest. If not, mayTrace sends that server a permissions error. [T-14]
+// mayTrace reports whether the other server may use dest as a trace destination. That server needs permission to
+// publish to dest. If dest is not allowed, mayTrace sends the server a permissions error. [T-14]
 func (c *Conn) mayTrace(dest string) bool {
 	if link.IsForbiddenTraceDest(dest, c.account, c.manager.deps.SystemAccount()) || !c.mayReceive([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// register adds a connection to its account's leafnodes. It sends the other server all current interest in one write,
-// and from then on every change is sent. An older connection from the same server is replaced atomically, so if two
-// connections register at the same time, exactly one of them stays open. [L-20]
+// register adds a connection to its account's leafnodes. It sends all current interest to the other server in one
+// write; later changes are sent as they happen. An older connection from the same server is replaced atomically, so if
+// two connections register at the same time, exactly one of them stays open. [L-20]
 func (m *Manager) register(c *Conn) error {
 	if _, err := m.loopSubject(c.account); err != nil {
 		return err

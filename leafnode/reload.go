@@ -34,8 +34,8 @@ func (m *Manager) Apply(next *Settings) {
 	}
 }
 
-// Regrant handles a new grant for the spoke's user. Permissions are negotiated in the handshake, so
-// if they have changed, the connection is closed and the spoke reconnects.
+// Regrant is called when the spoke's user has been authenticated again, with the result g. Permissions are negotiated
+// in the handshake, so if they have changed, the connection is closed and the spoke reconnects.
 func (c *Conn) Regrant(g *core.Grant) {
 	if c.conn.Grant().Permissions != g.Permissions {
 		c.conn.Close(protocol.ClientClosed)

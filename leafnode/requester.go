@@ -11,7 +11,7 @@ import (
 // may use it.
 type requestInfoCorrector struct {
 	claimed   []byte // the last header value received, cached because it tends to repeat
-	corrected string
+	corrected string // that value with the account corrected
 }
 
 // correctAccount replaces the account in a message's request info header with the account that the message arrived
@@ -27,8 +27,8 @@ func (r *requestInfoCorrector) correctAccount(m *core.Msg) {
 	m.SetRequestInfo(r.corrected)
 }
 
-// withAccount returns the request info header value claimed with its account replaced by acc. If claimed cannot be
-// parsed, its contents are discarded.
+// withAccount returns a copy of a request info header value in which the account is replaced by acc. If the value
+// cannot be parsed, the result holds only the account.
 func withAccount(claimed []byte, acc *core.Account) string {
 	var info protocol.RequestInfo
 	if json.Unmarshal(claimed, &info) != nil {

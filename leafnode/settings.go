@@ -12,17 +12,17 @@ import (
 // Settings holds the leafnode configuration. It is immutable.
 type Settings struct {
 	Network           netx.Network
-	Listen            bool
+	Listen            bool // accept leafnode connections on Host and Port
 	Host              string
-	Port              int // 0 selects a free port
-	Advertise         string
+	Port              int    // 0 selects a free port
+	Advertise         string // address to announce to spokes instead of Host and Port
 	NoAdvertise       bool
 	AuthTimeout       time.Duration
 	TLS               *tls.Config
 	TLSTimeout        time.Duration
 	HandshakeFirst    bool          // TLS begins before INFO
-	TLSFallback       time.Duration // wait for a TLS handshake before sending INFO in clear text; 0 disables this fallback
-	MinVersion        string
+	TLSFallback       time.Duration // with HandshakeFirst, how long to wait for TLS before a plain INFO; 0 for no fallback
+	MinVersion        string        // oldest server version that may connect; empty for any
 	Compression       link.Compression
 	Isolate           bool // do not send spokes the interest of other leafnodes
 	ReconnectInterval time.Duration
@@ -41,24 +41,24 @@ type Settings struct {
 
 // Remote is the configuration of one leafnode connection that this server dials. It is immutable.
 type Remote struct {
-	// IsSameConnection reports whether next configures the same connection as this Remote. If it does, a reload keeps the
-	// connection open.
+	// IsSameConnection reports whether another Remote, from a reloaded configuration, describes the same connection as
+	// this one. If it does, a reload keeps the connection open.
 	IsSameConnection func(next *Remote) bool
-	Config           any // the options this Remote was built from; opaque to this package
-	Account          string
+	Config           any    // the options this Remote was built from; opaque to this package
+	Account          string // name of the local account that the connection is bound to
 	URLs             []*url.URL
 	Identity         Identity // authenticates this server to the hub
 	TLS              *tls.Config
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
 	Compression      link.Compression
-	IsHub            bool // this server is the hub of the connection
-	DenyImports      []string
-	DenyExports      []string
-	NoRandomize      bool
-	IgnoreDiscovered bool
-	Isolate          bool // do not send the remote the interest of other leafnodes
-	RequestIsolation bool // ask the remote not to send the interest of other leafnodes
+	IsHub            bool     // this server is the hub of the connection
+	DenyImports      []string // subjects that this server does not accept from the remote
+	DenyExports      []string // subjects that this server does not send to the remote
+	NoRandomize      bool     // try URLs in the configured order
+	IgnoreDiscovered bool     // do not dial the addresses that the remote announces in INFO
+	Isolate          bool     // do not send the remote the interest of other leafnodes
+	RequestIsolation bool     // ask the remote not to send the interest of other leafnodes
 	DialTimeout      time.Duration
 	FirstInfoTimeout time.Duration
 	WSCompression    bool // compress WebSocket messages
@@ -74,7 +74,7 @@ const (
 	defaultDialTimeout      = time.Second
 	defaultFirstInfoTimeout = time.Second
 	defaultProxyTimeout     = 5 * time.Second
-	connectInfoTimeout      = 2 * time.Second
+	connectInfoTimeout      = 2 * time.Second // time limit for the hub's INFO in response to CONNECT
 )
 
 func orDefault[T comparable](v, otherwise T) T {

@@ -17,12 +17,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The pauses before reconnecting after an error that an administrator has to fix [L-22], and the default leafnode
-// port.
 const (
+	// misconfigurationPause is the pause before reconnecting after an error that an administrator has to fix, such as
+	// a leafnode loop. [L-22]
 	misconfigurationPause = 30 * time.Second
-	versionPause          = 5 * time.Second
-	defaultPort           = 7422
+	// versionPause is the pause before reconnecting after the hub has rejected this server's version as too old.
+	versionPause = 5 * time.Second
+	// defaultPort is the leafnode port for a URL that has none.
+	defaultPort = 7422
 )
 
 // dialer maintains the connection to one hub, and reconnects when it is lost.
@@ -31,16 +33,16 @@ type dialer struct {
 	nextRemote atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
 	conn       atomic.Pointer[Conn]   // the most recent connection
 
-	knownURLs        atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
-	preferredAddress atomic.Pointer[string]     // the address that the failover has chosen for the next attempt
+	knownURLs        atomic.Pointer[[]*url.URL] // a copy of the urls field that the failover goroutine may read
+	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
 
 	// Owned by run.
 	remote     *Remote
 	urls       []*url.URL // the addresses to try, in order
 	currentURL *url.URL
 	netDialer  netx.Dialer
-	tlsName    string // the first configured host that is not an IP address
-	pause      time.Duration
+	tlsName    string        // TLS server name when dialing an IP address: the first configured host name
+	pause      time.Duration // normal pause between attempts
 	// retryAfter is the pause before the next attempt if the last connection ended with an error that calls for a
 	// longer pause. It is 0 otherwise.
 	retryAfter time.Duration
@@ -138,6 +140,7 @@ func indexOfAddress(urls []*url.URL, a string) int {
 	return slices.IndexFunc(urls, func(u *url.URL) bool { return address(u) == a })
 }
 
+// address returns the host:port of u. If u has no port, it uses the default port for u's scheme.
 func address(u *url.URL) string {
 	port := defaultPort
 	switch u.Scheme {

@@ -20,12 +20,12 @@ var (
 
 // setAPIRules records the subjects that the configuration forbids the other server to send, and whether that server
 // has JetStream or a JetStream domain. It must be called after setPermissions.
-func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
+func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
 	mapped, err := access.NewPermissions(access.Rules{PublishDeny: denied})
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	c.mappedPermissions, c.peerUsesJetStream = mapped, c.peerUsesJetStream || peerExtends
+	c.mappedPermissions, c.peerUsesJetStream = mapped, c.peerUsesJetStream || peerUsesJetStream
 	// A hub can change the permissions of an open connection. Stop forwarding API responses if API requests are no
 	// longer allowed.
 	if !c.mayReceive(sampleAPISubject) {
@@ -34,16 +34,17 @@ func (c *Conn) setAPIRules(denied []string, peerExtends bool) error {
 	return nil
 }
 
-// admitSystemMessage reports whether a message that arrived on a connection of the system account is published. The
-// parameter sent is the message's subject before mappings were applied.
+// admitSystemMessage reports whether a message that arrived on a connection of the system account is published.
+// unmapped is the message's subject before mappings were applied.
 //
 // Servers forward the requests of other accounts only on subjects under $JS.API. If a request arrives under a domain's
-// prefix or on any other subject, the server that sent it did not recognize it as an API request, so it is attributed
-// to the system account.
+// prefix or on any other subject, the server that sent it did not recognize it as an API request. Such a request is
+// therefore attributed to the system account.
 //
-// A leafnode declares its own domain, and may deny the API on its side. Therefore it is sent the API responses for
-// other accounts only after it has forwarded a request.
-func (c *Conn) admitSystemMessage(m *core.Msg, sent []byte) bool {
+// A matching domain does not prove that a leafnode takes part in the API: the leafnode declares the domain itself, and
+// may deny the API subjects on its side. This server therefore sends it the API responses for other accounts only after
+// the leafnode has forwarded an API request.
+func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):
 		if !c.sendsAPIRequests() {
@@ -51,7 +52,7 @@ func (c *Conn) admitSystemMessage(m *core.Msg, sent []byte) bool {
 		}
 	case !c.mappedPermissions.MayPublish(core.FinalSubject(m.Subject)):
 		return false
-	case c.extendsDomain && bytes.HasPrefix(sent, apiPrefix) && c.mayReceive(sent):
+	case c.extendsDomain && bytes.HasPrefix(unmapped, apiPrefix) && c.mayReceive(unmapped):
 		c.conn.SetForwardsAPI(true)
 	default:
 		c.requestInfo.correctAccount(m)
@@ -59,8 +60,8 @@ func (c *Conn) admitSystemMessage(m *core.Msg, sent []byte) bool {
 	return true
 }
 
-// recordAPIInterest sets peerUsesJetStream if subject, which the other server has subscribed to, belongs to the JetStream
-// API. This is needed because the CONNECT of a nats-server does not say whether it has JetStream.
+// recordAPIInterest sets peerUsesJetStream if the other server has subscribed to a subject of the JetStream API. This
+// is needed because the CONNECT of a nats-server does not say whether it has JetStream.
 func (c *Conn) recordAPIInterest(subject []byte) {
 	c.peerUsesJetStream = c.peerUsesJetStream || bytes.HasPrefix(subject, apiPrefix)
 }

@@ -74,7 +74,7 @@ type LinkMsg struct {
 	// Origin is the name of the leafnode cluster where the message originated. If it is set, the message is sent on
 	// routes as LMSG.
 	Origin []byte
-	// Account is left empty on routes dedicated to one account.
+	// Account is the name of the account. It is left empty on routes dedicated to one account.
 	Account []byte
 	Subject []byte
 	Reply   []byte
@@ -89,7 +89,8 @@ type LinkMsg struct {
 // AppendRouteMsg appends the control line for a message to a route or gateway:
 // RMSG, HMSG if there are headers, LMSG if there is an origin. [route.md 11]
 //
-// The indicator "|" or "+" is written only if a queue group follows it.
+// The marker that introduces queue groups ("|", or "+" with a reply subject) is written only if m has queue groups.
+//
 func AppendRouteMsg(dst []byte, m *LinkMsg) []byte {
 	hdr := m.HdrText
 	switch {
@@ -155,9 +156,9 @@ func appendLinkTarget(dst []byte, m *LinkMsg, hdr []byte) []byte {
 // Interest is a subscription as it is announced on a link to another server. Empty fields are left out of the control
 // line.
 type Interest struct {
-	// Origin is the leafnode origin cluster, for LS+ and LS- on routes.
+	// Origin is the name of the leafnode cluster that the subscription comes from. It is sent in LS+ and LS- on routes.
 	Origin string
-	// Account is left empty on leafnode links and dedicated routes.
+	// Account is the name of the account. It is left empty on leafnode links and dedicated routes.
 	Account string
 	Subject string
 	Queue   string
@@ -174,8 +175,8 @@ func AppendRouteSub(dst []byte, i *Interest) []byte {
 }
 
 // AppendRouteUnsub appends RS-, or LS- if there is an origin. The caller sets withOrigin if both sides of the route
-// advertised lnocu or ln; otherwise LS- is written without the origin. The arguments are byte for byte those that
-// AppendRouteSub writes, minus the weight.
+// advertised the INFO key "lnocu" or "ln"; otherwise LS- is written without the origin. The arguments are byte for byte
+// those that AppendRouteSub writes, minus the weight.
 func AppendRouteUnsub(dst []byte, i *Interest, withOrigin bool) []byte {
 	if i.Origin != "" {
 		return i.append(append(dst, "LS-"...), withOrigin, false)
@@ -212,12 +213,13 @@ func (i *Interest) append(dst []byte, origin, weight bool) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// AppendAccountSub appends A+, sent by the accepting side of a gateway link.
+// AppendAccountSub appends A+, with which the accepting side of a gateway link announces interest in an account.
 func AppendAccountSub(dst []byte, account string) []byte {
 	return append(append(append(dst, "A+ "...), account...), '\r', '\n')
 }
 
-// AppendAccountUnsub appends A-, sent by the accepting side of a gateway link.
+// AppendAccountUnsub appends A-, with which the accepting side of a gateway link announces that it has no interest in
+// an account.
 func AppendAccountUnsub(dst []byte, account string) []byte {
 	return append(append(append(dst, "A- "...), account...), '\r', '\n')
 }

@@ -25,8 +25,9 @@ func lowByteMask(w uint64) uint64 {
 	return (w - 0x21*ones) &^ w & tops
 }
 
-// tokenEnd returns the index of the first separator in b at or after i, or len(b) if there is none. The fast scan
-// also stops at other control characters, but then skips them, because a subject may contain them.
+// tokenEnd returns the index of the first separator in b at or after i, or len(b) if there is none. It scans for any
+// byte below 0x21, which is fast, and continues past those that are not separators, because a subject may contain
+// control characters.
 func tokenEnd(b []byte, i int) int {
 	for {
 		for i+8 <= len(b) {
@@ -82,18 +83,18 @@ func lastToken(b []byte) (token, before []byte) {
 	return b[i:e:e], b[:i]
 }
 
-// splitArgs splits b into arguments, stores them in the slice into, and returns their number. If there are more
-// arguments than the slice can hold, it returns len(into)+1.
-func splitArgs(b []byte, into [][]byte) int {
+// splitArgs splits b into arguments, stores them in dst, and returns their number. If there are more arguments than dst
+// can hold, it returns len(dst)+1.
+func splitArgs(b []byte, dst [][]byte) int {
 	for n := 0; ; n++ {
 		var token []byte
 		if token, b = nextToken(b); token == nil {
 			return n
 		}
-		if n == len(into) {
+		if n == len(dst) {
 			return n + 1
 		}
-		into[n] = token
+		dst[n] = token
 	}
 }
 

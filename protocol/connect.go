@@ -37,16 +37,16 @@ func DefaultConnect() Connect {
 // ErrAuthorization. JSON null, an empty account name and "new_account": false do not count as such an attempt. [P-7]
 func (c *Connect) NamesAccount() bool { return c.Account != "" || c.NewAccount }
 
-// ParseConnect parses the argument of a client's CONNECT. Keys that it omits keep their values from earlier, the
-// client's previous CONNECT, or get their defaults if earlier is nil.
+// ParseConnect parses the argument of a client's CONNECT. prev is the client's previous CONNECT, or nil if there was
+// none. Omitted keys keep their values from prev, or get their defaults if prev is nil.
 //
 // Keys are case-insensitive, the last of duplicate keys wins, and unknown keys are ignored. Invalid JSON, a value of
 // the wrong type and an empty argument all yield ErrBadArguments. The caller must validate Protocol, NoResponders and
 // the account keys. [P-28]
-func ParseConnect(arg []byte, earlier *Connect) (*Connect, error) {
+func ParseConnect(arg []byte, prev *Connect) (*Connect, error) {
 	c := DefaultConnect()
-	if earlier != nil {
-		c = *earlier
+	if prev != nil {
+		c = *prev
 	}
 	if err := unmarshal(arg, &c); err != nil {
 		return nil, err
@@ -61,10 +61,10 @@ type LinkConnect struct {
 
 	ServerID string `json:"server_id,omitempty"`
 	Cluster  string `json:"cluster,omitempty"`
-	Dynamic  bool   `json:"cluster_dynamic,omitempty"`
+	Dynamic  bool   `json:"cluster_dynamic,omitempty"` // the cluster name was generated, not configured
 	Domain   string `json:"domain,omitempty"`
 
-	// For routes: which forms of leafnode origin information the dialing server supports.
+	// The following fields are sent on routes. They have the same meaning as in Info.
 	LeafOrigin      bool `json:"lnoc,omitempty"`
 	LeafOriginUnsub bool `json:"lnocu,omitempty"`
 	LeafNoOrigin    bool `json:"ln,omitempty"`
@@ -74,10 +74,10 @@ type LinkConnect struct {
 	Gateway string `json:"gateway,omitempty"`
 
 	// The following fields are sent by leafnodes.
-	IsHub         bool     `json:"is_hub,omitempty"`
+	IsHub         bool     `json:"is_hub,omitempty"` // the dialing server is the hub
 	JetStream     bool     `json:"jetstream,omitempty"`
-	DenyPub       []string `json:"deny_pub,omitempty"`
-	Isolate       bool     `json:"isolate,omitempty"`
+	DenyPub       []string `json:"deny_pub,omitempty"` // subjects that the dialing server does not accept
+	Isolate       bool     `json:"isolate,omitempty"`  // do not send the interest of other leafnodes
 	Compression   string   `json:"compress_mode,omitempty"`
 	RemoteAccount string   `json:"remote_account,omitempty"` // the dialer's own account
 

@@ -1,8 +1,7 @@
 package protocol
 
-// Error is a protocol error: what to send to the peer and whether to close the connection. The errors without
-// arguments are package variables, so returning one allocates nothing and callers may compare by identity.
-// [client.md 13, P-30]
+// Error is a protocol error: what to send to the peer and whether to close the connection. The errors with a fixed text
+// are package variables, so returning one allocates nothing and callers may compare by identity. [client.md 13, P-30]
 type Error struct {
 	// Text is sent as -ERR '<Text>'. If it is empty, nothing is sent.
 	Text string
@@ -79,7 +78,8 @@ var (
 
 // Errors after which the connection stays open.
 var (
-	// ErrInvalidPublishSubject is only a warning: the message is still processed. [P-10]
+	// ErrInvalidPublishSubject reports a publish to an invalid subject. It is only a warning: the message is still
+	// processed. [P-10]
 	ErrInvalidPublishSubject = &Error{Text: "Invalid Publish Subject"}
 	// ErrInvalidSubject refuses a subscription whose subject is invalid. [P-13]
 	ErrInvalidSubject = &Error{Text: "Invalid Subject"}

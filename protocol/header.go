@@ -105,8 +105,8 @@ func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	return append(appendHeader(dst, name, value), rest...)
 }
 
-// HasIdentity reports whether a lenient header parser could take any line of hdr for the named header, which
-// identifies the sender. AppendWithIdentity would remove such a line.
+// HasIdentity reports whether hdr has a line that a lenient header parser could read as the named header. It is meant
+// for headers that identify the sender, and so must not be forged. AppendWithIdentity removes such lines.
 func HasIdentity(hdr []byte, name string) bool {
 	for len(hdr) > 0 {
 		end := nextLine(hdr, 0)
@@ -164,7 +164,7 @@ func AppendNoRespondersMsg(dst, subject, sid, reply []byte) []byte {
 }
 
 // appendLinesWithout appends to dst the status line of hdr and all header lines that do not have the given name. The
-// result rest is the remainder of hdr. Normally it starts with the empty line that ends the block; if the block is
+// second result is the remainder of hdr. Normally it starts with the empty line that ends the block; if the block is
 // truncated, it is the incomplete last line.
 func appendLinesWithout(dst, hdr []byte, name string) (_, rest []byte) {
 	at := 0

@@ -6,8 +6,7 @@ import (
 )
 
 // Info is the JSON argument of INFO, for clients and for all kinds of links. The fields without omitempty are always
-// sent, even if they are zero: peers expect them even in the INFOs that carry gateway commands, where they have no
-// meaning. [client.md 2, P-4]
+// sent, because peers expect them in every INFO, even in one that only carries a gateway command. [client.md 2, P-4]
 type Info struct {
 	ServerID      string   `json:"server_id"`
 	ServerName    string   `json:"server_name"`
@@ -24,20 +23,20 @@ type Info struct {
 	TLSAvailable  bool     `json:"tls_available,omitempty"`
 	MaxPayload    int64    `json:"max_payload"` // in bytes; -1 means unlimited
 	JetStream     bool     `json:"jetstream,omitempty"`
-	IP            string   `json:"ip,omitempty"` // used on links; see route.md 3.1
+	IP            string   `json:"ip,omitempty"` // on links, the address for dialing the sender (route.md 3.1)
 	ClientID      uint64   `json:"client_id,omitempty"`
 	ClientIP      string   `json:"client_ip,omitempty"`
 	Nonce         string   `json:"nonce,omitempty"`
 	Cluster       string   `json:"cluster,omitempty"`
-	Dynamic       bool     `json:"cluster_dynamic,omitempty"`
+	Dynamic       bool     `json:"cluster_dynamic,omitempty"` // the cluster name was generated, not configured
 	Domain        string   `json:"domain,omitempty"`
 	ConnectURLs   []string `json:"connect_urls,omitempty"`
 	WSConnectURLs []string `json:"ws_connect_urls,omitempty"`
 	LameDuck      bool     `json:"ldm,omitempty"`
 	Compression   string   `json:"compression,omitempty"`
-	ConnectInfo   bool     `json:"connect_info,omitempty"`
-	RemoteAccount string   `json:"remote_account,omitempty"`
-	IsSystem      bool     `json:"acc_is_sys,omitempty"`
+	ConnectInfo   bool     `json:"connect_info,omitempty"`   // this INFO is a response to CONNECT
+	RemoteAccount string   `json:"remote_account,omitempty"` // the connection's account on the sender
+	IsSystem      bool     `json:"acc_is_sys,omitempty"`     // RemoteAccount is the system account
 	APILevel      int      `json:"api_lvl,omitempty"`
 	XKey          string   `json:"xkey,omitempty"`
 
@@ -53,17 +52,17 @@ type Info struct {
 	// CanStaple is a midge extension for routes and gateways with TLS. It shows that the sender supports OCSP
 	// stapling, which early midge releases did not. [V-11]
 	CanStaple bool `json:"midge_can_staple,omitempty"`
-	// Intents is a midge extension for links. It shows that the sender understands the special queue names, such as
-	// $_O, that mark messages which a server itself has published. [P-31]
+	// Intents is a midge extension for links. It shows that the sender understands intents: special queue names, such
+	// as $_O, that mark a message as published by a server and not by a client. [P-31]
 	Intents bool `json:"midge_intents,omitempty"`
 
 	// The following fields are used on routes. [route.md 3.1]
-	LeafOrigin      bool   `json:"lnoc,omitempty"`
-	LeafOriginUnsub bool   `json:"lnocu,omitempty"`
-	LeafNoOrigin    bool   `json:"ln,omitempty"`
+	LeafOrigin      bool   `json:"lnoc,omitempty"`  // the sender understands the origin cluster in LS+ and LMSG
+	LeafOriginUnsub bool   `json:"lnocu,omitempty"` // the sender understands the origin cluster in LS-
+	LeafNoOrigin    bool   `json:"ln,omitempty"`    // the sender understands "_" as the origin of a leafnode without a cluster
 	RoutePoolSize   int    `json:"route_pool_size,omitempty"`
 	RoutePoolIdx    int    `json:"route_pool_idx,omitempty"`
-	RouteAccount    string `json:"route_account,omitempty"`
+	RouteAccount    string `json:"route_account,omitempty"` // the account that this route is dedicated to
 	RouteAccReqID   string `json:"route_acc_add_reqid,omitempty"`
 	GossipMode      int    `json:"gossip_mode,omitempty"`
 
@@ -73,13 +72,13 @@ type Info struct {
 	GatewayURL        string   `json:"gateway_url,omitempty"`
 	GatewayCmd        int      `json:"gateway_cmd,omitempty"`
 	GatewayCmdPayload []byte   `json:"gateway_cmd_payload,omitempty"` // base64 of the account name
-	GatewayNewReply   bool     `json:"gateway_nrp,omitempty"`
-	GatewayIOM        bool     `json:"gateway_iom,omitempty"`  // every account is interest-only
-	GatewayOrigin     bool     `json:"midge_origin,omitempty"` // midge extension: the sender accepts LMSG [G-41]
+	GatewayNewReply   bool     `json:"gateway_nrp,omitempty"`         // the sender uses the reply prefix _GR_., not the legacy $GR.
+	GatewayIOM        bool     `json:"gateway_iom,omitempty"`         // every account is interest-only
+	GatewayOrigin     bool     `json:"midge_origin,omitempty"`        // midge extension: the sender accepts LMSG [G-41]
 
 	// The following fields are used on leafnode connections. [leafnode.md 2.1]
 	LeafURLs      []string `json:"leafnode_urls,omitempty"`
-	InfoOnConnect bool     `json:"info_on_connect,omitempty"`
+	InfoOnConnect bool     `json:"info_on_connect,omitempty"` // the sender responds to CONNECT with another INFO
 }
 
 // SubjectPermission holds the allowed and the denied subjects of a permission in INFO.
@@ -112,7 +111,7 @@ func ParseInfo(arg []byte) (*Info, error) {
 	return info, nil
 }
 
-// appendJSON appends a control line that consists of verb, the JSON encoding of v, and end. Encoding cannot fail,
+// appendJSON appends a control line: the verb, the JSON encoding of v, and the given line ending. Encoding cannot fail,
 // because this package's types contain only strings, numbers and lists of them.
 func appendJSON(dst []byte, verb string, v any, end string) []byte {
 	w := lineWriter{append(dst, verb...)}

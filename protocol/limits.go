@@ -11,8 +11,8 @@ import (
 // DefaultControlLine is the default of max_control_line, in bytes.
 const DefaultControlLine = defaultControlLine
 
-// LinkControlLine returns the maximum length in bytes of a control line's arguments that a server with the given
-// max_control_line accepts on a link. [P-2]
+// LinkControlLine returns how many bytes of arguments a control line on a link may have, given the max_control_line of
+// the receiving server. [P-2]
 func LinkControlLine(maxControlLine int) int {
 	return min(maxControlLine, math.MaxInt/linkControlLineFactor) * linkControlLineFactor
 }
@@ -75,9 +75,8 @@ func (i *Interest) WellFormed() bool {
 	return i.Subject != "" && !HasSeparator(i.Subject) && !HasSeparator(i.Queue) && !HasSeparator(i.Origin) && !HasSeparator(i.Account)
 }
 
-// ArgBytes returns an upper bound on the length of the control line's arguments. The bound assumes the largest
-// possible weight, so that an interest that fit in a line when it was announced also fits when it is updated or
-// removed.
+// ArgBytes returns an upper bound on the length of the control line's arguments. The bound assumes the largest possible
+// weight, so if the line that announces an interest is within the limit, the lines that update or remove it are too.
 func (i *Interest) ArgBytes() int {
 	return len("    2147483647") + len(i.Origin) + len(i.Account) + len(i.Subject) + len(i.Queue)
 }

@@ -6,14 +6,14 @@ package protocol
 // thousands of queue names does not hold on to memory.
 const maxKeptQueues = 256
 
-// hasScopeArgs reports which arguments precede the subject on this link. The origin cluster does if the verb carries one
-// (origin is set) and the link is a route, or a gateway with GatewayOrigin. The account does on all links except
-// leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
-func (p *Parser) hasScopeArgs(origin bool) (hasOrigin, hasAccount bool) {
+// hasScopeArgs reports whether an origin cluster and an account precede the subject on this link. The origin cluster is
+// present if verbHasOrigin is set and the link is either a route or a gateway with GatewayOrigin. The account is
+// present on all links except leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
+func (p *Parser) hasScopeArgs(verbHasOrigin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
 	}
-	return origin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
+	return verbHasOrigin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
 }
 
 // parseScope parses the origin cluster and the account, if this link has them, from the front of arg. It returns the

@@ -14,8 +14,8 @@ const (
 	OpInfo
 	OpPub
 	OpHPub
-	OpSub
-	OpUnsub
+	OpSub   // a client's SUB; links use OpSubscribe
+	OpUnsub // a client's UNSUB; links use OpUnsubscribe
 	OpPing
 	OpPong
 	OpOK
@@ -65,7 +65,7 @@ const (
 
 var dialectNames = [...]string{Client: "client", Route: "route", Gateway: "gateway", Leaf: "leafnode"}
 
-// String returns the dialect's name as used in messages to operators.
+// String returns the dialect's name for messages that people read, such as "leafnode".
 func (d Dialect) String() string {
 	if int(d) < len(dialectNames) {
 		return dialectNames[d]

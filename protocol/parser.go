@@ -41,10 +41,10 @@ type Parser struct {
 	// out of every control line. [route.md 7.4]
 	Dedicated bool
 	// UnsubOrigin is set if LS- carries the origin cluster on this route, which is the case if both sides advertised
-	// lnocu or ln.
+	// the INFO key "lnocu" or "ln".
 	UnsubOrigin bool
-	// GatewayOrigin is set if this gateway link carries LMSG as a route does: both sides
-	// advertised midge_origin. [G-41]
+	// GatewayOrigin is set if this gateway link carries LMSG with an origin cluster, as a route does. That is the case
+	// if both sides advertised the INFO key "midge_origin". [G-41]
 	GatewayOrigin bool
 
 	// Results, valid until the next call. An operation sets the fields that
@@ -70,8 +70,8 @@ type Parser struct {
 	// Wire is the body of a message: the header block, the payload and the final CRLF, in one slice. After
 	// ErrMaxPayload, it is the part of the header block that has arrived so far.
 	Wire []byte
-	// Rest is set by Repeat. It is the message from the sizes on its control line through the final CRLF. Every
-	// delivery of the message ends in these same bytes.
+	// Rest is the tail of a message: it starts at the size arguments of the control line and ends with the final CRLF.
+	// These bytes are the same in every delivery of the message. Rest is set by [Parser.Repeat].
 	Rest []byte
 	// Max is the maximum message count of UNSUB, or 0 if that argument is absent or not a number.
 	Max int
@@ -165,10 +165,10 @@ func (p *Parser) controlLineLimit() int {
 // scanControlLine returns the arguments of the control line at the front of buf, whose verb is v. The result n is the length of
 // the whole line, or 0 if the line is incomplete or invalid.
 //
-// The control line limit applies from the first non-blank byte after the verb to the end of the line, excluding the
-// CR. Blanks before the arguments do not count against it, but are capped at twice the limit. nats-server limits
-// neither these blanks nor the text after PING, PONG and +OK, because it discards such bytes as it reads them. Here
-// they stay in the read buffer, so they need a limit. [P-2]
+// The control line limit applies from the first non-blank byte after the verb to the end of the line, excluding the CR.
+// Blanks before the arguments do not count against it, but are capped at twice the limit. nats-server limits neither
+// these blanks nor the text after PING, PONG and +OK, because it discards such bytes as it reads them. In midge they
+// stay in the read buffer, so they need a limit. [P-2]
 func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err error) {
 	start := len(v.word)
 	if v.needsBlank {

@@ -39,9 +39,9 @@ func (Killed) Error() string { return "process is killed (injected)" }
 const pageBytes = 4096
 
 // Faults wraps a file system and injects errors into chosen calls. Before each call it invokes Hook with the call's
-// number, counted over all calls. If Hook returns an error, the call fails with that error. A failing write first
-// writes half of its bytes or, if the error is Killed, the given number of pages. A hook may block to simulate a
-// stalled disk.
+// number; one counter numbers the calls of all kinds. If Hook returns an error, the call fails with that error. A
+// failing write first writes half of its bytes or, if the error is Killed, Killed.Pages pages. A hook may block to
+// simulate a stalled disk.
 type Faults struct {
 	FS
 	// Hook returns the error to inject into a call, or nil to let the call proceed. If Hook is nil, no call fails.
@@ -53,8 +53,8 @@ type Faults struct {
 	numCalls int
 }
 
-// FailNth returns a hook that fails the nth call of op, counted from 1, on files whose base name ends in suffix. If
-// sticky is set, all later such calls fail too.
+// FailNth returns a hook that fails the nth matching call, counted from 1. A call matches if it performs op on a file
+// whose base name ends in suffix. If sticky is set, all later matching calls fail too.
 func FailNth(op Op, suffix string, nth int, sticky bool, err error) func(int, Op, string) error {
 	var mu sync.Mutex
 	seen := 0

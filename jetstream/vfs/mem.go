@@ -23,25 +23,25 @@ type Mem struct {
 	mu     sync.Mutex
 	dirs   map[string]*memDir
 	locks  map[string]bool
-	bootID uint64
+	bootID uint64 // returned by Boot
 }
 
 // memDir is one directory. It holds the current entries, the entries as of the last SyncDir, and every state in
 // between.
 type memDir struct {
-	names   map[string]*memNode
-	durable map[string]*memNode
+	names   map[string]*memNode   // the current entries
+	durable map[string]*memNode   // the entries as of the last SyncDir
 	pending []map[string]*memNode // the entries after each change since the last SyncDir, in order
 }
 
 // memNode is the content of one file, independent of its name, like an inode.
 type memNode struct {
-	data    []byte
-	durable []byte
-	pending []memWrite
+	data    []byte     // the current content
+	durable []byte     // the content as of the last Sync
+	pending []memWrite // the writes since the last Sync, in order
 }
 
-// memWrite is one unsynced write. If data is nil, it is instead a truncation to size off.
+// memWrite is one unsynced write. If data is nil, it stands for a truncation, and off is the new file size.
 type memWrite struct {
 	off  int64
 	data []byte
@@ -382,8 +382,8 @@ func (m *Mem) Cut(name string, size int64) {
 	n.durable, n.pending = slices.Clone(n.data), nil
 }
 
-// Forget simulates a failed sync by dropping a file's unsynced writes. Their data can still be read, but it never
-// becomes durable.
+// Forget simulates a failed sync: the data of a file's unsynced writes can still be read, but no later sync makes it
+// durable.
 func (m *Mem) Forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

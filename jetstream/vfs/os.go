@@ -42,8 +42,8 @@ func (OS) Remove(name string) error { return os.Remove(name) }
 // Rename implements FS.
 func (OS) Rename(from, to string) error { return os.Rename(from, to) }
 
-// MkdirAll implements FS. It syncs the parent of each directory that it makes, because losing that entry in
-// a crash would lose all files below it.
+// MkdirAll implements FS. It syncs the parent of each directory that it makes, because a crash could otherwise lose the
+// new directory with all files in it.
 func (o OS) MkdirAll(name string) error {
 	name = filepath.Clean(name)
 	if info, err := os.Stat(name); err == nil {
@@ -79,8 +79,8 @@ func (OS) List(name string) ([]string, error) {
 }
 
 // SyncDir implements FS. On Windows it does not sync: Windows flushes only handles that are open for writing, and
-// os.Open cannot open a directory for writing. Directory entries there are only as durable as the file system's own
-// log makes them.
+// os.Open cannot open a directory for writing. On Windows, the durability of directory entries therefore depends on the
+// file system's own journal.
 func (OS) SyncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {

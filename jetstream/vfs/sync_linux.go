@@ -29,8 +29,9 @@ func syncData(f *os.File) error {
 }
 
 // fdatasync is like syscall.Fdatasync, but hands the goroutine's processor (the runtime's P) to other goroutines
-// immediately. During an ordinary system call the runtime does that only after its monitor thread has seen the call
-// twice, so streams that sync at the same time would delay each other and the network I/O.
+// immediately. During an ordinary system call, the runtime hands over the P only after its monitor thread (sysmon) has
+// twice found the call still running. With that delay, streams that sync at the same time would hold up each other and
+// the network I/O.
 //
 // The directives below are needed because the stack must not grow, and no race instrumentation may run, between
 // entersyscallblock and exitsyscall.

@@ -56,7 +56,7 @@ type File interface {
 	// Sync returns once the file's content and size are on stable storage. After an error, the state of all data
 	// written since the last successful Sync is unknown.
 	Sync() error
-	// Size is the current size in bytes.
+	// Size returns the current size in bytes.
 	Size() (int64, error)
 	Close() error
 }

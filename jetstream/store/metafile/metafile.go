@@ -19,12 +19,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
+// maxBytes is the size limit of the data in one metadata file.
 const maxBytes = 64 << 20
 
 // Meta is the result of reading a metadata file.
 type Meta struct {
 	Data       []byte
-	Generation uint64
+	Generation uint64 // increases by 1 with each write
 	// Damaged is set if one of the two generations could not be read or failed its checksum. Data then comes from the
 	// intact generation, which may be the older one.
 	Damaged bool
@@ -50,7 +51,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	}
 	cur, curErr := readGeneration(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := readGeneration(fs, path.Join(dir, name+format.MetaOldSuffix))
-	// If a resource shortage prevents reading a generation, it is unknown which of the two is safe to overwrite.
+	// Fail if a resource shortage prevents reading one of the two files, because it is then unknown which file is safe
+	// to overwrite.
 	if err := cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)); err != nil {
 		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
 	}
@@ -66,8 +68,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		return !made
 	}
 	curNotOurs, oldNotOurs := notOurs(curErr, format.MetaSuffix), notOurs(oldErr, format.MetaOldSuffix)
-	// A file that cannot be read at the moment may hold the newer generation and become readable again, so write
-	// nothing.
+	// Write nothing while one of the files cannot be read. It may hold the newer generation, and may become readable
+	// again later.
 	if unknown != nil {
 		return fmt.Errorf("metadata %s: %w", name, unknown)
 	}
@@ -196,8 +198,8 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 	return nil
 }
 
-// Remove deletes metadata durably. The newest generation is removed last, so that a crash in between does not make
-// the previous generation current again.
+// Remove deletes metadata durably. The newest generation is removed last, so that a crash between the two removals does
+// not make the previous generation current again.
 func Remove(fs vfs.FS, dir, name string) error {
 	first, last := path.Join(dir, name+format.MetaOldSuffix), path.Join(dir, name+format.MetaSuffix)
 	old, oldErr := readGeneration(fs, first)

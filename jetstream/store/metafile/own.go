@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// HasSegments reports whether a directory contains segment files, intact or damaged, which only a file.Store creates. It
-// does not modify the directory.
+// HasSegments reports whether a directory contains segment files, intact or damaged. Only a file.Store creates such
+// files. HasSegments does not modify the directory.
 func HasSegments(fs vfs.FS, dir string) bool {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -28,9 +28,9 @@ func HasSegments(fs vfs.FS, dir string) bool {
 	return false
 }
 
-// ClearOwnFiles removes the files that a file.Store or Write created in dir, except for the metadata named in keep. Other
-// programs' files are left in place. If dir is then empty, ClearOwnFiles removes it too. The removal of the files is
-// durable on return, but the removal of dir is not synced. It is not an error if dir does not exist.
+// ClearOwnFiles removes the files in dir that were created by a file.Store or by [Write], except for the metadata named
+// in keep. Other programs' files are left in place. If dir is then empty, ClearOwnFiles removes it too. The removal of
+// the files is durable on return, but the removal of dir is not synced. It is not an error if dir does not exist.
 func ClearOwnFiles(fs vfs.FS, dir string, keep ...string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -157,8 +157,8 @@ func removeOwnFile(fs vfs.FS, name string) (bool, error) {
 	return made, nil
 }
 
-// hasMagic reports whether a file begins with the given magic bytes. It also accepts an empty file or a header of
-// zeros, which a power loss can leave, and a header with one damaged byte.
+// hasMagic reports whether a file begins with the given magic bytes. It also reports true if one of those bytes is
+// damaged, or if the file is empty or begins with zeros, as it may after a power loss.
 func hasMagic(fs vfs.FS, name string, mark [8]byte) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {

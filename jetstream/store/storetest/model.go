@@ -27,15 +27,15 @@ type Message struct {
 type Model struct {
 	Limits   store.Limits
 	Msgs     []Message // sorted by sequence
-	Next     uint64
-	LastTime int64
-	Applied  uint64
-	// Size computes the accounted size of a message in the same way as the store under test.
+	Next     uint64    // sequence of the next message
+	LastTime int64     // timestamp of the last appended message, in Unix nanoseconds
+	Applied  uint64    // applied index of the last commit
+	// Size returns the number of bytes that the store under test counts for a message with parts of these lengths.
 	Size      func(subject, header, payload int) uint64
 	Consumers map[string]*store.ConsumerState
 }
 
-// NewModel returns an empty stream that begins at sequence first.
+// NewModel returns the model of an empty stream. The first argument is the sequence of its first message.
 func NewModel(first uint64, size func(subject, header, payload int) uint64) *Model {
 	return &Model{Next: first, Size: size, Consumers: map[string]*store.ConsumerState{}}
 }
@@ -56,7 +56,7 @@ func (m *Model) size(x *Message) uint64 {
 	return m.Size(len(x.Subject), len(x.Header), len(x.Payload))
 }
 
-// Totals returns the number and the accounted size of the messages.
+// Totals returns the number of messages and their total size, as computed by m.Size.
 func (m *Model) Totals() (t store.Totals) {
 	for i := range m.Msgs {
 		t.Messages++

@@ -15,9 +15,9 @@ type Runner struct {
 	Rand   *rand.Rand
 	Stream store.Stream
 	Model  *Model
-	// Clock is the time of the next message.
+	// Clock is the simulated time in Unix nanoseconds. It advances with each generated message.
 	Clock   int64
-	applied uint64
+	applied uint64 // applied index of the last Commit
 }
 
 // NewRunner returns a Runner for the store s and the model m, which must both be empty.

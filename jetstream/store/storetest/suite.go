@@ -7,15 +7,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Open opens a store for one test. A second call with the same place must reopen the same stream, unless
-// the Options declare that the store keeps nothing after Close.
+// Open opens a store for one test. The place argument names the store: a second call with the same name must reopen the
+// same stream, unless Options.Volatile is set.
 type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.Stream
 
 // Options describes the store under test.
 type Options struct {
 	Open     Open
-	Size     func(subject, header, payload int) uint64
-	Volatile bool // the store keeps nothing after Close
+	Size     func(subject, header, payload int) uint64 // see Model.Size
+	Volatile bool                                      // the store keeps nothing after Close
 }
 
 // Run runs the whole suite.
@@ -229,7 +229,7 @@ func testByTime(t *testing.T, o Options) {
 			t.Fatal(err)
 		}
 	}
-	// Remove these messages securely, which erases their timestamps too.
+	// Remove every other message with secure erasure, which also erases its timestamp.
 	for seq := uint64(60); seq < 190; seq += 2 {
 		if _, err := s.Remove(seq, true); err != nil {
 			t.Fatal(err)
@@ -245,7 +245,7 @@ func testByTime(t *testing.T, o Options) {
 	}
 }
 
-// testErrors checks that a failed read returns the specific error for why the message is unavailable. [J-66]
+// testErrors checks that a failed read returns an error that tells why the message is unavailable. [J-66]
 func testErrors(t *testing.T, o Options) {
 	s := o.Open(t, "errors", store.Limits{}, 1)
 	mustAppend(t, s, msg("a", "1", 1), msg("b", "2", 2), msg("c", "3", 3))

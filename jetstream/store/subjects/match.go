@@ -13,16 +13,16 @@ import (
 // concurrent use.
 type Match struct {
 	patterns    []string
-	numLiterals int // the first this many patterns have no wildcard
+	numLiterals int // number of patterns without a wildcard; they come first in patterns
 	matchesAll  bool
 
-	epoch       uint32
-	numTested   int // all IDs below this value have been tested
-	numMatching int // number of tested IDs that match
+	epoch       uint32 // the Table's epoch at the last Update
+	numTested   int    // all IDs below this value have been tested
+	numMatching int    // number of tested IDs that match
 
-	// The matching IDs are stored in the most compact of three forms. While this flag is false, every tested ID matches
-	// and nothing is stored. Otherwise they are in the ascending list ids or, if there are many, in the bitmap bits.
-	// The aim is that a thousand consumers on a million subjects cost only kilobytes each.
+	// The matching IDs are stored in the most compact of three forms. While storesIDs is false, every tested ID matches
+	// and nothing is stored. Once it is true, the matching IDs are in ids, a sorted list, or, if there are many, in
+	// bits, a bitmap. The aim is that a thousand consumers on a million subjects cost only kilobytes each.
 	storesIDs bool
 	ids       []ID
 	bits      []uint64
@@ -109,7 +109,8 @@ func (m *Match) updateLiterals(t *Table) {
 	m.numTested = t.Len()
 }
 
-// switchToList switches to storing the matching IDs explicitly. It begins with all IDs below end, which are known to match.
+// switchToList switches to storing the matching IDs explicitly. It stores the IDs from 0 to end-1, which are all known
+// to match.
 func (m *Match) switchToList(end ID) {
 	m.storesIDs, m.numMatching = true, 0
 	for id := range end {

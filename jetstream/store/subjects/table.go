@@ -1,9 +1,9 @@
 // Package subjects is the index of a stream by subject: a table of the subjects with their message counts
 // and sequences, and compiled filters over it. The memory store and the file store both use it.
 //
-// Memory is proportional to the number of subjects, not of messages [J-75]: the names are in one byte
-// arena, the entries in one slice without pointers, so that a million subjects cost the garbage collector
-// nothing. Nothing here locks; a store guards its table with its own mutex.
+// Memory is proportional to the number of subjects, not of messages [J-75]. The names are in one byte slice and the
+// entries in one slice without pointers, so the garbage collector has nothing to scan, even with a million subjects.
+// The package takes no locks; a store guards its table with its own mutex.
 package subjects
 
 import (
@@ -28,7 +28,7 @@ type Entry struct {
 	First uint64
 	Last  uint64
 
-	nameOffset uint32
+	nameOffset uint32 // position of the subject in Table.names
 	nameBytes  uint16
 	FirstStale bool
 }
@@ -39,13 +39,13 @@ type Table struct {
 	// set before the first Intern.
 	Seed uint64
 
-	names   []byte
-	entries []Entry
+	names   []byte  // all subjects, concatenated
+	entries []Entry // indexed by ID
 	// slots is an open-addressing hash table. Each slot holds an ID plus 1, or 0 if it is free. The length is a power
 	// of two, and at most 3/4 of the slots are in use.
 	slots   []uint32
-	numLive int
-	epoch   uint32
+	numLive int    // number of subjects with at least one message
+	epoch   uint32 // incremented by Compact and Reset, which invalidate all IDs
 }
 
 // NumLive returns the number of subjects with at least one message.
