@@ -147,8 +147,8 @@ func (s *Server) startOperators() error {
 	if o == nil {
 		return nil
 	}
-	// Exclude reloads: a reload either finishes first, so that its options are used here, or runs afterwards and
-	// finds the resolver open.
+	// Hold reloadMu, so that no reload runs concurrently. An earlier reload has then stored its options, which are used
+	// here, and a later reload finds the resolver open.
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	opts := s.getOpts()
@@ -212,8 +212,8 @@ func (s *Server) loadStoredAccounts() {
 	}
 }
 
-// maxConcurrentAccountLoads is the number of accounts that loadStoredAccounts loads concurrently. Loading a deleted account
-// blocks for the resolver's entire timeout.
+// maxConcurrentAccountLoads is the number of accounts that loadStoredAccounts loads concurrently. The loads are
+// concurrent because loading a deleted account blocks for the resolver's entire timeout.
 const maxConcurrentAccountLoads = 16
 
 // loadStoredAccount loads an account that has streams on this server. Such an account must be loaded even without local
@@ -228,15 +228,15 @@ func (s *Server) loadStoredAccount(id string) {
 }
 
 // openResolver opens the store of account JWTs. The result dir is nil unless the resolver keeps the JWTs in a
-// directory. secure is the TLS configuration for a URL resolver; nil selects the system's root certificates.
-func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store operator.Store, dir *resolver.Dir, err error) {
+// directory. tlsConfig is the TLS configuration for a URL resolver; nil selects the system's root certificates.
+func (s *Server) openResolver(r *conf.Resolver, tlsConfig *tls.Config) (store operator.Store, dir *resolver.Dir, err error) {
 	switch r.Type {
 	case "url":
 		timeout := r.Timeout
 		if timeout <= 0 {
 			timeout = operator.DefaultFetchTimeout
 		}
-		u := resolver.NewURL(r.URL, timeout, secure)
+		u := resolver.NewURL(r.URL, timeout, tlsConfig)
 		s.operators.url = u
 		return u, nil, u.CheckReachable()
 	case "full", "cache":
@@ -294,8 +294,8 @@ func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
 	return nil
 }
 
-// reloadOperators applies the reloaded list of pinned accounts, which are the only ones that may connect, and the
-// preloaded JWTs of a memory resolver.
+// reloadOperators applies two reloaded settings: the pinned accounts and, for a memory resolver, the JWTs of
+// resolver_preload. If any accounts are pinned, only their users may connect.
 func (s *Server) reloadOperators(next *Options) {
 	o := s.operators
 	if o == nil {
@@ -337,7 +337,7 @@ func (s *Server) dropAccounts(next *Options) {
 	o.manager.DropAccounts(gone, protocol.ErrAuthorization)
 }
 
-// stopOperators stops the manager of accounts and its resolver.
+// stopOperators stops the account manager and the account resolver.
 func (s *Server) stopOperators() {
 	o := s.operators
 	if o == nil {

@@ -14,8 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// Ports are the URLs of a server's listeners by protocol: the content of the ports
-// file. [C-13]
+// Ports lists the URLs of a server's listeners by protocol. The ports file contains this struct as JSON. [C-13]
 type Ports struct {
 	Nats       []string `json:"nats,omitempty"`
 	Monitoring []string `json:"monitoring,omitempty"`

@@ -18,18 +18,18 @@ const (
 	CommandReload = Command("reload") // read the configuration file again
 )
 
-// ProcessSignal sends a signal to servers in other processes. The argument processes is a process id, a pid file, or
-// a pattern that ends in * and matches process ids or pid files. If it is empty, exactly one other process of this
+// ProcessSignal sends a signal to servers in other processes. The target argument is a process id, a pid file, or a
+// pattern that ends in * and matches process ids or pid files. If target is empty, exactly one other process of this
 // program must be running, and that process gets the signal. [C-12]
-func ProcessSignal(command Command, processes string) error {
+func ProcessSignal(command Command, target string) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	name := filepath.Base(exe)
 	value := string(command)
-	if processes != "" {
-		value += "=" + processes
+	if target != "" {
+		value += "=" + target
 	}
 	return process.Sender{
 		Program:     name,

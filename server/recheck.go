@@ -40,8 +40,8 @@ var (
 )
 
 // closeStaleConnections closes the connections that the reloaded options would reject: routes and gateways whose
-// password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in
-// their TLS handshake, or are about to send credentials, check themselves by calling keepIfTrusted. [C-18]
+// password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in their
+// TLS handshake, or are about to send credentials, are skipped here; they call keepIfTrusted later. [C-18]
 func (s *Server) closeStaleConnections(old, next *Options) {
 	routes, gateways := passwordCheck(next.Cluster.Users()), passwordCheck(next.Gateway.Users())
 	s.broker.Conns(func(c *core.Conn) bool {
@@ -96,10 +96,10 @@ func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 	}
 }
 
-// checkCertificate returns an error if the options in next do not trust the peer of c. If c uses TLS, its handshake
-// must be complete. Because a server may have many clients, the certificate chain of an incoming connection is
-// verified again only if old is nil, or if the certificate authorities or the client authentication mode differ
-// between old and next.
+// checkCertificate returns an error if the new options, next, do not trust the certificate of c's peer. If c uses TLS,
+// its handshake must be complete. Because a server may have many clients, the certificate chain of an incoming
+// connection is verified again only if old is nil, or if the certificate authorities or the client authentication mode
+// differ between old and next.
 func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 	p, state := tlsPolicyOf(c, next), tlsState(c)
 	switch {
@@ -149,10 +149,10 @@ func tlsState(c *core.Conn) tls.ConnectionState {
 // tlsPolicy holds the TLS options that apply to one connection.
 type tlsPolicy struct {
 	config *tls.Config // nil without TLS
-	block  *conf.TLS   // may be nil if the options were not read from a file
-	dialed bool
-	mutual bool       // a route or gateway: both sides need a certificate
-	urls   []*url.URL // for verify_cert_and_check_known_urls
+	block  *conf.TLS   // the parsed tls block; may be nil if the options were not read from a file
+	dialed bool        // this server dialed the connection
+	mutual bool        // a route or gateway: both sides need a certificate
+	urls   []*url.URL  // configured route or gateway URLs, for verify_cert_and_check_known_urls
 }
 
 func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {

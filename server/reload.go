@@ -14,13 +14,13 @@ import (
 	"github.com/midge-nats/midge/route"
 )
 
-// Reload reads the configuration file again and applies all changes, or none if one
-// of them is not possible. [C-17] [C-18]
+// Reload reads the configuration file again and applies the changes. If any change is not allowed, it applies none.
+// [C-17] [C-18]
 func (s *Server) Reload() error { return s.withReloadLock(s.reload) }
 
-// ReloadOptions is like Reload, but takes the new options from next instead of the configuration file. next must be a
-// modified copy of the options that the server was created with. It may contain the ports that the server chose in
-// place of -1.
+// ReloadOptions is like Reload, but takes the new options as an argument instead of reading the configuration file.
+// They must be a modified copy of the options that the server was created with. A port that was configured as -1 may be
+// given as the port that the server chose.
 func (s *Server) ReloadOptions(next *Options) error {
 	return s.withReloadLock(func(old *Options) error {
 		own := *next
@@ -29,7 +29,7 @@ func (s *Server) ReloadOptions(next *Options) error {
 	})
 }
 
-// withReloadLock calls reload with the current options while holding reloadMu, and logs the error that it returns.
+// withReloadLock calls reload with the current options while holding reloadMu, and logs any error that reload returns.
 func (s *Server) withReloadLock(reload func(old *Options) error) error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
@@ -61,8 +61,8 @@ func (s *Server) reload(old *Options) error {
 	return s.replaceOptions(old, next)
 }
 
-// replaceOptions applies next in place of the old options. It checks everything before it
-// changes anything.
+// replaceOptions switches the server from the options in old to those in next. It validates the new options completely
+// before it changes anything.
 func (s *Server) replaceOptions(old, next *Options) error {
 	if _, err := trustOperators(next); err != nil {
 		return err

@@ -43,7 +43,7 @@ func (a *resolverStore) get() AccountResolver {
 // Load implements operator.Store.
 func (a *resolverStore) Load(id string) (string, error) {
 	token, err := a.get().Load(id)
-	// Report any other error from an embedding program's resolver as an unknown account.
+	// Treat every error from an embedding program's resolver as an unknown account.
 	if err != nil && !errors.Is(err, resolver.ErrUnknownAccount) {
 		err = fmt.Errorf("%w: %w", resolver.ErrUnknownAccount, err)
 	}

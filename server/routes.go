@@ -35,8 +35,8 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 	}, set), nil
 }
 
-// onRouteDisconnected notifies the Raft groups that the named server has disconnected, so that the groups it led elect new
-// leaders immediately.
+// onRouteDisconnected notifies the Raft groups that the named server has disconnected, so that the groups led by that
+// server elect new leaders immediately.
 func (s *Server) onRouteDisconnected(server string) {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		e.Node().MarkUnreachable(server)
@@ -168,7 +168,7 @@ func reachableAddrs(host, advertise string, port int) []string {
 	return urls
 }
 
-// routeList describes the routes for monitoring.
+// routeList returns a description of each route connection, for monitoring.
 func (s *Server) routeList() []*monitor.RouteInfo {
 	if s.routes == nil {
 		return nil
@@ -186,7 +186,8 @@ func (s *Server) routeList() []*monitor.RouteInfo {
 	return list
 }
 
-// clusterState describes the cluster for monitoring. Without routes, the result contains only the gateway name.
+// clusterState describes the cluster for monitoring. If no cluster is configured, the result contains only a name,
+// which is taken from the gateway options.
 func (s *Server) clusterState() *monitor.ClusterState {
 	opts := s.getOpts()
 	if s.routes == nil {

@@ -45,15 +45,15 @@ type Server struct {
 	broker           *core.Broker
 	auth             *auth.Authenticator
 	operators        *operatorMode   // nil unless in operator mode
-	callout          *callout.Static // nil in operator mode
+	callout          *callout.Static // auth callout from the configuration; nil in operator mode
 	calloutRequester *callout.Requester
 	clients          *client.Server
 	webSocket        *webSocketServer // nil without a WebSocket listener
 	monitor          *monitor.Monitor
 	system           *system.System   // nil without a system account
-	jwtLimits        sync.Map         // *jwt.OperatorLimits by *core.Account, if its JWT enables JetStream
+	jwtLimits        sync.Map         // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream
 	failedAccounts   sync.Map         // ids of accounts that failed to load, so that each is logged only once
-	runtimeLimits    sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
+	runtimeLimits    sync.Map         // account name -> *api.AccountLimits, set by EnableJetStream
 	routes           *route.Manager   // nil without a cluster
 	gateways         *gateway.Manager // nil without gateways
 	leafnodes        *leafnode.Manager
@@ -76,8 +76,8 @@ type Server struct {
 	mu              sync.Mutex // guards the fields below
 	state           state
 	clientListener  net.Listener
-	http            *httpServer
-	profile         *httpServer
+	http            *httpServer    // monitoring server; nil without a monitoring port
+	profile         *httpServer    // pprof server; nil unless prof_port is set
 	signals         chan os.Signal // nil unless the server handles signals
 	logOutput       logOutput      // opened by ConfigureLogger, or nil
 	ownsLogger      bool           // the logger was set up by ConfigureLogger
@@ -135,10 +135,10 @@ func NewServer(opts *Options) (*Server, error) {
 	return s, nil
 }
 
-// Start opens the listeners and returns; the server then runs until Shutdown. If startup fails, the error is logged
-// as fatal and is available from StartError. If the logger was set up by ConfigureLogger, the process also exits with
-// status 1. [E-5] The exception is a revoked certificate, which only shuts the server down. A server starts
-// only once: a further call logs an error and leaves the server as it is.
+// Start opens the listeners and returns; the server then runs until Shutdown. If startup fails, the error is logged as
+// fatal and is available from StartError. If the logger was set up by ConfigureLogger, the process also exits with
+// status 1. [E-5] If startup fails because a certificate is revoked, the server shuts down but the process does not
+// exit. A server starts only once: calling Start again logs an error and has no other effect.
 //
 // Unless NoSigs or DontListen is set, the server handles the signals of the process: SIGINT and SIGTERM shut down the
 // server and exit the process, and SIGHUP reloads the configuration. [E-1]
@@ -160,7 +160,8 @@ func (s *Server) Start() {
 	s.startErr = err
 	fatal := s.ownsLogger
 	s.mu.Unlock()
-	// A revocation is decided by the certificate authority, and must not terminate the embedding program.
+	// Do not exit: a certificate authority must not be able to terminate the embedding program by revoking a
+	// certificate.
 	if errors.Is(err, ErrCertificateRevoked) {
 		s.log.Errorf("%v", err)
 		s.Shutdown()
@@ -173,7 +174,7 @@ func (s *Server) Start() {
 	}
 }
 
-// StartError returns the error that kept the server from starting, nil if it started.
+// StartError returns the error that kept the server from starting, or nil if it started.
 func (s *Server) StartError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -252,7 +253,7 @@ func (s *Server) start() error {
 	return nil
 }
 
-// listenForServers opens the ports for other servers.
+// listenForServers opens the listeners for gateways, routes and leafnodes.
 func (s *Server) listenForServers() error {
 	if s.gateways != nil {
 		if err := s.gateways.Listen(); err != nil {
@@ -313,10 +314,10 @@ func (s *Server) getOpts() *Options { return s.options.Load() }
 // ID returns the server's id, which has the form of a public nkey: "N" followed by 55 characters.
 func (s *Server) ID() string { return s.id.publicKey }
 
-// Name returns the server's configured name, or its id.
+// Name returns the server's configured name, or its id if no name is configured.
 func (s *Server) Name() string { return s.id.name }
 
-// ClusterName returns the name of the cluster, "" when there is none.
+// ClusterName returns the name of the cluster, or "" if there is none.
 func (s *Server) ClusterName() string {
 	if s.routes == nil {
 		opts := s.getOpts()
@@ -339,8 +340,8 @@ func (s *Server) NumClients() int { return s.broker.ConnCount(core.KindClient) }
 // NumSubscriptions returns the number of subscriptions in all accounts.
 func (s *Server) NumSubscriptions() uint32 { return uint32(s.broker.Totals().Subscriptions) }
 
-// InProcessConn returns the client's end of a connection that needs no socket;
-// nats.InProcessServer uses it.
+// InProcessConn opens an in-memory connection to the server and returns the client's end. The client option
+// nats.InProcessServer calls it.
 func (s *Server) InProcessConn() (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,12 +18,12 @@ type ServerInfo struct {
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	FeatureFlags map[string]bool   `json:"feature_flags,omitempty"`
 	JetStream    bool              `json:"jetstream"`
-	Flags        uint64            `json:"flags"`
+	Flags        uint64            `json:"flags"` // bit set of JetStream capabilities
 	Seq          uint64            `json:"seq"`
 	Time         time.Time         `json:"time"`
 }
 
-// ServerAPIAnswer is a response to $SYS.REQ.SERVER.…: the data or an error.
+// ServerAPIAnswer is the response to a request on a $SYS.REQ.SERVER subject. It holds either Data or Error.
 type ServerAPIAnswer[T any] struct {
 	Server *ServerInfo `json:"server"`
 	Data   *T          `json:"data,omitempty"`
@@ -54,59 +54,59 @@ type (
 	ServerAPIHealthzResponse = ServerAPIAnswer[HealthStatus]
 )
 
-// EventFilterOptions select the servers that respond, by default all.
+// EventFilterOptions select the servers that respond to a monitoring request. By default, all servers respond.
 type EventFilterOptions struct {
 	Name       string   `json:"server_name,omitempty"`
 	Cluster    string   `json:"cluster,omitempty"`
 	Host       string   `json:"host,omitempty"`
-	ExactMatch bool     `json:"exact_match,omitempty"` // if false, a substring of the name matches
+	ExactMatch bool     `json:"exact_match,omitempty"` // match Name, Cluster and Host in full, not as substrings
 	Tags       []string `json:"tags,omitempty"`
 	Domain     string   `json:"domain,omitempty"`
 }
 
-// VarzEventOptions are the request for VARZ.
+// VarzEventOptions is the payload of a VARZ request in the system account.
 type VarzEventOptions struct {
 	VarzOptions
 	EventFilterOptions
 }
 
-// ConnzEventOptions are the request for CONNZ.
+// ConnzEventOptions is the payload of a CONNZ request in the system account.
 type ConnzEventOptions struct {
 	ConnzOptions
 	EventFilterOptions
 }
 
-// SubszEventOptions are the request for SUBSZ.
+// SubszEventOptions is the payload of a SUBSZ request in the system account.
 type SubszEventOptions struct {
 	SubszOptions
 	EventFilterOptions
 }
 
-// RoutezEventOptions are the request for ROUTEZ.
+// RoutezEventOptions is the payload of a ROUTEZ request in the system account.
 type RoutezEventOptions struct {
 	RoutezOptions
 	EventFilterOptions
 }
 
-// GatewayzEventOptions are the request for GATEWAYZ.
+// GatewayzEventOptions is the payload of a GATEWAYZ request in the system account.
 type GatewayzEventOptions struct {
 	GatewayzOptions
 	EventFilterOptions
 }
 
-// LeafzEventOptions are the request for LEAFZ.
+// LeafzEventOptions is the payload of a LEAFZ request in the system account.
 type LeafzEventOptions struct {
 	LeafzOptions
 	EventFilterOptions
 }
 
-// JszEventOptions are the request for JSZ.
+// JszEventOptions is the payload of a JSZ request in the system account.
 type JszEventOptions struct {
 	JSzOptions
 	EventFilterOptions
 }
 
-// HealthzEventOptions are the request for HEALTHZ.
+// HealthzEventOptions is the payload of a HEALTHZ request in the system account.
 type HealthzEventOptions struct {
 	HealthzOptions
 	EventFilterOptions

@@ -13,13 +13,13 @@ import (
 // servers to stop exits the process, so that all of them can finish shutting down.
 var signalState struct {
 	mu      sync.Mutex
-	servers int
+	servers int  // number of servers that currently handle signals
 	ending  bool // a terminating signal was received
 }
 
-// startSignalHandling makes the server handle the process's signals until it has stopped. It does nothing if NoSigs
-// is set, which means that the program handles signals itself. It also does nothing if DontListen is set, since such
-// a server is embedded in something else, such as a testing/synctest bubble. [E-1]
+// startSignalHandling makes the server handle the process's signals until it has stopped. It does nothing if NoSigs is
+// set, which means that the program handles signals itself. It also does nothing if DontListen is set, since such a
+// server runs inside another program or a testing/synctest bubble. [E-1]
 func (s *Server) startSignalHandling(opts *Options) {
 	if opts.NoSigs || opts.DontListen {
 		return
@@ -59,7 +59,7 @@ func (s *Server) stopSignalHandling() {
 	}
 }
 
-// handleSignal acts on a signal. It does not wait for a shutdown.
+// handleSignal acts on a signal. If the signal starts a shutdown, handleSignal returns without waiting for it.
 func (s *Server) handleSignal(sig os.Signal) {
 	if more := moreSignals[sig]; more != nil {
 		more(s)
@@ -72,8 +72,8 @@ func (s *Server) handleSignal(sig os.Signal) {
 	s.endProcess("shutdown", s.Shutdown)
 }
 
-// endProcess runs stop on a new goroutine to stop the server. It also arranges for the process to exit once all
-// servers that handle signals have stopped.
+// endProcess calls the stop function on a new goroutine with the given name. It also arranges for the process to exit
+// once all servers that handle signals have stopped.
 func (s *Server) endProcess(name string, stop func()) {
 	signalState.mu.Lock()
 	signalState.ending = true

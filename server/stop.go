@@ -10,12 +10,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// stopWarnAfter is the time after which a shutdown logs the goroutines that it waits for.
+// stopWarnAfter is how long Shutdown waits for goroutines before it logs those that are still running.
 const stopWarnAfter = 5 * time.Second
 
-// Shutdown stops the server and waits for all its goroutines. It closes the listeners,
-// announces the shutdown in the system account, flushes and closes connections, and
-// closes the monitoring endpoint last. Calling it again waits for the first call.
+// Shutdown stops the server and waits for all its goroutines. It closes the listeners, announces the shutdown in the
+// system account, flushes and closes connections, and closes the monitoring endpoint last. A second call waits until
+// the first has finished.
 func (s *Server) Shutdown() {
 	s.mu.Lock()
 	if s.state == stateStopping {
@@ -73,7 +73,7 @@ func (s *Server) stopJetStream() {
 	}
 }
 
-// listenersLocked returns the listeners for clients.
+// listenersLocked returns the open TCP and WebSocket listeners for clients. The caller must hold s.mu.
 func (s *Server) listenersLocked() (list []net.Listener) {
 	if s.clientListener != nil {
 		list = append(list, s.clientListener)

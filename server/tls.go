@@ -15,7 +15,7 @@ type TLSConfigOpts struct {
 	KeyFile  string
 	CaFile   string  // CA certificates for verifying the peer
 	Verify   bool    // require and verify client certificates
-	Timeout  float64 // in seconds; ignored by GenTLSConfig, meant for Options.TLSTimeout
+	Timeout  float64 // in seconds; GenTLSConfig ignores it, but callers may assign it to Options.TLSTimeout
 }
 
 // GenTLSConfig loads the certificate files and returns a TLS configuration for an option such as Options.TLSConfig.

@@ -12,7 +12,7 @@ import (
 // This file declares the Go types of the monitoring pages, which are served over HTTP, in the system account, and to
 // programs that embed the server. Tools decode the pages with the same types. [embedded.md 5]
 
-// Varz holds the general statistics of a server. Durations are in nanoseconds, and sizes are in bytes.
+// Varz holds the general statistics of a server. In JSON, time.Duration fields are in nanoseconds. Sizes are in bytes.
 type Varz struct {
 	ID                    string                 `json:"server_id"`
 	Name                  string                 `json:"server_name"`
@@ -37,7 +37,7 @@ type Varz struct {
 	HTTPPort              int                    `json:"http_port"`
 	HTTPBasePath          string                 `json:"http_base_path"`
 	HTTPSPort             int                    `json:"https_port"`
-	AuthTimeout           float64                `json:"auth_timeout"`
+	AuthTimeout           float64                `json:"auth_timeout"` // in seconds
 	MaxControlLine        int32                  `json:"max_control_line"`
 	MaxPayload            int                    `json:"max_payload"`
 	MaxPending            int64                  `json:"max_pending"`
@@ -46,20 +46,20 @@ type Varz struct {
 	LeafNode              LeafNodeOptsVarz       `json:"leaf"`
 	Websocket             WebsocketOptsVarz      `json:"websocket"`
 	JetStream             JetStreamVarz          `json:"jetstream"`
-	TLSTimeout            float64                `json:"tls_timeout"`
+	TLSTimeout            float64                `json:"tls_timeout"` // in seconds
 	WriteDeadline         time.Duration          `json:"write_deadline"`
 	Start                 time.Time              `json:"start"`
 	Now                   time.Time              `json:"now"`
 	Uptime                string                 `json:"uptime"`
-	Mem                   int64                  `json:"mem"`
+	Mem                   int64                  `json:"mem"` // resident memory
 	Cores                 int                    `json:"cores"`
 	MaxProcs              int                    `json:"gomaxprocs"`
 	MemLimit              int64                  `json:"gomemlimit,omitempty"`
-	CPU                   float64                `json:"cpu"`
+	CPU                   float64                `json:"cpu"` // CPU usage in percent
 	Connections           int                    `json:"connections"`
 	TotalConnections      uint64                 `json:"total_connections"`
 	Routes                int                    `json:"routes"`
-	Remotes               int                    `json:"remotes"`
+	Remotes               int                    `json:"remotes"` // number of servers that the routes lead to
 	Leafs                 int                    `json:"leafnodes"`
 	InMsgs                int64                  `json:"in_msgs"`
 	OutMsgs               int64                  `json:"out_msgs"`
@@ -71,7 +71,7 @@ type Varz struct {
 	OutClientBytes        int64                  `json:"out_client_bytes"`
 	SlowConsumers         int64                  `json:"slow_consumers"`
 	StaleConnections      int64                  `json:"stale_connections"`
-	StalledClients        int64                  `json:"stalled_clients"`
+	StalledClients        int64                  `json:"stalled_clients"` // how often a slow receiver stalled a publisher
 	Subscriptions         uint32                 `json:"subscriptions"`
 	HTTPReqStats          map[string]uint64      `json:"http_req_stats"`
 	ConfigLoadTime        time.Time              `json:"config_load_time"`
@@ -122,7 +122,7 @@ type DenyRules = monitor.DenyRules
 // WebsocketOptsVarz describes a server's WebSocket configuration.
 type WebsocketOptsVarz = monitor.WebsocketOptsVarz
 
-// JetStreamVarz is the JetStream section of Varz, empty without JetStream.
+// JetStreamVarz is the JetStream section of Varz. It is empty if JetStream is disabled.
 type JetStreamVarz struct {
 	Config *JetStreamConfig `json:"config,omitempty"`
 	Stats  *JetStreamStats  `json:"stats,omitempty"`
@@ -131,12 +131,12 @@ type JetStreamVarz struct {
 
 // JetStreamStats are the resources that the streams of a server or an account use.
 type JetStreamStats struct {
-	Memory         uint64            `json:"memory"`
-	Store          uint64            `json:"storage"`
+	Memory         uint64            `json:"memory"`  // bytes in memory streams
+	Store          uint64            `json:"storage"` // bytes in file streams
 	ReservedMemory uint64            `json:"reserved_memory"`
 	ReservedStore  uint64            `json:"reserved_storage"`
 	Accounts       int               `json:"accounts"`
-	HAAssets       int               `json:"ha_assets"`
+	HAAssets       int               `json:"ha_assets"` // number of Raft groups on the server
 	API            JetStreamAPIStats `json:"api"`
 }
 
@@ -147,18 +147,18 @@ type JetStreamAPIStats = api.Stats
 type MetaClusterInfo struct {
 	Name     string      `json:"name,omitempty"`
 	Leader   string      `json:"leader,omitempty"`
-	Peer     string      `json:"peer,omitempty"`
+	Peer     string      `json:"peer,omitempty"` // the leader's peer ID
 	Replicas []*PeerInfo `json:"replicas,omitempty"`
-	Size     int         `json:"cluster_size"`
-	Pending  int         `json:"pending"`
+	Size     int         `json:"cluster_size"` // number of servers in the group
+	Pending  int         `json:"pending"`      // number of queued JetStream API requests
 }
 
 // PeerInfo describes one member of a Raft group.
 type PeerInfo struct {
 	Name    string        `json:"name"`
-	Current bool          `json:"current"`
+	Current bool          `json:"current"` // the member is up to date
 	Offline bool          `json:"offline,omitempty"`
-	Active  time.Duration `json:"active"`
+	Active  time.Duration `json:"active"` // time since the member was last heard from
 	Lag     uint64        `json:"lag,omitempty"`
-	Peer    string        `json:"peer"`
+	Peer    string        `json:"peer"` // the server's peer ID
 }

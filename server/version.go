@@ -28,7 +28,7 @@ func Build() string {
 	return "unknown"
 }
 
-// moduleVersion returns the version of midge as a module, "" if it was built in a directory without version
+// moduleVersion returns the version of the midge module, or "" if midge was built in a directory without version
 // control.
 func moduleVersion(info *debug.BuildInfo) string {
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
@@ -53,8 +53,8 @@ func commit(info *debug.BuildInfo) string {
 	return ""
 }
 
-// revision returns the commit for the "Git:" line of the startup log, which nats-server also writes, or "not set" if
-// the commit is unknown.
+// revision returns the commit that midge was built from, or "not set" if it is unknown. It appears in the "Git:" line
+// of the startup log, as in nats-server.
 func revision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		if c := commit(info); c != "" {

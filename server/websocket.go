@@ -24,8 +24,8 @@ import (
 // webSocketHandshakeTimeout is the default timeout of the TLS handshake and of the WebSocket handshake.
 const webSocketHandshakeTimeout = 2 * time.Second
 
-// mqttPath is the prefix of the URL paths that MQTT clients request. Such clients are rejected, because they would
-// not understand the NATS INFO.
+// mqttPath is the prefix of the URL paths that MQTT clients request. Such clients are rejected, because they would not
+// understand the INFO line of the NATS protocol.
 const mqttPath = "/mqtt"
 
 // webSocketServer holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
@@ -88,8 +88,8 @@ func webSocketSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	return set
 }
 
-// webSocketRules returns the authentication rules for WebSocket clients. They are the rules for other clients, except that
-// the websocket block may define its own user or token, and its own no_auth_user.
+// webSocketRules returns the authentication rules for WebSocket clients. They are the same as for TCP clients, except
+// that the websocket block may define its own user or token, and its own no_auth_user.
 func webSocketRules(opts *Options, rules *auth.Rules) *auth.Rules {
 	o, own := &opts.Websocket, *rules
 	own.MapTLS = o.TLSBlock != nil && o.TLSBlock.Map
@@ -181,14 +181,15 @@ func webSocketScheme(opts *Options) string {
 	return "wss"
 }
 
-// serveWebSocket does the handshake on a socket, and then serves the client or leafnode.
+// serveWebSocket performs the WebSocket handshake on a newly accepted connection, and then serves the client or
+// leafnode.
 func (s *Server) serveWebSocket(nc net.Conn) {
 	shaken := make(chan struct{})
 	s.goroutines.Go("websocket handshake", func() {
 		select {
 		case <-shaken:
-		// Abort the handshake on shutdown, so that it does not delay stopping the server.
 		case <-s.stopping:
+			// Abort the handshake, so that it does not delay the shutdown.
 			s.closeSocket(nc)
 		}
 	})
@@ -220,7 +221,8 @@ func (s *Server) closeSocket(nc net.Conn) {
 	}
 }
 
-// fillWebSocketInfo is fillFullInfo for WebSocket clients: the connect URLs are those of the cluster's WebSocket listeners.
+// fillWebSocketInfo fills in the INFO for a WebSocket client. It is like fillFullInfo, but the connect URLs are those
+// of the cluster's WebSocket listeners.
 func (s *Server) fillWebSocketInfo(info *protocol.Info) {
 	s.fillFullInfo(info)
 	if s.routes != nil {
@@ -228,7 +230,7 @@ func (s *Server) fillWebSocketInfo(info *protocol.Info) {
 	}
 }
 
-// webSocketAddrs returns the addresses of this server for WebSocket clients.
+// webSocketAddrs returns the addresses at which WebSocket clients can reach this server.
 func (s *Server) webSocketAddrs() []string {
 	if s.webSocket == nil {
 		return nil
@@ -276,7 +278,7 @@ func (s *Server) clusterWebSocketAddrs() []string {
 	return list
 }
 
-// sendInfoToClients sends the new INFO to all clients.
+// sendInfoToClients sends an updated INFO to all TCP and WebSocket clients.
 func (s *Server) sendInfoToClients() {
 	s.clients.SendInfo()
 	if s.webSocket != nil {

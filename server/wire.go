@@ -81,21 +81,21 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 // observers is a core.Events that forwards each connection event to every element, in order.
 type observers []core.Events
 
-// Opened notifies all observers.
+// Opened implements core.Events.
 func (l observers) Opened(c *core.Conn) {
 	for _, o := range l {
 		o.Opened(c)
 	}
 }
 
-// LeftAccount notifies all observers.
+// LeftAccount implements core.Events.
 func (l observers) LeftAccount(acc *core.Account) {
 	for _, o := range l {
 		o.LeftAccount(acc)
 	}
 }
 
-// Closed notifies all observers.
+// Closed implements core.Events.
 func (l observers) Closed(c *core.Conn, reason protocol.CloseReason) {
 	for _, o := range l {
 		o.Closed(c, reason)
@@ -110,8 +110,7 @@ func (s *Server) systemAccount() *core.Account {
 	return s.system.Account()
 }
 
-// describeServer returns the description of this server that is included in the traces and events that it publishes.
-// [T-21]
+// describeServer returns the description of this server that appears in its trace messages and system events. [T-21]
 func (s *Server) describeServer(opts *Options) *trace.Server {
 	return &trace.Server{
 		Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.leafCluster(opts),

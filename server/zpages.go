@@ -15,10 +15,12 @@ import (
 //   - Varz and AccountInfo contain decoded JWT claims, whereas the pages embed the JWT's raw JSON.
 //   - Routez and RouteInfo use the SubjectPermission type of the options, not that of the protocol.
 //   - The JetStream types have different field names from those in jetstream/api, and both APIs are stable.
-//   - ConnzOptions has typed constants. RoutezOptions and LeafzOptions share one internal type.
+//   - ConnzOptions uses named types for its enumerated fields.
+//   - RoutezOptions and LeafzOptions share one internal type.
 
-// convertViaJSON makes a deep copy of a value by encoding it as JSON and decoding it as a To. Every page must be copied
-// before it is returned to the caller, because pages point into the options and state of the running server.
+// convertViaJSON makes a deep copy of a value by encoding it as JSON and decoding the JSON into the type To. Every
+// monitoring page must be copied before it is returned to the caller, because pages point into the options and state of
+// the running server.
 func convertViaJSON[To any](from any) (*To, error) {
 	text, err := json.Marshal(from)
 	if err != nil {
@@ -31,9 +33,9 @@ func convertViaJSON[To any](from any) (*To, error) {
 	return to, nil
 }
 
-// queryPage converts o to the internal options type Internal, calls page, and converts the result to the public type
-// Result. o may be nil.
-func queryPage[Result, Options, Internal, Page any](o *Options, page func(Internal) (Page, error)) (*Result, error) {
+// queryPage returns a monitoring page as the public type Result. It converts the options o, which may be nil, to the
+// type Internal and passes them to the generate function.
+func queryPage[Result, Options, Internal, Page any](o *Options, generate func(Internal) (Page, error)) (*Result, error) {
 	internal := new(Internal)
 	if o != nil {
 		var err error
@@ -41,7 +43,7 @@ func queryPage[Result, Options, Internal, Page any](o *Options, page func(Intern
 			return nil, err
 		}
 	}
-	p, err := page(*internal)
+	p, err := generate(*internal)
 	if err != nil {
 		return nil, err
 	}
@@ -57,10 +59,10 @@ func (s *Server) Varz(*VarzOptions) (*Varz, error) { return convertViaJSON[Varz]
 // Connz lists client connections.
 func (s *Server) Connz(o *ConnzOptions) (*Connz, error) { return queryPage[Connz](o, s.monitor.Connz) }
 
-// errNotLeader is returned for LeaderOnly if this server is not the leader.
+// errNotLeader is returned by Jsz if the LeaderOnly option is set and this server is not the meta leader.
 var errNotLeader = errors.New("this server does not lead")
 
-// Jsz describes the streams.
+// Jsz returns the /jsz page: the JetStream usage and, if requested, details of accounts, streams and consumers.
 func (s *Server) Jsz(o *JSzOptions) (*JSInfo, error) {
 	if o != nil && o.LeaderOnly && !s.JetStreamIsLeader() {
 		return nil, errNotLeader

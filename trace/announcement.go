@@ -9,19 +9,19 @@ import (
 // downstream. Servers that do not export pass it on. [O-15]
 const ParentHeader = "Midge-Trace-Parent"
 
-// Origin is the position of the server that a client published to. The position of every other server is the
-// hop id under which it received the message.
+// Origin is the position of the server that the client published to. A position identifies a server on the message's
+// path; for every other server, it is the hop id under which that server received the message.
 const Origin = "0"
 
-// Limits on a hop id that is accepted as a position. Servers issue far shorter hop ids, so longer ones need not be
-// kept.
+// The limits on a valid hop id: how many dot-separated numbers it may have, and how many digits each number may have.
+// Real hop ids are far shorter.
 const (
 	maxHopNumbers = 64
 	maxHopDigits  = 9
 )
 
-// IsPosition reports whether a hop id is the position of a server in the tree: 1 to 64
-// numbers of at most 9 digits, without leading zeros.
+// IsPosition reports whether hop is a well-formed hop id, and so can be a server's position on the message's path. It
+// must consist of 1 to 64 dot-separated numbers, each with at most 9 digits and no leading zero.
 func IsPosition(hop string) bool {
 	numbers, digits := 1, 0
 	for i := range len(hop) {
@@ -48,7 +48,7 @@ type Announcement struct {
 	Position string
 }
 
-// Append appends the value of the header.
+// Append appends the announcement to dst, formatted as the value of a [ParentHeader].
 func (a *Announcement) Append(dst []byte) []byte {
 	dst = hex.AppendEncode(dst, a.TraceID[:])
 	dst = hex.AppendEncode(append(dst, '-'), a.SpanID[:])
@@ -56,13 +56,13 @@ func (a *Announcement) Append(dst []byte) []byte {
 	return append(append(dst, '-'), a.Position...)
 }
 
-// String returns the value of the header.
+// String returns the announcement, formatted as the value of a [ParentHeader].
 func (a *Announcement) String() string { return string(a.Append(nil)) }
 
 // ParseAnnouncement parses the value of a [ParentHeader]. Use [Announcement.Leads] to check that the announcement
 // belongs to the message that carries it.
 func ParseAnnouncement(value string) (a Announcement, ok bool) {
-	// 4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01-1.2
+	// Example: 4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01-1.2
 	const size = 53
 	if len(value) <= size || value[32] != '-' || value[49] != '-' || value[size-1] != '-' {
 		return Announcement{}, false
@@ -87,8 +87,8 @@ func (a *Announcement) Leads(position string) bool {
 	return ok && strings.HasPrefix(rest, ".")
 }
 
-// Position returns the position of the server that sent the trace message. It is [Origin] if the client
-// published there, or if the message had no hop id.
+// Position returns the position of the server that sent the trace message. It is [Origin] if the client published to
+// that server, or if the message had no hop id.
 func (m *Message) Position() string {
 	if hop := m.Hop(); IsPosition(hop) {
 		return hop

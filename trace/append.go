@@ -35,7 +35,7 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 	return append(dst, '}')
 }
 
-// appendRequest appends the members of the request object. [T-20]
+// appendRequest appends the members of the JSON object "request", which describes the traced message. [T-20]
 func (r *Recorder) appendRequest(dst []byte) []byte {
 	start := len(dst)
 	dst = appendHeader(dst, r.headers.block)
@@ -149,7 +149,7 @@ func appendEgress(dst []byte, e *event, start time.Time) []byte {
 	return appendOptional(dst, `,"error":`, e.errorText)
 }
 
-// appendConn appends the connection of an ingress or egress.
+// appendConn appends the JSON members that identify the connection of an ingress or egress event.
 func appendConn(dst []byte, e *event) []byte {
 	dst = strconv.AppendInt(append(dst, `,"kind":`...), int64(e.conn), 10)
 	dst = strconv.AppendUint(append(dst, `,"cid":`...), e.cid, 10)

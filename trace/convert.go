@@ -43,7 +43,7 @@ func (h *Headers) toMap() map[string][]string {
 	}
 }
 
-// eventTypes are the names of the types of events.
+// eventTypes maps each internal event type to the exported EventType.
 var eventTypes = [...]EventType{
 	ingressEvent: InType, mappingEvent: MappingType, streamExportEvent: StreamExportType,
 	serviceImportEvent: ServiceImportType, jetStreamEvent: JetStreamType, egressEvent: EgressType,
@@ -68,7 +68,7 @@ func (e *event) toEvent(start time.Time) Event {
 	return read
 }
 
-// Memory returns about how many bytes the recorder holds.
+// Memory returns the approximate number of bytes of memory that the recorder uses.
 func (r *Recorder) Memory() int {
 	const recorderBytes, eventBytes = 512, 256
 	return recorderBytes + len(r.headers.block) + len(r.ingress.Subject) + len(r.events)*eventBytes

@@ -60,13 +60,14 @@ func TooLargeToParse(n int) bool { return n > maxMessageBytes }
 
 // The ranks of events. When a trace message is truncated, events with a lower rank are kept first.
 const (
-	rankRequired = iota // the ingress, and egresses to links
-	rankPath            // mappings, service imports and streams
-	rankFailed          // deliveries to clients that failed
-	rankDelivered
+	rankRequired  = iota // the ingress, and egresses to links
+	rankPath             // mappings, service imports and streams
+	rankFailed           // failed deliveries to clients
+	rankDelivered        // successful deliveries to clients
 )
 
-// rank returns the rank of event i. A stream export has the same rank as the egress that follows it.
+// rank returns the rank of event i. A stream export that is followed by an egress to a client has the rank of that
+// egress.
 func (r *Recorder) rank(i int) int {
 	e := &r.events[i]
 	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].conn.isLink() {
@@ -83,9 +84,9 @@ func (r *Recorder) rank(i int) int {
 	return rankPath
 }
 
-// truncateHeader returns a shortened header block. It always keeps the first value of each header that is needed to link
-// the trace, and keeps other headers as long as their JSON fits into the given number of bytes. The result omitted is
-// the number of headers that were dropped.
+// truncateHeader returns a shortened header block. It always keeps the first value of each header that is needed to
+// assemble the trace tree, and keeps other headers as long as their JSON fits into the given number of bytes. The
+// second result is the number of headers that were dropped.
 func truncateHeader(block string, space int) (cut string, omitted int) {
 	needed := []string{DestHeader, OnlyHeader, HopHeader, TraceparentHeader}
 	var b strings.Builder

@@ -51,19 +51,19 @@ var (
 	}}
 )
 
-// compressSnappy compresses in the framing format, which both snappy and s2 readers take.
+// compressSnappy compresses payload in the Snappy framing format, which both snappy and s2 readers accept.
 func compressSnappy(payload []byte) []byte { return compressWithPool(&snappyWriters, payload) }
 
 func compressGzip(payload []byte) []byte { return compressWithPool(&gzipWriters, payload) }
 
-// compressor is a writer that can be reused.
+// compressor is a compressing writer that can be reset for reuse.
 type compressor interface {
 	io.WriteCloser
 	Reset(w io.Writer)
 }
 
-// compressWithPool compresses payload with a writer from the given pool. The errors cannot occur, because the output is a
-// bytes.Buffer.
+// compressWithPool compresses payload with a writer from the given pool. Write and Close cannot fail here, because the
+// output goes to a bytes.Buffer.
 func compressWithPool(writers *sync.Pool, payload []byte) []byte {
 	w := writers.Get().(compressor)
 	defer writers.Put(w)

@@ -2,8 +2,8 @@ package trace
 
 import "unicode/utf8"
 
-// appendString appends s as a JSON string exactly as encoding/json does with its HTML escapes, which is what
-// nats-server sends: < > & and the line separators escaped, invalid UTF-8 as \ufffd. [trace.md 3]
+// appendString appends s as a JSON string exactly as encoding/json does, so that the output matches that of
+// nats-server. It escapes <, >, &, U+2028 and U+2029, and replaces invalid UTF-8 with \ufffd. [trace.md 3]
 func appendString(dst []byte, s string) []byte {
 	const hex = "0123456789abcdef"
 	dst = append(dst, '"')
@@ -59,7 +59,7 @@ var needsNoEscape = func() (t [256]bool) {
 	return t
 }()
 
-// appendOptional appends label and value, or nothing if the value is empty.
+// appendOptional appends label, followed by s as a JSON string. It appends nothing if s is empty.
 func appendOptional(dst []byte, label, s string) []byte {
 	if s == "" {
 		return dst
@@ -67,7 +67,7 @@ func appendOptional(dst []byte, label, s string) []byte {
 	return appendString(append(dst, label...), s)
 }
 
-// appendKey appends the key of the member at index i of an object.
+// appendKey appends the key of the i-th member of a JSON object, with a leading comma unless i is 0.
 func appendKey(dst []byte, i int, key string) []byte {
 	if i > 0 {
 		dst = append(dst, ',')

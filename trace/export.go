@@ -15,14 +15,14 @@ type Export struct {
 	// is zero if the trace begins on this server. [O-17]
 	Parent SpanID
 
-	// Position is this server's position on the message's path.
+	// Position is this server's position on the message's path: its hop id, or [Origin].
 	Position string
 
 	// Streams holds the span ids of the streams that received the message, in the order of their events.
 	Streams []SpanID
 }
 
-// NewSpanID returns a random id, which is not zero.
+// NewSpanID returns a random nonzero span id.
 func NewSpanID() (id SpanID) {
 	for id == (SpanID{}) {
 		fillRandom(id[:])
@@ -30,7 +30,7 @@ func NewSpanID() (id SpanID) {
 	return id
 }
 
-// NewTraceID returns a random id, which is not zero.
+// NewTraceID returns a random nonzero trace id.
 func NewTraceID() (id TraceID) {
 	for id == (TraceID{}) {
 		fillRandom(id[:])
@@ -54,9 +54,9 @@ func (e *Export) Announcement() string {
 	return a.String()
 }
 
-// NewExport chooses the span id and parent for exporting the message with these headers. The result ok is false if
-// the message has no sampled trace context. The result announced reports whether an upstream server announced its own
-// span, and thus has already admitted the message for export.
+// NewExport chooses the span id and parent for exporting the message with these headers. The ok result is false if the
+// message has no sampled trace context. The announced result is true if an upstream server sent a valid [ParentHeader],
+// which means that it has already admitted the message for export.
 //
 // fromLink must be false for a message from a client, so that its announcement and hop id are ignored. If adhoc is
 // true, a message without any trace context starts a new trace. [O-1] [O-5] [O-16]
@@ -100,10 +100,10 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 // adhocFlags are the W3C trace flags of a trace that a server starts itself: "sampled" and "random trace id".
 const adhocFlags = 3
 
-// SetExport makes this server export spans of the message. The recorder keeps e.
+// SetExport marks the message for export as OpenTelemetry spans. The recorder keeps a reference to e.
 func (r *Recorder) SetExport(e *Export) { r.export = e }
 
-// Export returns what SetExport set, nil if this server makes no spans of the message.
+// Export returns the value passed to SetExport, or nil if this server exports no spans for the message.
 func (r *Recorder) Export() *Export { return r.export }
 
 // appendSpan appends the JSON member "span", which identifies the server's own span. [O-22]

@@ -29,7 +29,7 @@ type Life struct {
 	Seq     uint64
 
 	// Consumer is the consumer's name, and Deliveries is the delivery count so far. Both are zero if no consumer is
-	// involved. Acknowledged is set if the consumer expects an acknowledgement.
+	// involved. Acknowledged is set if the consumer expects an acknowledgement; it does not mean that one has arrived.
 	Consumer     string
 	Deliveries   uint64
 	Acknowledged bool

@@ -17,21 +17,22 @@ type Message struct {
 	Server  ServerInfo `json:"server"`
 	Request Request    `json:"request"`
 
-	// Hops is how many hop ids the server issued. [T-30]
+	// Hops is the number of hop ids that the server issued, one for each attempt to forward the message to another
+	// server. [T-30]
 	Hops   int     `json:"hops"`
 	Events []Event `json:"events"`
 
-	// OmittedEvents and OmittedHeaders count what the server left out of Events and of the request's
-	// headers to keep the message within max_payload. [T-59]
+	// OmittedEvents and OmittedHeaders are the numbers of events and request headers that the server dropped to keep
+	// the trace message within max_payload. [T-59]
 	OmittedEvents  int `json:"omitted_events,omitempty"`
 	OmittedHeaders int `json:"omitted_headers,omitempty"`
 
-	// Span is the server's own span if it exports its spans itself, as
-	// "trace id-span id-flags". [O-22]
+	// Span identifies the server's OpenTelemetry span, in the form "<trace id>-<span id>-<flags>". It is empty unless
+	// the server exports spans itself. [O-22]
 	Span string `json:"span"`
 }
 
-// ServerInfo is the server that published the trace message.
+// ServerInfo describes the server that published the trace message.
 type ServerInfo struct {
 	Name         string            `json:"name"`
 	Host         string            `json:"host"`
@@ -48,11 +49,11 @@ type ServerInfo struct {
 	Time         time.Time         `json:"time"`
 }
 
-// Request is the traced message as this server received it.
+// Request describes the traced message as the server received it.
 type Request struct {
 	Header map[string][]string `json:"header"`
 
-	// Size is header block and payload together, in bytes.
+	// Size is the total size of the header block and the payload, in bytes.
 	Size int `json:"msgsize"`
 }
 
@@ -75,7 +76,7 @@ type Event struct {
 	Type EventType `json:"type"`
 	Time time.Time `json:"ts"`
 
-	// Kind, CID and Name are the connection of an ingress or egress.
+	// Kind, CID and Name identify the connection of an ingress or egress.
 	Kind Kind   `json:"kind"`
 	CID  uint64 `json:"cid"`
 	Name string `json:"name"`
@@ -105,15 +106,14 @@ type Event struct {
 // from an attacker could expand to gigabytes.
 const maxMessageBytes = 16 << 20
 
-// Parse reads a trace message. contentEncoding is the value of the
-// Content-Encoding header, empty if there was none. The bytes may come from
-// anyone; a message is returned only if it starts with an ingress. [T-18]
+// Parse reads a trace message. contentEncoding is the value of the Content-Encoding header, or "" if there was none.
+// The body may be untrusted input. Parse returns an error unless the first event is an ingress. [T-18]
 func Parse(body []byte, contentEncoding string) (*Message, error) {
 	return ParseLimited(body, contentEncoding, maxMessageBytes)
 }
 
-// ParseLimited is like [Parse] for a message of at most limit bytes after decompression. The result
-// takes no more than about ten times that in memory.
+// ParseLimited is like [Parse], but rejects a message that is larger than limit bytes after decompression. The parsed
+// message uses at most about 10*limit bytes of memory.
 func ParseLimited(body []byte, contentEncoding string, limit int) (*Message, error) {
 	body, err := decompress(body, contentEncoding, limit)
 	if err != nil {
@@ -166,7 +166,7 @@ func decompress(body []byte, contentEncoding string, limit int) ([]byte, error) 
 	return out, nil
 }
 
-// Ingress returns the first event: where the message came from.
+// Ingress returns the first event, which records where the traced message came from.
 func (m *Message) Ingress() *Event { return &m.Events[0] }
 
 // Hop returns the hop id under which the server received the message. It returns "" for the server that the client

@@ -2,8 +2,8 @@ package trace
 
 import "strconv"
 
-// Level is the protocol level from which a server understands tracing. It is announced as "proto" in the INFO
-// of server links, and as "protocol" in the CONNECT of a leafnode. A missing field is level 0. [T-34]
+// Level is the lowest protocol level that supports tracing. A server announces its level as "proto" in the INFO of
+// server links, and as "protocol" in the CONNECT of a leafnode. A missing field is level 0. [T-34]
 const Level = 3
 
 // Header names. Matching is case-sensitive, except for traceparent. [T-2]
@@ -19,13 +19,12 @@ const (
 // ContentEncodingHeader is the only header a trace message ever has. [T-35]
 const ContentEncodingHeader = "Content-Encoding"
 
-// RoomHeader asks midge's streams, by any value, to also check whether a trace-only message would fit within
-// their limits. nats-server does not report that.
+// RoomHeader asks a stream to check whether a trace-only message would fit within the stream's limits. The header's
+// value is ignored. It is a midge extension: nats-server does not report the result of such a check.
 const RoomHeader = "Midge-Trace-Room"
 
-// DestDisabled as the value of [DestHeader] switches tracing off for this
-// message whatever its other headers say. It holds a space so that it can
-// never be a valid subject. [T-5]
+// DestDisabled is a value of [DestHeader] that disables tracing for a message, regardless of its other headers. The
+// value contains a space, so it is never a valid subject. [T-5]
 const DestDisabled = "trace disabled"
 
 // Error texts of an egress event that did not deliver the message, or delivered it with a warning. Receivers compare
@@ -97,7 +96,7 @@ func LogPublishViolation(dest string) string {
 // routes, gateways and leafnodes occur in events. [trace.md 5]
 type Kind int
 
-// The kinds, in wire order.
+// The kinds of connection. Their numeric values appear in trace messages, so the order must not change.
 const (
 	Client Kind = iota
 	Route

@@ -1,6 +1,6 @@
 package trace
 
-// Hot path for messages that are traced.
+// This file is on the hot path of traced messages.
 
 import (
 	"strconv"
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Ingress is where a message came from.
+// Ingress describes how a message arrived at this server.
 type Ingress struct {
 	// Kind and CID are those of the ingress connection.
 	Kind Kind
@@ -21,7 +21,7 @@ type Ingress struct {
 	// Account is the account on this server that processes the message.
 	Account string
 
-	// Subject is as received, before any mapping.
+	// Subject is the message's subject as received, before any mapping.
 	Subject string
 }
 
@@ -35,21 +35,21 @@ type Egress struct {
 	CID  uint64
 	Name string
 
-	// Hop is the id from NextHop that the forwarded copy carries. [T-28]
+	// Hop is the hop id of the forwarded message, as returned by NextHop. [T-28]
 	Hop string
 
-	// Account is the target's account.
+	// Account is the account of the receiving connection.
 	Account string
 
 	// Subscription is the subject of the matching subscription; for a stream import, it is the subject in the
 	// exporting account. Queue is the subscription's queue group.
 	Subscription, Queue string
 
-	// Error is why it was not delivered, or a warning. [T-31]
+	// Error is the reason why the message was not delivered, or a warning about a delivered message. [T-31]
 	Error string
 }
 
-// eventType is the type of an event, which decides the fields that are used.
+// eventType is the type of a recorded event. It determines which fields of the event struct are used.
 type eventType uint8
 
 const (
@@ -77,15 +77,15 @@ type event struct {
 
 // Recorder collects the events of one message on one server. [T-17]
 //
-// It is not safe for concurrent use, except for Hold, Release and the events that JetStream returns.
+// It is not safe for concurrent use, except for Hold, Release and the methods of [JetStreamEvent].
 type Recorder struct {
 	headers Headers
 	ingress Ingress
-	size    int
-	start   time.Time
-	hops    int
+	size    int       // size of the traced message in bytes
+	start   time.Time // time of the ingress
+	hops    int       // number of hop ids issued by NextHop
 	events  []event
-	export  *Export // nil unless this server makes spans of the message
+	export  *Export // nil unless this server exports spans for the message
 	refs    atomic.Int32
 }
 
@@ -96,15 +96,15 @@ var recorderPool = sync.Pool{New: func() any { return &Recorder{events: make([]e
 // with a huge fan-out from pinning memory.
 const maxPooledEvents = 256
 
-// NewRecorder starts the trace of a message with its ingress event, holding
-// one reference for the caller. msgSize is the total size of header block and
-// payload in bytes, as received. now must hold a monotonic reading, as
-// time.Now returns it: the times of later events are measured from it. [T-18]
+// NewRecorder starts the trace of a message and records its ingress event. The caller holds the only reference to the
+// recorder. msgSize is the total size of header block and payload in bytes, as received. The now argument must have a
+// monotonic clock reading, as the result of time.Now does, because the times of later events are measured from it.
+// [T-18]
 func NewRecorder(h Headers, in Ingress, msgSize int, now time.Time) *Recorder {
 	r := recorderPool.Get().(*Recorder)
 	r.headers, r.ingress, r.size, r.start = h, in, msgSize, now
 	if in.Kind == Client {
-		r.headers.Hop = "" // [T-29]
+		r.headers.Hop = "" // ignore a hop id that a client sent [T-29]
 	}
 	r.refs.Store(1)
 	r.events = append(r.events, event{
@@ -130,28 +130,28 @@ func (r *Recorder) Account() string { return r.ingress.Account }
 // Fail records that the message was refused on ingress. [T-22]
 func (r *Recorder) Fail(text string) { r.events[0].errorText = text }
 
-// Mapping records that an account mapping rewrote the subject of a message from a client or leafnode. The parameter
-// to is the new subject. [T-24]
+// Mapping records that an account mapping rewrote the subject of a message from a client or leafnode. The "to" argument
+// is the new subject. [T-24]
 func (r *Recorder) Mapping(to string) {
 	r.addEvent(event{typ: mappingEvent, to: to})
 }
 
-// StreamExport records that the message crosses into the account of an importing subscriber. The parameter to is the
+// StreamExport records that the message crosses into the account of an importing subscriber. The "to" argument is the
 // subject in that account. The event must precede the egress of that subscription. [T-49]
 func (r *Recorder) StreamExport(account, to string) {
 	r.addEvent(event{typ: streamExportEvent, account: account, to: to})
 }
 
-// ServiceImport records that the message crosses into the account that owns the service. The parameter from is the
-// subject before the crossing. The parameter to is the subject after the import's transform and the owning account's
+// ServiceImport records that the message crosses into the account that owns the service. The "from" argument is the
+// subject before the crossing. The "to" argument is the subject after the import's transform and the owning account's
 // mappings. [T-47]
 func (r *Recorder) ServiceImport(account, from, to string) {
 	r.addEvent(event{typ: serviceImportEvent, account: account, from: from, to: to})
 }
 
-// JetStream records that a stream received the message. The event takes its place in the list immediately, and the
-// stream calls Complete on it after deciding whether to store the message. That call may come from another goroutine,
-// provided that goroutine holds a reference to the recorder. [T-39]
+// JetStream records that a stream received the message. The event is appended immediately, and the stream calls its
+// Complete method after deciding whether to store the message. That call may come from another goroutine, provided that
+// goroutine holds a reference to the recorder. [T-39]
 func (r *Recorder) JetStream(stream string) *JetStreamEvent {
 	e := &JetStreamEvent{start: r.start}
 	if r.export != nil {
@@ -210,12 +210,12 @@ func (r *Recorder) addEvent(e event) {
 	r.events = append(r.events, e)
 }
 
-// Hold adds a reference to the recorder for work that finishes later than the caller. The caller must already hold a
-// reference. Each Hold must be matched by one Release. [T-39]
+// Hold adds a reference to the recorder on behalf of asynchronous work, such as storing the message in a stream. The
+// caller must already hold a reference. Each Hold must be matched by one Release. [T-39]
 func (r *Recorder) Hold() { r.refs.Add(1) }
 
-// Release drops one reference. It reports whether it was the last one: then the caller
-// publishes the trace message.
+// Release drops one reference and reports whether that was the last reference. If so, the caller must publish the trace
+// message.
 func (r *Recorder) Release() bool { return r.refs.Add(-1) == 0 }
 
 // Free returns the recorder to the pool for reuse, after its trace message was written. Calling Free is
@@ -246,26 +246,27 @@ type Outcome struct {
 	// refused the message.
 	Subject string
 
-	// NoInterest is set for an interest stream without matching consumer,
-	// which would not store the message. [T-42]
+	// NoInterest is set if the stream has interest retention and no consumer matches the message, so that the stream
+	// would not store it. [T-42]
 	NoInterest bool
 
 	// Error is why the message was refused. [T-41]
 	Error string
 }
 
+// timedOutcome is an Outcome with the time at which the stream decided it.
 type timedOutcome struct {
 	Outcome
 	sinceIngress time.Duration
 }
 
 // result returns the stream's decision and its time. If the stream has not decided yet, it returns an empty outcome
-// with the time given in after.
-func (e *JetStreamEvent) result(after time.Duration) timedOutcome {
+// with defaultTime as its time.
+func (e *JetStreamEvent) result(defaultTime time.Duration) timedOutcome {
 	if o := e.outcome.Load(); o != nil {
 		return *o
 	}
-	return timedOutcome{sinceIngress: after}
+	return timedOutcome{sinceIngress: defaultTime}
 }
 
 // Complete records the stream's decision. If it is called more than once, the last call wins.

@@ -2,32 +2,35 @@ package trace
 
 import "sync"
 
-// maxReturns is the maximum number of hop ids that one Returns tracks. Beyond it, the response mapping stays until
-// its timer expires, as it does when a trace message never arrives.
+// maxReturns is the maximum number of hop ids that one Returns tracks. If there are more, the response mapping is
+// removed only by its timer, as it is when a trace message never arrives.
 const maxReturns = 1 << 14
 
 // Returns tracks the trace messages that are expected back after a traced message has crossed into another account.
-// They return through a response mapping, which can be removed once all have arrived. [T-46] [trace.md 9.2]
+// They reach the original account through a response mapping, like the responses to a service import. The mapping can
+// be removed once all of them have arrived. [T-46] [trace.md 9.2]
 //
-// One trace message is expected for every hop id that this server or a returned trace message announces. Failed
-// egresses are the exception, because they produce no trace message. Trace messages may arrive in any order.
+// One trace message is expected for every hop id that this server issues or that appears in an egress of a returned
+// trace message. Failed egresses are the exception, because they produce no trace message. Trace messages may arrive in
+// any order.
 //
 // Returns is safe for concurrent use. The returned messages are not trusted: a forged message can at worst end the
 // wait early, or leave the removal to the mapping's timer.
 type Returns struct {
 	// Guarded by mu.
 	mu          sync.Mutex
-	state       map[string]hopState
-	outstanding int // number of hop ids announced but not yet seen
-	sealed      bool
-	overflowed  bool // more than maxReturns hop ids occurred, so tracking was abandoned
+	state       map[string]hopState // by hop id
+	outstanding int                 // number of expected trace messages that have not arrived
+	sealed      bool                // Seal was called
+	overflowed  bool                // more than maxReturns hop ids occurred, so tracking was abandoned
 }
 
+// hopState is a set of flags that record what is known about one hop id.
 type hopState uint8
 
 const (
-	hopAnnounced hopState = 1 << iota
-	hopSeen
+	hopAnnounced hopState = 1 << iota // a trace message is expected for the hop id
+	hopSeen                           // the trace message has arrived
 )
 
 // NewReturns returns an unsealed Returns that expects no trace messages yet.
@@ -78,7 +81,7 @@ func (r *Returns) Returned(body []byte) bool {
 
 func (r *Returns) complete() bool { return r.sealed && r.outstanding == 0 && !r.overflowed }
 
-// mark records that a hop id was announced or seen, and updates the count of ids that are announced but not yet seen.
+// mark sets a flag in the state of a hop id, and updates the number of outstanding trace messages.
 func (r *Returns) mark(hop string, as hopState) {
 	was, known := r.state[hop]
 	if !known && len(r.state) >= maxReturns {

@@ -40,11 +40,11 @@ func hexDigit(c byte) (byte, bool) {
 }
 
 // Sampled decides whether to trace a message for which only a traceparent header requests tracing. sampling is the
-// account's sampling percentage. Values of 0 or less and of 100 or more mean always, and draw is then not called.
-// draw must return a uniformly distributed number from 0 to 99.
+// account's sampling percentage. Values of 0 or less and of 100 or more mean that every message is traced, and the draw
+// function is then not called. Otherwise draw must return a uniformly distributed number from 0 to 99.
 //
-// A message is traced if draw() < sampling, so the rate is exactly the percentage. nats-server traces one percent
-// more; the specification allows either. [trace.md 2.5] [T-11]
+// A message is traced if draw() < sampling, so the rate is exactly the percentage. In nats-server the rate is one
+// percentage point higher; the specification allows either. [trace.md 2.5] [T-11]
 func Sampled(sampling int, draw func() int) bool {
 	if sampling <= 0 || sampling >= 100 {
 		return true

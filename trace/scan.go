@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// headerLine starts every header block that can activate tracing; a status
-// block ("NATS/1.0 503\r\n") never does. [T-3]
+// headerLine is the first line of every header block that can activate tracing. A block with a status, such as
+// "NATS/1.0 503\r\n", never activates tracing. [T-3]
 const headerLine = "NATS/1.0\r\n"
 
-// Headers is what the header block of one message says about tracing. It owns
-// its memory: nothing in it refers to the buffer it was scanned from.
+// Headers holds the values of the headers that control the tracing of one message. It shares no memory with the buffer
+// that was passed to Scan.
 type Headers struct {
 	// Dest is the subject on which the sender wants the trace message to be published. It is empty if External is
 	// set. It has not been validated.
 	Dest string
 
-	// Hop is the id the sending server gave this copy. It means nothing on
-	// client ingress, where it must be ignored. [T-29]
+	// Hop is the hop id that the sending server assigned to the message. It must be ignored if the message came from a
+	// client. [T-29]
 	Hop string
 
 	// OriginAccount is the value of the [OriginAccountHeader]. If it is not empty, the message is not traced. [T-16]
@@ -29,15 +29,14 @@ type Headers struct {
 	// AcceptEncoding chooses the compression of the trace message. [T-36]
 	AcceptEncoding string
 
-	// Only is set if the message is to be traced but not delivered. Always false if
-	// External. [T-7]
+	// Only is set if the message is to be traced but not delivered. It is always false if External is set. [T-7]
 	Only bool
 
 	// Room is set if streams should check that the message fits within their limits; see [RoomHeader].
 	Room bool
 
-	// External is set if only a sampled traceparent asks for tracing: the destination
-	// is the one configured for the account. [T-6]
+	// External is set if tracing is requested by a sampled traceparent header and there is no [DestHeader]. The trace
+	// message then goes to the account's configured destination. [T-6]
 	External bool
 
 	// block is the raw header block, from which the trace message's request.header is written.
@@ -51,8 +50,8 @@ func Wanted(hdr []byte, external bool) bool {
 	if !external {
 		return mentionsDest(hdr)
 	}
-	// A header name ends at a colon, so both header names can be found by looking backwards from each colon. That
-	// takes a single pass, and the block need not be converted to lower case.
+	// A header name ends at a colon, so Nats-Trace-Dest and traceparent can both be found by looking backwards from
+	// each colon. That takes a single pass, and the block need not be converted to lower case.
 	for at := 0; ; at++ {
 		i := bytes.IndexByte(hdr[at:], ':')
 		if i < 0 {
@@ -94,9 +93,9 @@ func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 var crlfBytes = []byte("\r\n")
 
-// mentionsDest reports whether hdr contains "Trace-Dest". It searches for the T, which is rarer in header blocks than
-// the N of "Nats-", and is therefore several times faster than bytes.Contains. Scan checks the rest of the header
-// name.
+// mentionsDest reports whether hdr contains "Trace-Dest". It is several times faster than bytes.Contains with the full
+// name, because it searches for the T, which is rarer in header blocks than the N of "Nats-". Scan checks the rest of
+// the header name.
 func mentionsDest(hdr []byte) bool {
 	const afterT = "race-Dest"
 	for at := len(headerLine); at < len(hdr); at++ {
@@ -131,7 +130,7 @@ func isTraceparent(name []byte) bool {
 	return first|small == traceparentFirst && last|small == traceparentLast
 }
 
-// The first and the last eight letters of traceparent.
+// The first eight and the last eight letters of "traceparent", as 64-bit words for isTraceparent.
 var (
 	traceparentFirst = binary.LittleEndian.Uint64([]byte(TraceparentHeader))
 	traceparentLast  = binary.LittleEndian.Uint64([]byte(TraceparentHeader[len(TraceparentHeader)-8:]))
@@ -169,8 +168,8 @@ func (p *headerIterator[T]) next() (name, value T, ok bool) {
 	}
 }
 
-// indexByte is a plain loop: names and values are short, and a type switch to call the standard library would
-// cost more than it saves.
+// indexByte returns the index of the first c in s, or -1. It uses a plain loop, because names and values are short and
+// a type switch to call the standard library would cost more than it saves.
 func indexByte[T []byte | string](s T, c byte) int {
 	for i := range len(s) {
 		if s[i] == c {
@@ -252,7 +251,7 @@ func collectHeaders(block string, external bool) Headers {
 	return h
 }
 
-// IsYes reports whether a value of Nats-Trace-Only means trace-only. [T-7]
+// IsYes reports whether v, the value of a Nats-Trace-Only header, means true. [T-7]
 func IsYes(v string) bool {
 	return v == "1" || strings.EqualFold(v, "true") || strings.EqualFold(v, "on")
 }

@@ -12,9 +12,9 @@ import (
 // them afterwards, because their JSON encoding is cached. A configuration reload that changes a field must create a
 // new Server. A Server must not be copied. [T-21]
 type Server struct {
-	Name         string // the server id if unnamed
+	Name         string // the configured name, or else the server id
 	Host         string // the client listen host, as configured
-	ID           string // public key, N...
+	ID           string // the public nkey, which starts with N
 	Cluster      string
 	Domain       string
 	Version      string
@@ -23,8 +23,8 @@ type Server struct {
 	FeatureFlags map[string]bool
 	JetStream    bool
 
-	// Flags: bit 0 JetStream, bit 1 binary stream snapshots, bit 2 account
-	// scoped replication traffic. 0 without JetStream.
+	// Flags is the set of the server's capabilities: bit 0 is JetStream, bit 1 binary stream snapshots, and bit 2
+	// account-scoped replication traffic. It is 0 if JetStream is disabled.
 	Flags int
 
 	once       sync.Once

@@ -7,13 +7,13 @@ import (
 
 // A decoded event or string can take a hundred times the memory of its shortest JSON form. To bound that memory, a
 // trace message may contain only as many events and values as a genuine message of the maximum size could. These
-// constants are lower bounds on their encoded size in a genuine message.
+// constants are lower bounds on the JSON size of one event and of one value, as a server writes them.
 const (
-	minEventBytes = 64 // an event's type, time, kind and id alone are longer
+	minEventBytes = 64 // an event's type, time, kind and id already take more than this
 	minValueBytes = 8  // a value with its key, or a header
 )
 
-// preallocateThreshold is the largest number of events for which parsing does not preallocate the slice.
+// preallocateThreshold is the number of events above which ParseLimited preallocates Message.Events.
 const preallocateThreshold = 64
 
 var errTooManyValues = errors.New("more events or values than a server writes")
@@ -46,7 +46,7 @@ func checkValues(text []byte, limit int) (events int, err error) {
 	return events + 1, nil
 }
 
-// Memory returns about how many bytes the message holds.
+// Memory returns the approximate number of bytes of memory that the message uses.
 func (m *Message) Memory() int {
 	const entry = 48 // overhead in bytes of a string in a slice or map
 	size := func(texts ...string) (n int) {

@@ -17,7 +17,7 @@ func (id TraceID) String() string { return hex.EncodeToString(id[:]) }
 // String returns the id as 16 lower-case hex digits.
 func (id SpanID) String() string { return hex.EncodeToString(id[:]) }
 
-// SpanContext identifies the span that a message was sent from: the value of a traceparent header.
+// SpanContext identifies the span that a message was sent from. It is the parsed value of a traceparent header.
 // [W3C Trace Context Level 2]
 type SpanContext struct {
 	TraceID TraceID
@@ -25,15 +25,15 @@ type SpanContext struct {
 	Flags   byte
 }
 
-// Sampled reports whether the publisher records its span.
+// Sampled reports whether the W3C "sampled" flag is set, which means that the sender records its span.
 func (c SpanContext) Sampled() bool { return c.Flags&1 != 0 }
 
-// ParseTraceparent parses the value of a traceparent header as W3C defines it. That is stricter than
-// [SampledTraceparent], which decides whether tracing is activated: the version must not be ff, hex digits must be
-// lower-case, neither id may be all zeros, and in version 00 nothing may follow the flags. It does not allocate.
+// ParseTraceparent parses the value of a traceparent header as W3C defines it. It is stricter than
+// [SampledTraceparent], which decides whether tracing is activated. Here, the version must not be ff, hex digits must
+// be lower-case, neither id may be all zeros, and in version 00 nothing may follow the flags. It does not allocate.
 // [O-14]
 func ParseTraceparent[T []byte | string](value T) (c SpanContext, ok bool) {
-	// 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
+	// Example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 	const size = 55
 	if len(value) < size || value[2] != '-' || value[35] != '-' || value[52] != '-' {
 		return SpanContext{}, false
@@ -52,7 +52,7 @@ func ParseTraceparent[T []byte | string](value T) (c SpanContext, ok bool) {
 	return c, true
 }
 
-// decodeHex fills dst from twice as many lower-case hex digits.
+// decodeHex decodes 2*len(dst) lower-case hex digits into dst, and reports whether all of them were valid.
 func decodeHex[T []byte | string](dst []byte, digits T) bool {
 	for i := range dst {
 		high, ok1 := lowerHexDigit(digits[2*i])
@@ -75,15 +75,16 @@ func lowerHexDigit(c byte) (byte, bool) {
 	return 0, false
 }
 
-// contextChoice picks one trace context if a message has several traceparent headers. It picks the first valid
-// context that is sampled, or else the first valid context. Headers whose names differ in case are ranked by the byte
-// order of their names, so the names may be offered in any order. [O-14]
+// contextChoice picks one trace context if a message has several traceparent headers. It picks the first valid context
+// that is sampled, or else the first valid context. Ties between header names that differ in case are broken by byte
+// order, so that the result does not depend on the order in which the names are visited. [O-14]
 type contextChoice struct {
 	context SpanContext
 	name    string
 	found   bool
 }
 
+// offer considers one header, and keeps its context if it is a valid traceparent that ranks above the current choice.
 func (c *contextChoice) offer(name, value string) {
 	if len(name) != len(TraceparentHeader) || !strings.EqualFold(name, TraceparentHeader) {
 		return

@@ -18,7 +18,8 @@ type formattedSecond struct {
 // The most recently formatted seconds: lastLocal for event timestamps, and lastUTC for the time in the server block.
 var lastLocal, lastUTC atomic.Pointer[formattedSecond]
 
-// appendEventTime appends a local time as encoding/json does, and its closing quote.
+// appendEventTime appends a local time in the format of encoding/json, followed by the closing quote of the JSON
+// string.
 func appendEventTime(dst []byte, t time.Time) []byte {
 	return append(appendTime(dst, t, &lastLocal), '"')
 }
@@ -36,7 +37,7 @@ func appendTime(dst []byte, t time.Time, last *atomic.Pointer[formattedSecond]) 
 	return append(dst, s.zone...)
 }
 
-// appendNanos appends the fraction of a second, nothing if it is zero.
+// appendNanos appends nanos as a decimal fraction of a second, such as ".25". It appends nothing if nanos is zero.
 func appendNanos(dst []byte, nanos int) []byte {
 	if nanos == 0 {
 		return dst

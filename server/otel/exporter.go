@@ -21,7 +21,8 @@ func Enable(s *server.Server) *Exporter {
 	return e
 }
 
-// Exporter sends a server's spans. It implements [server.SpanExporter].
+// Exporter builds spans from a server's message traces and sends them to an OpenTelemetry collector. It implements
+// [server.SpanExporter].
 type Exporter struct {
 	// Immutable after construction.
 	log        server.Logger
@@ -31,9 +32,9 @@ type Exporter struct {
 	dropSignal chan struct{} // signals that a message was dropped from the export
 	stopping   chan struct{}
 
-	state         atomic.Pointer[state] // nil while exporting is disabled
-	limiters      sync.Map              // *rates by account name
-	messageCounts [numResults]atomic.Int64
+	state         atomic.Pointer[state]    // nil while exporting is disabled
+	limiters      sync.Map                 // account name -> *accountLimiters
+	messageCounts [numResults]atomic.Int64 // number of messages with each result
 
 	unacked unackedDeliveries // unacknowledged deliveries; owned by the run goroutine
 
@@ -92,7 +93,7 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 		return false
 	}
 	sending := *settings
-	// The sender gets half of the interval, because gather spends the other half batching messages.
+	// The sender gets half of the interval, because awaitBatch spends the other half batching messages.
 	sending.Interval /= 2
 	if x.sender == nil {
 		x.sender = otlp.NewSender(&sending, otlp.Options{Version: server.Build(), Log: x.log})
@@ -213,8 +214,8 @@ func (x *Exporter) awaitBatch() {
 	}
 }
 
-// drainInbox builds spans for everything in the inbox. It returns its slice of items, which the caller passes back next
-// time for reuse.
+// drainInbox builds spans for everything in the inbox. It returns the slice that held the items, so that the caller can
+// pass it to the next call for reuse.
 func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 	list = x.inbox.takeAll(list)
 	// Clear the items, or the reused slice would keep large message headers alive until the next message arrives.
@@ -249,8 +250,9 @@ func (x *Exporter) exportMessage(s *state, w *inboxItem) {
 }
 
 // spanIDs returns the span ids for a message: the ids that this server assigned while handling it and announced to the
-// next servers. With the collector option, an external exporter builds the spans of the upstream servers and derives
-// their ids, so the parent is the derived id of the nearest upstream server's span. [O-17]
+// next servers. If the collector option is set, an external exporter builds the spans of the upstream servers, and
+// computes their ids from the trace messages. The parent id is then computed in the same way, for the nearest upstream
+// server. [O-17]
 func (s *state) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
 	ids := spans.IDs{Span: e.Span, Parent: e.Parent, Stream: func(event int) trace.SpanID {
 		n := 0
@@ -259,7 +261,7 @@ func (s *state) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
 				n++
 			}
 		}
-		// This should not happen: a span id was recorded together with each JetStream event.
+		// n should always be in range, because a span id is recorded with each JetStream event.
 		if n >= len(e.Streams) {
 			return trace.NewSpanID()
 		}

@@ -21,14 +21,15 @@ const (
 	batchBytes = 1 << 20
 )
 
-// inboxItem is one item in the inbox: either the trace of an admitted message, or a lifecycle event of a stored message.
+// inboxItem is one item in the inbox: either the trace of a message that was admitted for export, or a lifecycle event
+// of a stored message.
 type inboxItem struct {
 	server         *trace.Server
 	recorder       *trace.Recorder // set for a message trace
 	lifecycleEvent *trace.Life     // set for a lifecycle event
 }
 
-// account returns the account that the work belongs to.
+// account returns the account that the item belongs to.
 func (w *inboxItem) account() string {
 	if w.recorder == nil {
 		return w.lifecycleEvent.Account
@@ -53,7 +54,7 @@ type inbox struct {
 	// Guarded by mu.
 	mu   sync.Mutex
 	list []inboxItem
-	free otlp.Load
+	free otlp.Load            // unused capacity
 	used map[string]otlp.Load // capacity in use, by account name
 }
 
@@ -64,7 +65,7 @@ func newInbox() *inbox {
 	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.Load)}
 }
 
-// add queues work, and reports whether there was space for it.
+// add queues an item, and reports whether there was space for it.
 func (b *inbox) add(w inboxItem) bool {
 	account, more := w.account(), otlp.Load{Count: 1, Bytes: w.memoryBytes()}
 	b.mu.Lock()
@@ -85,12 +86,13 @@ func (b *inbox) add(w inboxItem) bool {
 	return true
 }
 
-// takeAll returns all queued work. The caller passes the previous slice back for reuse.
-func (b *inbox) takeAll(before []inboxItem) []inboxItem {
+// takeAll empties the inbox and returns its items. The inbox reuses spare, the result of the previous call, for new
+// items.
+func (b *inbox) takeAll(spare []inboxItem) []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	list := b.list
-	b.list, b.free = before[:0], inboxCapacity
+	b.list, b.free = spare[:0], inboxCapacity
 	clear(b.used)
 	return list
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxUnacked is the maximum number of unacknowledged deliveries that are tracked in one map. When the current map is
-// full, it replaces the older map, and the spans of the deliveries in the discarded map get no duration.
+// maxUnacked is the maximum number of unacknowledged deliveries that are tracked in one map. There are two maps. When
+// the current map is full, it becomes the older map, and the previous older map is discarded. The spans of the
+// discarded deliveries get no duration.
 const maxUnacked = 1 << 15
 
 // unackedDeliveries tracks the deliveries that await an acknowledgement. It is owned by the run goroutine.
@@ -86,7 +87,7 @@ func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began 
 	}
 }
 
-// ExportLife implements [server.SpanExporter]. It retains l after it returns.
+// ExportLife implements [server.SpanExporter]. It keeps a reference to l, so the caller must not modify l afterwards.
 func (x *Exporter) ExportLife(server *trace.Server, l *trace.Life) {
 	s := x.state.Load()
 	if s == nil || !s.exportsAccount(l.Account) {

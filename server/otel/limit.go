@@ -7,13 +7,14 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
-// announcedLimitFactor multiplies an account's rate limit for messages that another server has announced as admitted for
-// export. The limit must be higher for these, because each of the other servers may admit messages up to the normal
-// limit. It is only a safeguard against forged announcements, which a client can inject through a server that does
-// not export.
+// announcedLimitFactor multiplies an account's rate limit for messages that another server has announced as admitted
+// for export. The limit must be higher for these, because each of the other servers may admit messages up to the normal
+// limit. The higher limit is only a safeguard against forged announcements, which a client can inject through a server
+// that does not export.
 const announcedLimitFactor = 100
 
-// accountLimiters are the rate limiters of one account.
+// accountLimiters holds the two rate limiters of an account: announced for messages that an upstream server has already
+// admitted for export, and local for all others.
 type accountLimiters struct{ local, announced otlp.RateLimiter }
 
 // withinLimit reports whether the account's rate limit allows one more message to be exported, and counts the message

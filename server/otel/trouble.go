@@ -2,7 +2,7 @@ package otel
 
 import "time"
 
-// quietPeriod is how long no message must have been dropped before a period of drops is considered over.
+// quietPeriod is how long the exporter must go without dropping a message before it logs that the drops have ended.
 const quietPeriod = 10 * time.Second
 
 // dropPeriod tracks a period in which messages are dropped from the export, because they exceed the rate limit or the

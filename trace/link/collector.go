@@ -20,18 +20,18 @@ const (
 	// servers.
 	maxDepth = 64
 
-	// maxMessages and maxBytes (of memory) bound what one collector keeps.
+	// maxMessages and maxBytes limit the number of messages that one collector keeps, and the memory that they use.
 	maxMessages = 1 << 12
 	maxBytes    = 256 << 20
 )
 
-// Collector gathers the trace messages of one traced message. It is not safe
-// for concurrent use. The zero value is ready.
+// Collector gathers the trace messages of one traced message. It is not safe for concurrent use. The zero value is
+// ready to use.
 type Collector struct {
 	root     *trace.Message
 	byHop    map[string]*trace.Message
-	unlinked []*trace.Message
-	bytes    int
+	unlinked []*trace.Message // messages that have no place in the tree
+	bytes    int              // approximate memory used by the messages
 }
 
 // Add adds a trace message and reports whether it fits into the tree. The caller must not modify m afterwards. A
@@ -62,7 +62,7 @@ func (c *Collector) Add(m *trace.Message) bool {
 	return true
 }
 
-// Len returns the number of messages taken so far.
+// Len returns the number of messages that the collector holds, including the unlinked ones.
 func (c *Collector) Len() int {
 	n := len(c.byHop) + len(c.unlinked)
 	if c.root != nil {

@@ -11,7 +11,7 @@ type Node struct {
 	// Message is the trace message that the server published, or a placeholder if Missing is set.
 	Message *trace.Message
 
-	// Missing is set if the server's trace did not arrive.
+	// Missing is set if the server's trace message did not arrive.
 	Missing bool
 
 	// Hop is the hop id under which the server received the message. It is empty for the root.
@@ -37,8 +37,7 @@ func (n *Node) Child(e *trace.Event) *Node {
 	return n.children[e.Hop]
 }
 
-// Children returns the servers this one forwarded to, in the order of its
-// egresses.
+// Children returns the servers to which n forwarded the message, in the order of n's egress events.
 func (n *Node) Children() []*Node {
 	list := make([]*Node, 0, len(n.children))
 	seen := make(map[string]bool, len(n.children))
@@ -51,7 +50,7 @@ func (n *Node) Children() []*Node {
 	return list
 }
 
-// Walk calls f for the node and all below it, parents first.
+// Walk calls f for n and all its descendants, parents first.
 func (n *Node) Walk(f func(*Node)) {
 	f(n)
 	for _, c := range n.Children() {

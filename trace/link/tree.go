@@ -11,7 +11,7 @@ import (
 // Missing is the ingress error in the placeholder for a trace message that did not arrive.
 const Missing = "This trace event was missing"
 
-// Unknown is the name of a server nothing is known about.
+// Unknown is the server name in a placeholder if the real name cannot be inferred.
 const Unknown = "<Unknown>"
 
 // Root builds the tree from the trace messages added so far, with placeholders for missing servers, and returns its
@@ -33,8 +33,8 @@ func (c *Collector) Root() *Node {
 			nodes[parentHop(hop)] = newPlaceholder(parentHop(hop))
 		}
 	}
-	// Process the deepest nodes first, so that a placeholder has learned from all its children before its own parent
-	// learns from it.
+	// Process the deepest nodes first, so that a placeholder is filled in from all its children before it is used to
+	// fill in its parent.
 	for _, hop := range sortedHops(nodes) {
 		if hop == "" {
 			continue
@@ -140,8 +140,7 @@ func (n *Node) addMissingEgresses() {
 	}
 }
 
-// sortedHops orders the hop ids of nodes: the deepest first, siblings by
-// number.
+// sortedHops returns the hop ids of the nodes, deepest first, with siblings in numeric order.
 func sortedHops(nodes map[string]*Node) []string {
 	hops := make([]string, 0, len(nodes))
 	for hop := range nodes {

@@ -104,8 +104,8 @@ func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
 	c.writeLink(me, c.writeServer(child), arrow, text, e.Error)
 }
 
-// writeLink writes the arrow for an egress or a stream event. If failure is not empty, the arrow shows that error or
-// warning instead of text.
+// writeLink writes the arrow for an egress or a stream event. The arrow is labeled with text, unless the failure
+// argument holds an error or warning to show instead.
 func (c *chart) writeLink(from, to, arrow, text, failure string) {
 	switch failure {
 	case "":
@@ -119,7 +119,7 @@ func (c *chart) writeLink(from, to, arrow, text, failure string) {
 	}
 }
 
-// connLabel returns the label of a connection: its name, or its kind and id.
+// connLabel returns the label of a connection: its name, or its kind and id if it has no name.
 func connLabel(name, kind string, cid uint64) string {
 	if name == "" {
 		return escapeLabel(fmt.Sprintf("%s %d", kind, cid))

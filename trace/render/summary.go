@@ -12,20 +12,20 @@ import (
 
 // treeTotals holds the totals over the whole tree, for the summary.
 type treeTotals struct {
-	egress      map[trace.Kind]int
-	other       int // egresses to connections of an unexpected kind
+	egress      map[trace.Kind]int // number of successful egresses, by kind of connection
+	other       int                // egresses to connections of an unexpected kind
 	errors      int
 	streams     []string // streams that received the message, formatted like "T" on "S1"
-	missing     []string
+	missing     []string // names of the servers whose trace message did not arrive
 	truncations []string // notes on events and headers omitted from truncated trace messages
 	links       []linkTiming
-	skewed      bool
+	skewed      bool          // a time was negative, so the servers' clocks differ
 	last        time.Duration // time from the first ingress to the last event
 }
 
 // linkTiming is one server-to-server link that the message traveled over, formatted for display.
 type linkTiming struct {
-	label      string // "N1" --> "N0"
+	label      string // the two servers, such as "N1" --> "N0"
 	travelTime string
 }
 
@@ -83,7 +83,7 @@ func (t *treeTotals) addLink(n *link.Node, name string) {
 	t.links = append(t.links, linkTiming{strconv.Quote(n.Parent.Message.Server.Name) + " " + arrow + " " + name, after})
 }
 
-// writeSummary writes the link timings, the egress counts and the warnings that follow the legend.
+// writeSummary writes the part of the output after the legend: the link timings, the egress counts and the warnings.
 func (p *textWriter) writeSummary(root *link.Node) {
 	t := computeTotals(root)
 	if p.Timestamps {
@@ -112,7 +112,7 @@ func (p *textWriter) writeSummary(root *link.Node) {
 
 func (p *textWriter) warn(text string) { p.WriteString("Warning: " + text + "\n") }
 
-// writeTimings writes how long each link took.
+// writeTimings writes the travel time of the message over each link, and the total time.
 func (p *textWriter) writeTimings(t *treeTotals) {
 	if len(t.links) > 0 {
 		p.WriteString("\nLinks:\n")

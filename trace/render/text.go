@@ -21,11 +21,11 @@ type Options struct {
 	// time of each link. Because the servers' clocks differ, a time can be negative; it is then labeled as skew.
 	Timestamps bool
 
-	// Unlinked is the number of messages that had no place in the tree.
+	// Unlinked is the number of trace messages that had no place in the tree. If it is positive, Text prints a warning.
 	Unlinked int
 }
 
-// Legend explains the marks in front of the lines.
+// Legend explains the arrows that start the lines of Text's output.
 const Legend = "Legend: Client: --C Router: --> Gateway: ==> Leafnode: ~~> JetStream: --J Error: --X"
 
 // kindStyle describes how one kind of connection is displayed.
@@ -200,7 +200,8 @@ func (p *textWriter) writeFailure(depth int, text string) {
 	p.WriteString(strings.Repeat("    ", depth) + "--X " + printable(text) + "\n")
 }
 
-// startLine begins the line of an event: its mark, time and first word.
+// startLine writes the start of an event's line: the indentation, the arrow, the time if timestamps are on, and the
+// first word.
 func (p *textWriter) startLine(n *link.Node, e *trace.Event, depth int, mark, word string) {
 	p.WriteString(strings.Repeat("    ", depth))
 	if mark != "" {
@@ -222,7 +223,7 @@ func (p *textWriter) writeConnID(l kindStyle, cid uint64) {
 	p.WriteString(" " + l.id + ":" + strconv.FormatUint(cid, 10))
 }
 
-// writeField writes a field, unless it is empty.
+// writeField writes name:"value", unless the value is empty.
 func (p *textWriter) writeField(name, value string) {
 	if value != "" {
 		p.WriteString(" " + name + ":" + strconv.Quote(value))
