@@ -46,8 +46,8 @@ type location struct {
 	seg    *segment
 	off    int64
 	end    int64 // offset up to which seg's file may be read; set by locateNext
-	loaded bool  // the message was read from memory, and err is the result
-	err    error
+	loaded bool  // the message was in memory, so it has already been read
+	err    error // error of that read, if loaded is set
 }
 
 // locate finds a message, and reads it if it is still in memory.
@@ -90,9 +90,9 @@ func (s *Store) missingErrorLocked(seq uint64) error {
 	return store.ErrDeleted
 }
 
-// handleReadError handles a failed read of the message seq, and marks the message as lost if its frame is damaged. It
-// returns the error to report, or nil if the caller should retry because the segment was replaced or the message was
-// removed in the meantime.
+// handleReadError handles a failed read of the message with sequence seq, and marks the message as lost if its frame
+// is damaged. It returns the error to report, or nil if the caller should retry because the segment was replaced or
+// the message was removed in the meantime.
 func (s *Store) handleReadError(g *segment, seq uint64, off int64, err error) error {
 	if err != nil && !errors.Is(err, format.ErrFrame) {
 		s.mu.RLock()
@@ -147,7 +147,7 @@ func (s *Store) loadFromDisk(g *segment, off int64, into *store.Record) error {
 	return g.codec.DecodeMessage(b, off, into)
 }
 
-// readFrame reads and verifies the frame at off. The result aliases the buffer of into.
+// readFrame reads and verifies the frame at off. The result aliases the buffer of the record passed as into.
 func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Frame, error) {
 	f, err := s.files.Acquire(g.file)
 	if err != nil {
@@ -203,8 +203,8 @@ func (r *readAhead) isNear(g *segment, off int64) bool {
 	return r.seg == g && off >= r.off && off < r.off+2*readAheadBytes
 }
 
-// refill refills the window from offset off of segment g, reading no further than the offset end. For the active
-// segment, end must not exceed the part that has been written.
+// refill fills the window from segment g, starting at offset off and reading no further than offset end. For the
+// active segment, the end argument must not lie beyond the data that has been written to the file.
 func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 	if cap(r.buf) < readAheadBytes {
 		r.buf = make([]byte, readAheadBytes)

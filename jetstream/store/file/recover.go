@@ -20,8 +20,8 @@ import (
 type Recovery struct {
 	// Clean is set if the checkpoint covered the whole log, so that no message had to be read.
 	Clean bool
-	// Rebuilt is set if there was no usable checkpoint, so that the whole log was read. The field Why then describes
-	// the problem with the checkpoint.
+	// Rebuilt is set if the checkpoint was missing or invalid, so that the whole log was read. The field Why then
+	// describes the problem with the checkpoint.
 	Rebuilt bool
 	Why     string
 	// BytesRead is the number of log bytes that were read.
@@ -29,8 +29,8 @@ type Recovery struct {
 	// Torn describes the incomplete batch at the end of the log, if any. That batch was never acknowledged, unless
 	// the disk has damaged data that it had reported as synced.
 	Torn *Torn
-	// Skipped is the number of sequences after the last message that will not be assigned, because they may have been
-	// acknowledged before the crash. [J-67]
+	// Skipped is the number of sequences after the last message that will never be assigned, because messages with
+	// those sequences may have been acknowledged before the crash. [J-67]
 	Skipped uint64
 	// Damage lists everything that failed verification.
 	Damage []Damage
@@ -40,19 +40,19 @@ type Recovery struct {
 type Torn struct {
 	File   string
 	Offset int64
-	Bytes  int64
+	Bytes  int64 // size of the dropped data
 	// Cut is set if the file seems to be truncated: it lacks the zeros that should follow the log.
 	Cut bool
 }
 
-// Damage is one region that cannot be read, or a whole file.
+// Damage describes a region of a file, or a whole file, that is missing or cannot be read.
 type Damage struct {
 	File   string
 	Offset int64
-	Bytes  int64
+	Bytes  int64 // size of the damaged region
 	// Lost lists the sequences that were stored in the damaged region, as far as they are known.
 	Lost []store.SeqRange
-	What string
+	What string // description of the problem, such as "segment is missing"
 }
 
 // String describes the damage for a log line.
@@ -75,28 +75,28 @@ type recoverer struct {
 	files              map[uint64]*segment // by segment number
 	segments           []*segment
 	maybeLost          seqSet  // sequences that are lost, unless a later frame shows that they were removed
-	pendingDamage      *Damage // the latest damaged region, while its sequences are still unknown
+	pendingDamage      *Damage // the latest damaged region, until it is known which sequences it held
 	damageIsOneMessage bool    // the latest damaged region is exactly one message
-	commitFloor        uint64  // Floor of the last commit frame
+	commitFloor        uint64  // the stream's first sequence (Commit.Floor) in the last commit frame
 	// reindexedSegs lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
 	// they are checked for messages that the checkpoint counts but the file lacks.
 	reindexedSegs   []*segment
-	replayedAny     bool // at least one frame was replayed
-	tornTailUnacked bool // incomplete data at the end of the log is known not to have been acknowledged
-	logShortened    bool // recovery ended the log early and discarded the data that follows
-	buf             []byte
+	replayedAny     bool   // at least one frame was replayed
+	tornTailUnacked bool   // incomplete data at the end of the log is known not to have been acknowledged
+	logShortened    bool   // recovery ended the log early and discarded the data that follows
+	buf             []byte // contents of the segment that is being replayed, from format.DataStart on
 }
 
-// load fills the state from disk.
+// load recovers the in-memory state from the store's files.
 func (s *Store) load() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reloadLocked(false)
 }
 
-// reloadLocked rebuilds the in-memory state from disk. The caller sets trusted if it knows that no incomplete data at
-// the end of the log was acknowledged; recovery then does not skip any sequences.
-func (s *Store) reloadLocked(trusted bool) error {
+// reloadLocked rebuilds the in-memory state from disk. The caller sets tornTailUnacked if it knows that no incomplete
+// data at the end of the log was acknowledged; recovery then does not skip any sequences.
+func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	old := s.consumers
 	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
 	s.batch, s.uncommitted = batch{}, nil
@@ -105,12 +105,12 @@ func (s *Store) reloadLocked(trusted bool) error {
 	s.cache.Drop()
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
-	r.tornTailUnacked = trusted
-	// If the replay finds a segment that lacks messages, it removes that segment's index. Start again: the next
-	// attempt notices the missing index while it reads the checkpoint.
+	r.tornTailUnacked = tornTailUnacked
+	// If the replay finds a segment that lacks messages, it removes that segment's index and fails. In that case,
+	// start again: the next attempt notices the missing index while it reads the checkpoint.
 	if err := r.run(); errors.Is(err, errMissingMessages) {
 		s.consumers = old
-		return s.reloadLocked(trusted)
+		return s.reloadLocked(tornTailUnacked)
 	} else if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (r *recoverer) readHeaders() error {
 			r.segments = append(r.segments, g)
 		}
 	}
-	// Remove the segments that an interrupted compaction has replaced.
+	// Remove the old segments that a compaction replaced but did not delete, because it was interrupted.
 	kept := r.segments[:0]
 	for _, g := range r.segments {
 		if n := len(kept); n > 0 && g.id <= kept[n-1].header.Last {
@@ -245,7 +245,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 		err = fmt.Errorf("%w: it belongs to another stream", format.ErrHeader)
 	}
 	if err != nil {
-		// Leave the unusable file in place, and make sure that its segment number is not reused.
+		// Leave the file with the invalid header in place, and make sure that its segment number is not reused.
 		s.files.Retire(h)
 		s.maxUnusableID = max(s.maxUnusableID, id)
 		r.reportDamage(Damage{File: name, Bytes: int64(n), What: err.Error()})
@@ -262,7 +262,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	return g, nil
 }
 
-// replayAll reads the log after the checkpoint.
+// replayAll replays the part of the log that the checkpoint does not cover.
 func (r *recoverer) replayAll() error {
 	s := r.s
 	if s.streamID == 0 {
@@ -293,13 +293,13 @@ func (r *recoverer) replayAll() error {
 	return nil
 }
 
-// checkChain reports damage if a segment is missing between the position last and the segment g, and advances the
-// next sequence to the base of g.
-func (r *recoverer) checkChain(g *segment, last logPosition) {
+// checkChain reports damage if a segment is missing between prevEnd, where the log has been replayed to, and segment
+// g. It also advances the stream's next sequence to g.base.
+func (r *recoverer) checkChain(g *segment, prevEnd logPosition) {
 	s := r.s
-	missing := g.header.Previous > last.segment
-	if last.segment == 0 && g.header.Previous != 0 {
-		return // earlier segments may have been deleted normally; finish checks that
+	missing := g.header.Previous > prevEnd.segment
+	if prevEnd.segment == 0 && g.header.Previous != 0 {
+		return // earlier segments may have been deleted normally; recoverer.finish checks whether they were
 	}
 	if missing {
 		r.pendingDamage, r.damageIsOneMessage = r.reportDamage(Damage{File: format.SegmentName(g.header.Previous), What: "segment is missing"}), false
@@ -324,7 +324,7 @@ func (r *recoverer) logEndOf(i int) (end int64, known bool) {
 	return 0, i+1 < len(r.segments)
 }
 
-// replaySegment applies the frames of one segment.
+// replaySegment applies the frames of one segment. The end and known arguments are the results of logEndOf.
 func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	const from = int64(format.DataStart)
 	f, err := r.s.files.Acquire(g.file)
@@ -388,9 +388,9 @@ func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 	}
 }
 
-// lacksFirstSegments reports whether a segment that may have had live messages is missing before the first segment on disk.
-// It returns false if there is a checkpoint, because missing segments are then detected from the checkpoint's segment
-// list.
+// lacksFirstSegments reports whether the start of the log is missing: the first segment on disk had a predecessor that
+// may still have held live messages. It returns false if there is a checkpoint, because missing segments are then
+// detected from the checkpoint's segment list.
 func (r *recoverer) lacksFirstSegments() bool {
 	if r.s.checkpoint.segment > 0 || len(r.segments) == 0 || r.segments[0].header.Previous == 0 {
 		return false
@@ -417,8 +417,8 @@ func (r *recoverer) finish() {
 		r.maybeLost.Add(r.commitFloor, first.base-1)
 	}
 	if n := len(r.segments); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.segments[n-1].header.Last) {
-		// The newest segment is unusable and its contents are unknown, so skip as many sequences as a segment can
-		// hold.
+		// The newest segment has an invalid header and its contents are unknown, so skip as many sequences as a
+		// segment can hold.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
 	}
 	if r.tornTailUnacked || s.opt.Mirror || s.opt.Replicated {
@@ -494,7 +494,8 @@ func (r *recoverer) markLostAsRemoved(x store.SeqRange) {
 	}
 }
 
-// markSegmentLost records as lost the messages of a segment that is listed in the checkpoint but missing on disk.
+// markSegmentLost handles a segment that is listed in the checkpoint but missing on disk. It records the segment's
+// messages as lost.
 func (r *recoverer) markSegmentLost(g *segment) {
 	s := r.s
 	d := Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"}

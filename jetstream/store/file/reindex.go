@@ -23,7 +23,7 @@ func (s *Store) reindexLocked(g *segment) error {
 	return nil
 }
 
-// lacksMessagesLocked reports whether a segment's positions include fewer live messages than the segment has counted.
+// lacksMessagesLocked reports whether a segment's index lists fewer live messages than g.numLive says it has.
 func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.numPositions() {
@@ -38,19 +38,19 @@ func (s *Store) lacksMessagesLocked(g *segment) bool {
 	return live < g.numLive
 }
 
-// isLoadingLocked reports whether the state is being loaded from disk. s.recovering alone does not show that, because
-// Apply sets it too.
+// isLoadingLocked reports whether the state is being loaded from disk. Checking s.recovering is not enough, because
+// Apply sets that field too.
 func (s *Store) isLoadingLocked() bool { return s.recovering && s.active == nil }
 
-// errMissingMessages means that a segment's index and some of its messages are both damaged, so that the replica must
-// be reopened.
+// errMissingMessages means that a segment's index and some of its messages are both damaged. The replica must then be
+// reopened.
 var errMissingMessages = errors.New("index and messages are damaged")
 
 // rebuildIndexLocked scans a sealed segment and writes a new index for it.
 //
-// If the stream is replicated and the segment lacks messages, a new index would make them appear to have been
-// removed. So rebuildIndexLocked deletes the index and marks the store as broken instead. When the replica is reopened,
-// recovery ends the log at the segment without an index, and the other replicas send the rest.
+// If the stream is replicated and the segment lacks messages, a new index would make those messages look as if they
+// had been removed. So rebuildIndexLocked deletes the index and marks the store as broken instead. When the replica is
+// reopened, recovery ends the log at the segment without an index, and the other replicas send the rest.
 func (s *Store) rebuildIndexLocked(g *segment) error {
 	ents, names, err := s.scanMessagesLocked(g)
 	if err != nil {
@@ -80,9 +80,9 @@ func (s *Store) rebuildIndexLocked(g *segment) error {
 	return nil
 }
 
-// scanMessagesLocked scans a sealed segment's file and returns the positions and subjects of its messages, including erased
-// messages. It uses the store's scratch record. Although wmu normally guards that record, some callers hold only mu;
-// see reindex.
+// scanMessagesLocked scans a sealed segment's file and returns the positions and subjects of its messages, including
+// erased messages. It uses s.scratchRecord. That field is normally guarded by wmu, but some callers, such as reindex,
+// hold only mu.
 func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID, error) {
 	b := make([]byte, max(0, g.end-format.DataStart))
 	n, err := s.files.ReadAt(g.file, b, format.DataStart)
@@ -108,8 +108,8 @@ func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID
 	return ents, ids, nil
 }
 
-// markMissingLostLocked records as lost the messages that a segment should contain but that are missing from its rebuilt
-// index. Their subjects are unknown, so the message counts of all subjects are recomputed from the remaining
+// markMissingLostLocked finds the messages that a segment should contain but that its rebuilt index lacks, and records
+// them as lost. Their subjects are unknown, so the message counts of all subjects are recomputed from the remaining
 // messages.
 func (s *Store) markMissingLostLocked(g *segment) {
 	g.damaged = true

@@ -15,19 +15,19 @@ import (
 type messageInfo struct {
 	seg            *segment
 	off            int64
-	frameBytes     int64 // size of the message's frame in bytes
-	accountedBytes uint64
+	frameBytes     int64  // size of the message's frame in bytes
+	accountedBytes uint64 // bytes that the message counts toward the stream's size
 	seq            uint64
 	subjectID      subjects.ID // the message's subject, or None if it is unknown
 	time           int64
 	ttl            time.Duration
 
-	hasHeader bool // false if unknown
+	hasHeader bool // the message has headers; also false if that is unknown
 }
 
-// readMessageInfoLocked reads a live message and returns the information needed to remove it. It may read from disk while mu
-// is held. To make that cheap for limits, which remove the oldest messages in order, it reads ahead in windows of 64
-// KiB. REQUIRES: wmu.
+// readMessageInfoLocked reads a live message and returns the information needed to remove it. It may read from disk
+// while mu is held. The stream's limits remove the oldest messages in order, so it reads ahead in windows of 64 KiB to
+// make those removals cheap. REQUIRES: wmu.
 func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
@@ -133,8 +133,8 @@ func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, acco
 	s.setHeaderCountLocked(g, min(g.numWithHeaders, g.numLive))
 	g.liveBytes = max(0, g.liveBytes-frame)
 	if account = min(account, g.accountedBytes); g.numLive == 0 {
-		// With the segment's last message, subtract all remaining bytes. This corrects any error from the estimated
-		// sizes of damaged messages.
+		// This was the segment's last live message, so subtract all remaining bytes. This corrects any error from the
+		// estimated sizes of damaged messages.
 		account = g.accountedBytes
 	}
 	g.accountedBytes -= account
@@ -142,8 +142,8 @@ func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, acco
 	s.totals.Bytes -= account
 }
 
-// removeFromSubjectLocked updates a subject's message count and its first and last sequence after the removal of the message
-// seq.
+// removeFromSubjectLocked updates a subject's message count and its first and last sequence after the message with
+// sequence seq has been removed.
 func (s *Store) removeFromSubjectLocked(id subjects.ID, seq uint64) {
 	e := s.subjects.Entry(id)
 	first, last := e.First, e.Last
@@ -225,9 +225,9 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 	return 0, false
 }
 
-// removeLocked removes one message and adds it to the batch's list of removals. The caller sets logged if another
-// frame of the batch already implies the removal, in which case it is not listed.
-func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
+// removeLocked removes one message and adds it to the batch's list of removals. If alreadyLogged is set, another frame
+// of the batch implies the removal, so it is not added to the list.
+func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error) {
 	f, err := s.readMessageInfoLocked(seq)
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
 		var g *segment
@@ -239,15 +239,16 @@ func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
 		return f, err
 	}
 	s.removeFromStateLocked(seq, &f)
-	if !logged {
+	if !alreadyLogged {
 		s.beginBatch()
 		s.batch.removedSeqs = append(s.batch.removedSeqs, seq)
 	}
 	return f, nil
 }
 
-// dropFirstLocked removes the stream's first message. The removal needs no frame, because the Floor in the commit
-// frame implies it. dropFirstLocked returns the message's subject and reports whether there was a message to remove.
+// dropFirstLocked removes the stream's first message. The removal needs no frame of its own, because the commit frame
+// records the stream's new first sequence (Commit.Floor). dropFirstLocked returns the message's subject and reports
+// whether there was a message to remove.
 func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 	if s.totals.Messages == 0 {
 		return subjects.None, false
@@ -288,9 +289,9 @@ func (s *Store) enforceSubjectLimitLocked(name []byte) {
 	}
 }
 
-// trimSubjectLocked removes the oldest messages of a subject until at most keep messages remain.
-func (s *Store) trimSubjectLocked(id subjects.ID, keep uint64) {
-	for s.subjects.Entry(id).Messages > keep {
+// trimSubjectLocked removes the oldest messages of a subject until at most maxMsgs remain.
+func (s *Store) trimSubjectLocked(id subjects.ID, maxMsgs uint64) {
+	for s.subjects.Entry(id).Messages > maxMsgs {
 		first, err := s.firstOfSubjectLocked(id)
 		if err == nil {
 			_, err = s.removeLocked(first, false)
@@ -336,11 +337,11 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	return true, nil
 }
 
-// anySubjectAboveLocked reports whether any subject has more than keep messages. SetLimits checks this first, so that
-// opening a stream with unchanged limits writes nothing.
-func (s *Store) anySubjectAboveLocked(keep uint64) bool {
+// anySubjectAboveLocked reports whether any subject has more than maxMsgs messages. SetLimits checks this first, so
+// that opening a stream with unchanged limits writes nothing.
+func (s *Store) anySubjectAboveLocked(maxMsgs uint64) bool {
 	for id := range subjects.ID(s.subjects.Len()) {
-		if s.subjects.Entry(id).Messages > keep {
+		if s.subjects.Entry(id).Messages > maxMsgs {
 			return true
 		}
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// A message that is damaged on one replica still counts in that replica's totals. Otherwise, if that replica became
-// leader, it would make different decisions than the other replicas would. A read of the message fetches it from
-// another replica, and Maintain rewrites the damaged segment with the fetched messages. A message that no replica has
-// stays recorded as lost.
+// A message that is damaged on one replica still counts in that replica's totals. If it did not, that replica would,
+// as leader, make different decisions from the others. A read of the message fetches it from another replica, and
+// Maintain rewrites the damaged segment with the fetched messages. A message that no replica has stays recorded as
+// lost.
 
 // RepairFrom sets the function that reads a damaged message from other replicas. The function must fail with
 // store.ErrLost if no other replica has the message either. RepairFrom must be called before the store is used.
@@ -42,9 +42,9 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	}
 }
 
-// LoadCommitted reads a message from this server's files on behalf of another replica. It returns store.ErrNotFound
-// if the message, or its removal, may not be committed. That includes removals in a failed store, which may have
-// removed a message in memory that still exists.
+// LoadCommitted reads a message from this server's files on behalf of another replica. It returns store.ErrNotFound if
+// the message, or its removal, may not be committed. In a store that has failed, every removal is treated as
+// uncommitted, because it may have happened only in memory.
 func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -76,7 +76,7 @@ func (s *Store) chooseSegmentToRepairLocked() *segment {
 type repairState struct {
 	remainingSeqs  []uint64 // sequences of the live messages that are still to be written
 	unrepairedSeqs []uint64 // sequences of the messages that no replica could supply
-	numFetched     int
+	numFetched     int      // number of messages that other replicas have supplied
 	sizes          []uint64 // accounted size of each message in the new segment
 }
 
@@ -111,8 +111,9 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	return nil
 }
 
-// fetchMissing fetches from other replicas the live messages before the given sequence that could not be copied from
-// the damaged segment, and writes them to the new segment. A message that no replica supplies is recorded as lost.
+// fetchMissing handles the live messages before the given sequence that could not be copied from the damaged segment:
+// it fetches them from other replicas and writes them to the new segment. A message that no replica supplies is
+// recorded as lost.
 func (c *compaction) fetchMissing(g *segment, below uint64) {
 	s := c.s
 	for len(c.remainingSeqs) > 0 && c.remainingSeqs[0] < below {
@@ -134,8 +135,8 @@ func (c *compaction) fetchMissing(g *segment, below uint64) {
 	}
 }
 
-// acceptRepair reports whether the new segment should replace the old segment g. It should not if messages are missing
-// and none could be fetched. After a partial repair, acceptRepair first saves a copy of the old file.
+// acceptRepair reports whether the new segment should replace the old segment g. It returns false if messages are
+// missing and none of them could be fetched. After a partial repair, acceptRepair first saves a copy of the old file.
 func (c *compaction) acceptRepair(g *segment) (bool, error) {
 	if len(c.unrepairedSeqs) == 0 {
 		return true, nil
@@ -147,8 +148,8 @@ func (c *compaction) acceptRepair(g *segment) (bool, error) {
 	return err == nil, err
 }
 
-// clearLostLocked removes the sequences from first to last from the lost messages, because they were repaired or
-// removed.
+// clearLostLocked takes the sequences in [first, last] off the list of lost messages. It is called when those messages
+// have been repaired or removed.
 func (s *Store) clearLostLocked(first, last uint64) {
 	s.forgetLostLocked(first, last)
 	s.batch.lost.Remove(first, last)

@@ -37,9 +37,9 @@ func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) 
 	s.loggedSinceSnapshot += g.end - from
 }
 
-// replayErasuresFirst replays the erase frames of a batch before its purge frames, although they come later in the log.
-// Otherwise a purge could read a message whose overwriting was interrupted by a kill, and mistake it for a damaged
-// message. The result is the number of frames before the batch's commit frame.
+// replayErasuresFirst replays the erase frames of a batch before its purge frames, although the erase frames come
+// later in the log. Otherwise a purge could read a message that was only half overwritten when the process was killed,
+// and mistake it for a damaged message. The result is the number of frames before the batch's commit frame.
 func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
@@ -52,9 +52,9 @@ func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	return n
 }
 
-// recordDamagedRegion records a damaged region of a segment. If the segment has an index that predates the damage, the lost
-// sequences are taken from it; an index built after the damage does not list them. Otherwise they are determined
-// later, from the next frame that contains a sequence.
+// recordDamagedRegion records a damaged region of a segment. If the segment has an index that predates the damage, the
+// lost sequences are taken from that index (an index built after the damage does not list them). Without such an index
+// they are determined later, from the next frame that contains a sequence.
 func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) {
 	s := r.s
 	g.damaged = true
@@ -86,8 +86,8 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 }
 
 // isOneMessage reports whether a damaged region is a single message, judging by the frame header at its start. That
-// header is usable even if a kill has interrupted an erasure, because the void frame has the same length as the
-// message that it overwrites.
+// header is reliable even if the process was killed during an erasure, because the void frame has the same length as
+// the message that it overwrites.
 func (r *recoverer) isOneMessage(d format.Span) bool {
 	at := d.Off - format.DataStart
 	if at < 0 || at+format.FrameHead > int64(len(r.buf)) {
@@ -97,7 +97,7 @@ func (r *recoverer) isOneMessage(d format.Span) bool {
 	return int64(format.FrameLen(head)) == d.Size && (format.Frame(head).Kind() == format.KindMessage || format.Frame(head).Kind() == format.KindVoid)
 }
 
-// addLostRange adds the sequences from first to last to the lost sequences of the most recently reported damage.
+// addLostRange records the sequences in [first, last] as lost in the most recently reported Damage.
 func (r *recoverer) addLostRange(first, last uint64) {
 	d := &r.report.Damage[len(r.report.Damage)-1]
 	if r.pendingDamage != nil {
@@ -112,8 +112,7 @@ func (r *recoverer) addLostRange(first, last uint64) {
 }
 
 // resolvePendingDamage determines the sequences of the latest damaged region, if they are still unknown. seq is the
-// first sequence that the log shows after the region, so all from the stream's next sequence up to seq-1 are recorded
-// as lost.
+// first sequence that the log shows after the region, so the sequences in [s.nextSeq, seq-1] are recorded as lost.
 func (r *recoverer) resolvePendingDamage(seq uint64) {
 	s := r.s
 	if r.pendingDamage != nil && seq > s.nextSeq {
@@ -123,8 +122,8 @@ func (r *recoverer) resolvePendingDamage(seq uint64) {
 	r.pendingDamage = nil
 }
 
-// applyFrame applies one frame. It reports false if the contents are malformed; since the checksum is valid,
-// that points to a bug rather than to the disk.
+// applyFrame applies one frame. It reports false if the contents are malformed; since the checksum is valid, malformed
+// contents point to a bug rather than to disk damage.
 func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 	s := r.s
 	k := frame.Kind()
@@ -203,9 +202,9 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	return true
 }
 
-// applyVoid replays a void frame, which has overwritten an erased message, by adding a position that is already
-// marked as removed. The erase frame that follows in the log then has no effect. Keeping the position ensures that a
-// segment's positions, and so its index, are the same whenever they are computed.
+// applyVoid replays a void frame, which has overwritten an erased message, by adding a position that is already marked
+// as removed. The erase frame that follows in the log then has no effect. Keeping the position ensures that a
+// segment's positions, and so its index, are the same whether they are computed before or after the erasure.
 func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	s := r.s
 	if v.Seq < s.nextSeq || v.Seq-g.base > 1<<31 {
@@ -270,7 +269,8 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 	}
 }
 
-// replayLost replays a KindLost frame: it marks as lost the sequences that were found unreadable before the restart.
+// replayLost replays a KindLost frame: it marks the sequences in [first, last] as lost. Their messages were found
+// unreadable before the restart.
 func (r *recoverer) replayLost(first, last uint64) {
 	s := r.s
 	for seq := first; seq <= last && seq < s.nextSeq; seq++ {

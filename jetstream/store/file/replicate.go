@@ -10,23 +10,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A replicated stream is changed only by committed Raft entries. The leader applies each change in memory
-// immediately, like an unreplicated stream, but ends a batch by calling Changes instead of Commit. The result is
-// proposed to the Raft group, and the followers pass it to Apply. The leader writes nothing to its files until
-// WriteCommitted reports that Raft has committed the batch, so Rollback only has to reload the state from the files.
-// Followers make no decisions of their own: the changes even list the messages that a limit removes.
+// A replicated stream is changed only by committed Raft entries. The leader applies each change in memory immediately,
+// like an unreplicated stream, but ends a batch by calling Changes instead of Commit. The result is proposed to the
+// Raft group, and the followers pass it to Apply. The leader writes nothing to its files until Raft has committed the
+// batch and WriteCommitted is called, so Rollback only has to reload the state from the files. Followers make no
+// decisions of their own: the changes even list the messages that a limit removes.
 
 // uncommittedBatch is a batch that has been proposed, and that Raft has not committed yet.
 type uncommittedBatch struct {
-	appliedBefore uint64 // the applied index before this batch
-	applied       uint64
+	appliedBefore uint64    // the applied index before this batch
+	applied       uint64    // Raft log index of this batch
 	start         int64     // offset of the batch in the active segment
 	erasures      []erasure // messages to overwrite once the batch is committed
 }
 
-// Changes ends the batch as Commit does, but writes nothing: it returns the encoded changes, or nil if
-// there are none. applied is the log index of the batch. WriteCommitted or Rollback must follow; several
-// batches may be uncommitted at a time.
+// Changes ends the batch as Commit does, but writes nothing: it returns the encoded changes, or nil if there are none.
+// The applied argument is the batch's Raft log index. WriteCommitted or Rollback must follow; several batches may be
+// uncommitted at a time.
 func (s *Store) Changes(applied uint64) ([]byte, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -79,7 +79,7 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 		n := format.FrameLen(log)
 		frame := format.Frame(log[:n])
 		log = log[n:]
-		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // damage is local to this replica
+		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // KindLost describes damage on this replica only
 			var ok bool
 			if b, ok = s.active.codec.AppendFrameChange(b, frame, off); !ok {
 				return nil, s.fail(fmt.Errorf("frame at %d cannot be read back", off))
@@ -90,16 +90,16 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	return b, nil
 }
 
-// IsSegmentFull reports whether the active segment has reached its size limit. A new segment can be started only
-// while no batch is uncommitted, so the leader should then wait for its proposals to be committed.
+// IsSegmentFull reports whether the active segment has reached its size limit. A new segment can be started only while
+// no batch is uncommitted, so when the segment is full, the leader should wait for its proposals to be committed.
 func (s *Store) IsSegmentFull() bool {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// endSegment seals the active segment. If the segment contains uncommitted batches, it is left to grow instead, until
-// it reaches maxSegmentBytes and ErrUncommitted is returned.
+// endSegment seals the active segment. If the segment contains uncommitted batches, endSegment lets it grow instead,
+// and returns ErrUncommitted once it has reached maxSegmentBytes.
 func (s *Store) endSegment() error {
 	if len(s.uncommitted) == 0 {
 		return s.sealActive()
@@ -110,9 +110,9 @@ func (s *Store) endSegment() error {
 	return nil
 }
 
-// WriteCommitted writes the pending batches up to the log index applied, which Raft has committed. If it returns
-// ErrFull, the store has dropped all pending batches, and the caller must pass them to Apply again.
-func (s *Store) WriteCommitted(applied uint64) error {
+// WriteCommitted writes the pending batches that Raft has committed: those with a log index up to committedIndex. If
+// it returns ErrFull, the store has dropped all pending batches, and the caller must pass them to Apply again.
+func (s *Store) WriteCommitted(committedIndex uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.checkWritable(); err != nil {
@@ -120,7 +120,7 @@ func (s *Store) WriteCommitted(applied uint64) error {
 	}
 	n := 0
 	var erase []erasure
-	for n < len(s.uncommitted) && s.uncommitted[n].applied <= applied {
+	for n < len(s.uncommitted) && s.uncommitted[n].applied <= committedIndex {
 		erase = append(erase, s.uncommitted[n].erasures...)
 		n++
 	}
@@ -173,17 +173,17 @@ func (s *Store) rollback() error {
 	if err := s.shortageError(); err != nil || s.applied >= committed || !s.opt.Replicated {
 		return err
 	}
-	// Committed changes are missing from the files. Fail the store, because the Raft group learns of the loss only
-	// when the replica is reopened.
+	// The reloaded state lacks changes that Raft has committed. Mark the store as failed, so that the replica must be
+	// reopened: only then does the Raft group learn that this replica has lost those changes.
 	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
-// Apply applies and commits changes that Changes has returned on another server. The store must have no staged or
+// Apply applies and commits a batch that another server has encoded with Changes. The store must have no staged or
 // uncommitted changes. If Apply fails, the store is unchanged.
 //
-// The function seen is called for each added message, including messages that the same changes remove again. It must
-// not retain the message or call the store.
-func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)) error {
+// onMessage is called for each added message, including messages that the same batch also removes. It must not retain
+// the message or call the store.
+func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Record)) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if len(s.uncommitted) > 0 || s.batch.dirty {
@@ -197,7 +197,7 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // starting a new segment may have staged frames
 	}
-	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, tornTailUnacked: true}, nextSeq: c.Next, onMessage: seen}
+	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, tornTailUnacked: true}, nextSeq: c.Next, onMessage: onMessage}
 	s.withLock(func() {
 		s.beginBatch()
 		s.recovering = true
@@ -268,9 +268,9 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 	return ok
 }
 
-// removeRangeLocked removes the messages with sequences from first to last. Most of them may already be missing, if
-// the replica has installed a snapshot of a later state. It stages no frame, because the caller stages the leader's
-// frame for the range.
+// removeRangeLocked removes the messages with sequences in [first, last]. Most of them may already be missing, if the
+// replica has installed a snapshot of a later state. It stages no frame, because the caller stages the leader's frame
+// for the range.
 func (s *Store) removeRangeLocked(first, last uint64) bool {
 	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		if _, err := s.removeLocked(seq, true); err != nil && last-seq > 64 {

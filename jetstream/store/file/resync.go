@@ -47,7 +47,7 @@ func (s *Store) syncEarlierSegments() error {
 	return nil
 }
 
-// recordUnsyncedPart records the unsynced part of the active segment, before another one becomes active. REQUIRES:
+// recordUnsyncedPart records the unsynced part of the active segment, before another segment becomes active. REQUIRES:
 // wmu.
 func (s *Store) recordUnsyncedPart() {
 	if s.active != nil && s.syncedEnd < s.writtenEnd {
@@ -89,8 +89,8 @@ func (s *Store) rewriteUnsyncedPart(u *unsyncedPart) error {
 	return errors.Join(err, f.Close())
 }
 
-// undoWrite undoes the batches that were written from the given offset on but could not be synced. It overwrites them
-// with zeros, so that later reads do not see them, and reloads the state. REQUIRES: wmu.
+// undoWrite undoes the batches that were written but could not be synced, starting at the given offset. It overwrites
+// them with zeros, so that later reads do not see them, and reloads the state. REQUIRES: wmu.
 func (s *Store) undoWrite(cause error, from int64) error {
 	f, err := s.files.Acquire(s.active.file)
 	if err == nil {
@@ -104,8 +104,8 @@ func (s *Store) undoWrite(cause error, from int64) error {
 	return s.undoUnwritten(cause)
 }
 
-// shortageError returns ErrFull if the state in memory is out of date, because a resource shortage has made a read
-// from disk fail.
+// shortageError returns ErrFull if a read from disk has failed for lack of a resource, such as file descriptors, and
+// has left the in-memory state out of date.
 func (s *Store) shortageError() error {
 	if b := s.brokenErr.Load(); b != nil && vfs.IsShortage(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)

@@ -9,8 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// MaxGap is the longest run of unused sequences that should be allowed within one segment. Longer gaps waste memory,
-// because once a message is removed, a segment keeps a bitmap with one bit for every sequence in its range.
+// MaxGap is the longest run of unused sequences that one segment should span; after a longer gap, callers start a new
+// segment. Long gaps waste memory, because once a message is removed, a segment keeps a bitmap with one bit for every
+// sequence in its range.
 const MaxGap = 1 << 16
 
 // EndSegment makes the next change start a new segment. It does nothing while changes are uncommitted.
@@ -116,8 +117,9 @@ func (s *Store) sealActive() error {
 	return nil
 }
 
-// buildIndexLocked writes the index file of a segment whose positions are in memory, and frees them. If writing fails, the
-// positions stay in memory and no error is reported, since the store works without the index.
+// buildIndexLocked writes the index file of a segment whose message positions are in memory, and then frees that
+// memory. If writing fails, the positions stay in memory and no error is reported, since the store works without the
+// index.
 //
 // The index also lists removed messages. Recovery may start from a checkpoint that is older than the index, and must
 // then find the messages that were live when that checkpoint was written.

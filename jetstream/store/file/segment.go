@@ -12,12 +12,12 @@ import (
 // messages in slices. A sealed segment reads them from its index file, so it uses memory only to track the sequences
 // that were removed out of order.
 //
-// All fields except the first group are guarded by Store.mu.
+// All fields except the immutable ones are guarded by Store.mu.
 type segment struct {
 	// Immutable after construction.
 	header format.Header
-	id     uint64
-	base   uint64
+	id     uint64 // segment number
+	base   uint64 // lower bound on the sequences of the segment's messages
 	file   *cachedFile
 	codec  format.Codec
 
@@ -41,16 +41,17 @@ type segment struct {
 	// only while the segment has no index.
 	positions  []format.Position
 	subjectIDs []subjects.ID
-	idx        *index
-	// damaged is set if a part of the file fails verification. When the segment is no longer needed, its file is then
-	// quarantined instead of deleted.
+	idx        *index // nil while the segment has no index file
+	// damaged is set if a part of the file fails verification. The file of a damaged segment is quarantined instead of
+	// deleted when it is no longer needed.
 	damaged bool
 	// needsRepair is set if the stream is replicated and one of the segment's messages could not be read on this replica.
 	needsRepair bool
-	// overheadBytes is the number of bytes other than live messages that the last compaction had to keep in the segment.
+	// overheadBytes is the size of the data, other than live messages, that the last compaction had to keep in the
+	// segment. It does not count as space that another compaction could free.
 	overheadBytes int64
-	// numErased counts the messages that were overwritten in place. A compaction compares it to detect an erasure that
-	// happened while it was copying.
+	// numErased counts the messages that were overwritten in place. A compaction compares the count before and after
+	// copying the segment, to detect a concurrent erasure.
 	numErased int
 }
 
@@ -97,7 +98,7 @@ func (g *segment) markAllRemoved() {
 	g.removedBits[d>>6] |= ^uint64(0) >> (63 - d&63)
 }
 
-// numPositions returns the number of positions, removed messages included.
+// numPositions returns the number of message positions in the segment, including those of removed messages.
 func (g *segment) numPositions() int {
 	if g.idx != nil {
 		return g.idx.Entries
@@ -105,10 +106,10 @@ func (g *segment) numPositions() int {
 	return len(g.positions)
 }
 
-// seqOf returns the sequence of a position in this segment.
+// seqOf returns the sequence of the message at position p of this segment.
 func (g *segment) seqOf(p format.Position) uint64 { return g.base + uint64(p.Delta()) }
 
-// entry returns the ith position.
+// entry returns the position of the segment's ith message, counting removed messages too.
 func (g *segment) entry(i int) (format.Position, error) {
 	if g.idx != nil {
 		return g.idx.entry(i)

@@ -25,7 +25,7 @@ func (s *seqSet) Has(seq uint64) bool {
 	return i < len(s.Ranges) && s.Ranges[i].First <= seq
 }
 
-// Add adds the sequences from first to last to the set. Sequences that are already in the set are not counted twice.
+// Add adds the sequences in [first, last] to the set. Sequences that are already in the set are not counted twice.
 func (s *seqSet) Add(first, last uint64) {
 	if first > last || first == 0 {
 		return
@@ -41,7 +41,7 @@ func (s *seqSet) Add(first, last uint64) {
 	s.Count += last - first + 1
 }
 
-// Remove removes the sequences from first to last from the set.
+// Remove removes the sequences in [first, last] from the set.
 func (s *seqSet) Remove(first, last uint64) {
 	for i := s.Search(first); i < len(s.Ranges) && s.Ranges[i].First <= last; {
 		r := s.Ranges[i]

@@ -11,11 +11,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A replica that was offline for a long time needs Raft log entries that the other replicas have already discarded,
-// so it catches up from another replica's Snapshot. Messages never change, so the replica keeps those that it has:
-// the snapshot only lists which of them were removed, and then sends the newer messages. The last part, Snapshot.End,
-// gives the replica an applied index again. Until then its applied index is 0, and an interrupted transfer resumes
-// after the messages already received.
+// A replica that was offline for a long time needs Raft log entries that the other replicas have already discarded, so
+// it catches up from another replica's Snapshot. Messages never change, so the lagging replica keeps the messages that
+// it already has: the snapshot only lists which of them were removed, and then sends the newer messages. During the
+// transfer the replica's applied index is 0; only the last part, Snapshot.End, sets it again. An interrupted transfer
+// resumes after the messages already received.
 
 // maxSnapshotSpan is the largest range of sequences that one part of a snapshot may cover. The limit is needed
 // because a segment stores sequences as 32-bit offsets from its base.
@@ -26,14 +26,15 @@ const maxSnapshotSpan = 1 << 28
 // later applies the entry that removes the message, which then has no effect.
 type Snapshot struct {
 	s         *Store
-	state     format.Commit
-	consumers []byte // state of all consumers, encoded as changes
+	state     format.Commit // the stream's applied index, sequences and last timestamp
+	consumers []byte        // state of all consumers, encoded as changes
 
 	frames, changes []byte // buffers that Messages reuses; End releases them
 }
 
 // Snapshot returns a snapshot of the current state. It fails with ErrUncommitted while there are uncommitted changes.
-// It fails with ErrLost if this replica has a damaged message, since another replica has that message intact.
+// It fails with ErrLost if this replica has a damaged message, because the snapshot should then come from a replica
+// that has the message intact.
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -67,8 +68,9 @@ func (s *Store) checkCanSnapshot() error {
 // Next returns the stream's next sequence at the time of the snapshot.
 func (x *Snapshot) Next() uint64 { return x.state.Next }
 
-// Removed returns the encoded ranges of sequences in [from, below) that have no message. It may cover only a part of
-// that interval; next is the sequence at which to continue. The receiving replica passes the ranges to ApplyRemoved.
+// Removed returns the encoded ranges of sequences in [from, below) that have no message. One call may cover only a
+// part of that interval; the result next is the sequence at which to continue. The receiving replica passes the ranges
+// to ApplyRemoved.
 func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
@@ -103,9 +105,9 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 // store's locks.
 const maxScannedMessages = 1 << 15
 
-// BeginSnapshot durably sets the applied index to 0 before a snapshot is installed. It must be called before any
-// state kept outside the store is removed, so that after a crash the replica does not resume from its old index
-// without that state.
+// BeginSnapshot durably sets the applied index to 0 before a snapshot is installed. The caller must call it before
+// removing any of the replica's state outside the store. Otherwise, after a crash, the replica could resume from its
+// old index without that state.
 func (s *Store) BeginSnapshot() error {
 	if err := s.ApplyRemoved(nil); err != nil {
 		return err
@@ -149,13 +151,13 @@ func (s *Store) applyRemovedLocked(gone []byte) error {
 	return s.checkWritable()
 }
 
-// Messages returns about size bytes of messages, starting at the sequence from and encoded as changes, and the
-// sequence at which to continue. A single large message may exceed size. The result is valid until the next call.
+// Messages returns the messages from fromSeq on, encoded as changes, and the sequence at which to continue. It stops
+// after about maxBytes bytes, but a single large message may exceed that. The result is valid until the next call.
 //
 // While there are uncommitted changes, Messages fails with ErrUncommitted if it reaches a gap in the sequences,
 // because the removal that left the gap may be rolled back. Existing messages never change, so they can always be
 // sent.
-func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64, err error) {
+func (x *Snapshot) Messages(fromSeq uint64, maxBytes int) (changes []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -165,7 +167,7 @@ func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64,
 	}
 	var r store.Record
 	frames, time := x.frames[:0], int64(0)
-	for next = from; next < x.state.Next && len(frames) < size; next = r.Seq + 1 {
+	for next = fromSeq; next < x.state.Next && len(frames) < maxBytes; next = r.Seq + 1 {
 		seq, err := s.nextLocal(nil, next, &r)
 		if unsettled != nil && (err != nil || seq != next) {
 			return nil, 0, unsettled
@@ -177,7 +179,7 @@ func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64,
 		if err != nil {
 			return nil, 0, fmt.Errorf("message %d: %w", seq, err)
 		}
-		if seq >= x.state.Next || seq-from > maxSnapshotSpan {
+		if seq >= x.state.Next || seq-fromSeq > maxSnapshotSpan {
 			next = min(seq, x.state.Next)
 			break
 		}

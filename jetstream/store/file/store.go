@@ -16,30 +16,30 @@ import (
 type Store struct {
 	// Immutable after construction.
 	opt    Options
-	unlock func() error
+	unlock func() error // releases the lock on the stream's directory
 	files  *fileCache
-	cache  *pageCache
+	cache  *pageCache // index pages
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
-	// brokenErr is the error that has made the in-memory state unsafe to write to disk, such as the failure of a read
-	// that a removal needed. It is nil while the state is sound.
+	// brokenErr is the error that has made the in-memory state unsafe to write to disk, such as a read error while a
+	// message was being removed. It is nil while the state is sound.
 	brokenErr      atomic.Pointer[error]
 	recovery       Recovery
-	maintainMu     sync.Mutex // one Maintain at a time
+	maintainMu     sync.Mutex // serializes Maintain, Sweep and Close
 	firstTimeCache struct {
 		mu   sync.Mutex
 		seq  uint64
 		time time.Time
 		rec  store.Record // scratch
 
-		undoCount uint64 // the store's undo count when time was read
+		undoCount uint64 // Store.undoCount when the time field was set
 	}
 	undoCount atomic.Uint64 // how often changes were rolled back
 
 	// The writer's state, guarded by wmu.
 	wmu        sync.Mutex
-	writeErr   error
+	writeErr   error // the failure that has made the store read-only, or nil
 	closed     bool
 	writtenEnd int64 // offset up to which the active segment has been written
 	syncedEnd  int64 // offset up to which the active segment is on stable storage
@@ -52,18 +52,19 @@ type Store struct {
 	builder       indexBuilder
 	compressBuf   []byte // buffer for compression
 	scratchRecord store.Record
-	removalWindow readAhead // read-ahead window over the oldest messages, which limits remove
+	removalWindow readAhead // read-ahead window for removing the oldest messages in order
 
-	diskFull bool  // the disk was found full, so the next checkpoint frees as much as it can
+	diskFull bool  // the disk was found full, so the next checkpoint frees as much space as it can
 	stageErr error // set if a change could not be staged; the next Commit discards the batch
 
-	// logShortened is set if recovery ended the log early and discarded data that follows on disk.
+	// logShortened is set if recovery ended the log early and discarded the data after that point, which is still on
+	// disk.
 	logShortened bool
 
 	// fetch reads a message from another replica. It is nil if the stream is not replicated, and does not change once
 	// the store is in use.
 	fetch         func(seq uint64, into *store.Record) error
-	maintainCalls int // calls of Maintain; guarded by maintainMu
+	maintainCalls int // number of Maintain calls so far; guarded by maintainMu
 
 	loggedTotal       int64 // bytes logged since Open
 	loggedAtIdleCheck int64 // loggedTotal when the store last checked whether it is idle
@@ -83,20 +84,20 @@ type state struct {
 	streamID     uint64 // random ID that all replicas share
 	limits       store.Limits
 	segs         []*segment // sorted by number, and so by sequence; the last may be the active segment
-	active       *segment   // nil until something is staged
+	active       *segment   // the segment being written; nil until a change is staged
 	tail         tail
 	subjects     subjects.Table
 	ttls         store.ExpiryHeap
 	totals       store.Totals
 	nextSeq      uint64 // sequence of the next message
 	firstLiveSeq uint64 // sequence of the first live message; the next sequence if there is none
-	lastTime     int64
+	lastTime     int64  // timestamp of the last message, in Unix nanoseconds
 	applied      uint64 // index of the last applied Raft entry
 
 	numWithHeaders uint64 // number of live messages with headers, in all segments
 
-	lost                seqSet
-	lostBytes           uint64
+	lost                seqSet            // sequences of the messages that were lost to damage
+	lostBytes           uint64            // size of the lost messages on disk
 	lostNewestBySubject map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
 
 	consumers        map[string]*consumer
@@ -105,14 +106,14 @@ type state struct {
 	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
 	consumerSnapshotSeg   uint64
 	loggedSinceSnapshot   int64
-	ageScanFrom           uint64 // sequence at which the search for messages older than max_age begins
-	checkpoint            logPosition
-	loggedSinceCheckpoint int64      // bytes of log after the checkpoint
-	obsoleteSegs          []*segment // segments without live messages; the next checkpoint deletes them
-	maxUnusableID         uint64     // highest number of an unusable segment, which must not be reused
-	everUsed              bool       // a message was stored or a sequence skipped at some time
-	lastRepairAttempt     uint64     // number of the last segment whose repair was attempted; 0 retries all
-	subjectsMiscounted    bool       // a damaged message with an unknown subject was removed
+	ageScanFrom           uint64      // sequence at which the search for messages older than max_age begins
+	checkpoint            logPosition // end of the log that the last checkpoint covers
+	loggedSinceCheckpoint int64       // bytes of log after the checkpoint
+	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
+	maxUnusableID         uint64      // highest segment number with an invalid header; not to be reused
+	everUsed              bool        // the stream has ever stored a message or skipped a sequence
+	lastRepairAttempt     uint64      // segment number of the last repair attempt; 0 makes all be retried
+	subjectsMiscounted    bool        // a removed message's subject was unknown, so subject counts are off
 }
 
 // logPosition is a position in the log: a segment number and an offset in that segment.
@@ -130,8 +131,8 @@ type tail struct {
 
 // batch describes the changes that have been staged since the last commit.
 type batch struct {
-	start         int64 // offset of the batch's first frame in the active segment
-	dirty         bool
+	start         int64    // offset of the batch's first frame in the active segment
+	dirty         bool     // the batch has begun and is not finished yet
 	removedSeqs   []uint64 // sequences of the removed messages
 	erasures      []erasure
 	lost          seqSet // sequences found unreadable since the last commit
@@ -143,8 +144,8 @@ type erasure struct {
 	seg  *segment
 	off  int64
 	void format.Void
-	// isRetry is set if an earlier attempt to overwrite the message failed, so that its write may not have reached the
-	// disk.
+	// isRetry is set if an earlier attempt to overwrite the message failed. That attempt's write may not have reached
+	// the disk.
 	isRetry bool
 }
 
@@ -179,8 +180,9 @@ func Open(opt Options) (*Store, error) {
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
-	// A replica of a memory stream may count more bytes than its leader (see accounting.go), and must not remove
-	// messages because of that. So the limits are set without being enforced.
+	// A replica of a memory stream may compute a larger size for the same messages than its leader does (see
+	// accounting.go). It must not remove messages because of that difference. So the limits are set without being
+	// enforced.
 	if opt.MemorySizes && opt.Replicated {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
@@ -194,7 +196,7 @@ func Open(opt Options) (*Store, error) {
 // Recovery returns the report of the recovery that Open performed.
 func (s *Store) Recovery() Recovery { return s.recovery }
 
-// retireAllFiles closes all files.
+// retireAllFiles closes the files of all segments when their readers are done.
 func (s *Store) retireAllFiles() {
 	for _, g := range s.segs {
 		s.retireSegmentFiles(g)
@@ -217,7 +219,7 @@ func (s *Store) retireSegmentFiles(g *segment) {
 // path returns the path of a file of this stream.
 func (s *Store) path(name string) string { return path.Join(s.opt.Dir, name) }
 
-// Identity returns the number that all replicas of the stream share, and no other stream has.
+// Identity returns the stream's ID. All replicas of the stream have the same ID, and no other stream has it.
 func (s *Store) Identity() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -243,7 +245,7 @@ func (s *Store) checkWritable() error {
 	return nil
 }
 
-// markBroken makes the stream read only because of a failed read. It returns err.
+// markBroken makes the stream read-only after a read error has left the in-memory state unreliable. It returns err.
 func (s *Store) markBroken(err error) error {
 	s.brokenErr.CompareAndSwap(nil, &err)
 	return err
@@ -315,8 +317,8 @@ func (s *Store) closeCleanly() error {
 	return s.writeCheckpoint()
 }
 
-// isCheckpointCurrent reports whether the checkpoint on disk is up to date. Close then does not rewrite it, so a server with
-// many idle streams stops and starts without writing.
+// isCheckpointCurrent reports whether the checkpoint on disk is up to date. If it is, Close does not rewrite it, so a
+// server with many idle streams stops and starts without writing.
 func (s *Store) isCheckpointCurrent() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

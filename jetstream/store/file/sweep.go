@@ -8,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Sweep is the progress of one pass over a store that deletes every removed message from the store's files. Ordinary
-// compaction, in contrast, rewrites a file only if that frees much space. The zero value starts a new pass.
+// Sweep tracks the progress of one pass over a store. The pass deletes every removed message from the store's files.
+// Ordinary compaction, in contrast, rewrites a file only if that frees much space. The zero value starts a new pass.
 type Sweep struct {
 	// Rewritten is the size of the segments that were rewritten so far, in bytes.
 	Rewritten int64
 
 	fromSeq uint64 // sequences below this one have been swept
-	endSeq  uint64 // the stream's next sequence when the pass began; 0 until then
+	endSeq  uint64 // the stream's next sequence when the pass began; 0 before it begins
 }
 
 // HoldsRemoved reports whether any of the store's files may still contain a removed message.
@@ -33,9 +33,9 @@ func (g *segment) holdsRemoved() bool {
 	return uint64(len(g.positions)) > g.numLive
 }
 
-// Sweep continues the pass w by rewriting about defaultMaintainBytes bytes of segments. The result done reports that the
-// pass is complete: no file, except for damaged files, still contains a message that was removed before the pass
-// began. Sweep may be called again after an error.
+// Sweep continues the pass w by rewriting about defaultMaintainBytes bytes of segments. It returns true when the pass
+// is complete: the messages that were removed before the pass began are then gone from all files, except damaged
+// files. Sweep may be called again after an error.
 func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -57,7 +57,7 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 		unchanged := slices.Contains(s.segs, g)
 		next, size := g.lastSeq+1, g.end
 		s.mu.RUnlock()
-		// The segment was not replaced, because it turned out to be damaged or a message was erased during the
+		// If the segment was not replaced, it either turned out to be damaged or had a message erased during the
 		// rewrite. The next call plans again.
 		if unchanged {
 			break

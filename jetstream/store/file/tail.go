@@ -21,9 +21,9 @@ func trailingZeros(b []byte) int64 {
 func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, name string) {
 	n := countCommittedFrames(sc.Frames)
 	if n > 0 && r.isBatchTorn(sc, n-1) {
-		// The commit frame reached the disk before other parts of its batch, so drop that batch. At SyncAlways only
-		// the last batch can be torn like this: the previous batch was synced first, so any invalid part of it is
-		// damage.
+		// The commit frame reached the disk before other parts of its batch, so drop that batch. With SyncAlways only
+		// the last batch can be torn like this: the previous batch was synced first, so any invalid part of that batch
+		// is damage.
 		n = countCommittedFrames(sc.Frames[:n-1])
 		for g.syncLevel() != SyncAlways && n > 0 && r.isBatchTorn(sc, n-1) {
 			n = countCommittedFrames(sc.Frames[:n-1])
@@ -84,14 +84,14 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 	r.report.Skipped = skip
 }
 
-// isSameBoot reports whether the system has not rebooted since the segment was started, in which case no
-// written data is lost.
+// isSameBoot reports whether the segment was created during the current boot of the operating system. If so, no data
+// that was written to it has been lost, even if it was not synced.
 func (r *recoverer) isSameBoot(g *segment) bool {
 	return g.header.Boot != 0 && g.header.Boot == r.s.opt.FS.Boot()
 }
 
-// memoryPageBytes is the unit in which the kernel copies a write: a write that a kill interrupts ends at a page
-// boundary.
+// memoryPageBytes is the unit in which the kernel copies a write: if the process is killed during a write, the written
+// data ends at a page boundary.
 const memoryPageBytes = 4096
 
 // endsInInterruptedWrite reports whether the log looks as if the process was killed in the middle of a write: it ends at a page
@@ -135,7 +135,7 @@ func countCommittedFrames(frames []format.ScannedFrame) int {
 	return n
 }
 
-// isBatchTorn reports whether any part is invalid in the batch that ends with the commit frame sc.Frames[i].
+// isBatchTorn reports whether the batch that ends with the commit frame sc.Frames[i] contains invalid data.
 func (r *recoverer) isBatchTorn(sc *format.ScanResult, i int) bool {
 	f := sc.Frames[i]
 	c, ok := format.ParseCommit(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())

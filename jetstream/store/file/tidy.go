@@ -2,7 +2,8 @@ package file
 
 import "github.com/midge-nats/midge/jetstream/store"
 
-// idleBytes is the most that a stream may log between two calls of Maintain and still count as idle.
+// idleBytes is the largest number of bytes that a stream may write to its log between two calls of Maintain and still
+// count as idle.
 const idleBytes = 64 << 10
 
 // releaseIfIdle releases the resources of a stream that has been idle since the previous call: the in-memory tail of the log,
@@ -42,6 +43,6 @@ func (s *Store) CloseIdleFiles() {
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
 	if s.syncedEnd == s.writtenEnd {
 		s.files.CloseIdle()
-		s.files.CloseIdle()
+		s.files.CloseIdle() // the first call spares recently used files; the second closes them too
 	}
 }

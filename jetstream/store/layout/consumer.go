@@ -10,10 +10,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ConsumerRecord holds the content to write to a consumer's metadata file, or that was read from it.
+// ConsumerRecord is the content of a consumer's metadata file. It is used both to read and to write the file.
 type ConsumerRecord struct {
 	Name string
-	// Passing is set for a short-lived consumer, whose file is not synced and may be lost in a power loss.
+	// Passing is set for a short-lived consumer, whose file is not synced and may not survive a power loss.
 	Passing bool
 	// Text is a ConsumerMeta as JSON, or nil to remove the file.
 	Text []byte

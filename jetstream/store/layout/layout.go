@@ -41,7 +41,8 @@ const (
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
 	ShortLivedDir = "passing"
-	// DeletedPrefix marks a directory that a server using storage format 1 was deleting when it crashed.
+	// DeletedPrefix marks a directory whose deletion was interrupted by a crash. Only servers with storage format 1
+	// used this prefix.
 	DeletedPrefix = ".deleted-"
 
 	// ImportingPrefix marks the directory of a stream whose import from nats-server has not finished.
@@ -52,8 +53,8 @@ const (
 // consumer name. It leaves space for the suffixes that stores add, within the 255 bytes that file systems allow.
 const maxFileName = 200
 
-// FileName escapes an account or consumer name for use as a file name. A name that is too long is truncated, and ends
-// in a separator and a digest of the full name. The separator cannot occur in an escaped name.
+// FileName escapes an account or consumer name for use as a file name. A name that is too long is truncated, and a
+// separator and a digest of the full name are appended. The separator cannot occur in an escaped name.
 func FileName(name string) string {
 	e := strings.ReplaceAll(url.PathEscape(name), ".", "%2E")
 	if len(e) > maxFileName {
@@ -134,8 +135,8 @@ func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	return metafile.Write(fs, dir, StreamFile, text)
 }
 
-// ReadStreamFile reads the metadata file of the stream in dir. The result damaged reports whether one of the file's two
-// generations (see package metafile) is damaged.
+// ReadStreamFile reads the metadata file of the stream in dir. The file is kept in two generations (see package
+// metafile); the boolean result reports whether one of them is damaged.
 func ReadStreamFile(fs vfs.FS, dir string) (m *StreamFileMeta, damaged bool, err error) {
 	text, err := metafile.Read(fs, dir, StreamFile)
 	if err != nil {
@@ -154,7 +155,7 @@ func ReadStreamFile(fs vfs.FS, dir string) (m *StreamFileMeta, damaged bool, err
 // DirContent classifies an entry in an account's directory by what it contains.
 type DirContent int
 
-// The kinds of Content.
+// The kinds of DirContent.
 const (
 	HoldsStream  DirContent = iota // a midge stream, possibly damaged
 	HoldsRemains                   // leftovers of a deletion or restore that a crash interrupted [J-73]
@@ -196,9 +197,8 @@ func ClassifyDir(fs vfs.FS, dir string) DirContent {
 	return HoldsOthers
 }
 
-// IsEffectivelyEmpty reports whether dir, whose entries are given in names, is effectively empty. It may contain only what a
-// power loss can leave behind while a stream is being created or removed: empty subdirectories and unfinished
-// metadata files.
+// IsEffectivelyEmpty reports whether dir contains only what a power loss can leave behind while a stream is being
+// created or removed: empty subdirectories and unfinished metadata files. The names argument lists the entries of dir.
 func IsEffectivelyEmpty(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
 		if metafile.IsUnfinished(fs, dir, n) {
@@ -216,15 +216,15 @@ func IsEffectivelyEmpty(fs vfs.FS, dir string, names []string) bool {
 var ErrOtherFiles = errors.New("holds files that are not midge's")
 
 // ClearStreamDir removes midge's files from a stream's directory, and then the directory itself. The metadata files
-// named in marks are removed last. If the directory contains other programs' files, they stay in place and the result
-// is ErrOtherFiles.
-func ClearStreamDir(fs vfs.FS, dir string, marks ...string) error {
+// named in removeLast are removed last. If the directory contains other programs' files, they stay in place and the
+// result is ErrOtherFiles.
+func ClearStreamDir(fs vfs.FS, dir string, removeLast ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, ShortLivedDir} {
 		if err := metafile.ClearOwnFiles(fs, path.Join(dir, sub)); err != nil {
 			return err
 		}
 	}
-	if err := metafile.ClearOwnFiles(fs, dir, marks...); err != nil {
+	if err := metafile.ClearOwnFiles(fs, dir, removeLast...); err != nil {
 		return err
 	}
 	if err := metafile.ClearOwnFiles(fs, dir); err != nil {
@@ -239,9 +239,9 @@ func ClearStreamDir(fs vfs.FS, dir string, marks ...string) error {
 // NATSServerDirs lists the subdirectories that nats-server creates in an account's directory.
 var NATSServerDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
 
-// FindFreeDir returns the path of an available directory in parent for a new stream. It picks the first name from
-// CandidateDirName that is not one of NATSServerDirs, for which inUse returns false, and whose directory is missing or
-// effectively empty.
+// FindFreeDir returns the path of an available directory in parent for a new stream. It tries the names from
+// CandidateDirName in order, and skips those that are in NATSServerDirs or that inUse reports as taken. It picks the
+// first name whose directory is missing or effectively empty.
 func FindFreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
 	for i := range MaxCandidates {
 		name := CandidateDirName(stream, i)
@@ -274,7 +274,7 @@ type ConsumerMeta struct {
 	Name    string              `json:"name"`
 	Created time.Time           `json:"created"`
 	Start   uint64              `json:"start"`            // the first stream sequence that the consumer may deliver
-	Resume  uint64              `json:"resume,omitempty"` // for last_per_subject: all later messages are delivered
+	Resume  uint64              `json:"resume,omitempty"` // last_per_subject applies only up to this sequence
 	Config  *api.ConsumerConfig `json:"config"`
 	// Stored is set if the consumer keeps its state in the store of a replicated stream, although it is configured
 	// with mem_storage.
@@ -301,11 +301,11 @@ func ConsumerFileName(fs vfs.FS, dirName, consumer string) (string, error) {
 }
 
 // ShortLivedThreshold is the longest inactive threshold for which an ephemeral consumer counts as short-lived. Such a
-// consumer would expire before a machine has restarted after a power loss, so its file is not synced. The file
-// survives the end of the process, but may not survive a power loss.
+// consumer would expire while its machine restarts after a power loss, so its file is not synced. The file survives
+// the end of the process, but may not survive a power loss.
 const ShortLivedThreshold = time.Minute
 
-// IsShortLived reports whether a consumer is ephemeral and expires soon when it is not used.
+// IsShortLived reports whether a consumer is ephemeral and has an inactive threshold of at most ShortLivedThreshold.
 func IsShortLived(cfg *api.ConsumerConfig) bool {
 	return cfg.Durable == "" && cfg.InactiveThreshold > 0 && cfg.InactiveThreshold <= ShortLivedThreshold
 }

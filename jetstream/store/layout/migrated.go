@@ -9,15 +9,15 @@ import (
 	"github.com/midge-nats/midge/internal/base/token"
 )
 
-// StreamID returns an ID that distinguishes a stream from earlier ones of the same name, and from those in
+// StreamID returns an ID that distinguishes a stream from streams of the same name that existed earlier or are in
 // other accounts.
 func StreamID(account, stream string, created time.Time) string {
 	return token.ShortName(account+" "+stream+" "+strconv.FormatInt(created.UnixNano(), 10), 8)
 }
 
-// Migrated describes the state that a replica had in the nats-server cluster from which it was migrated. While a
-// replica's metadata has a Migrated, the replica waits until one of the stream's replicas has been chosen to continue
-// the stream.
+// Migrated describes the state that a replica had in the nats-server cluster from which it was migrated. It stays in
+// the replica's metadata while the replica waits for the stream's migrated replicas to choose whose data the stream
+// continues from.
 type Migrated struct {
 	// Replicas is how many replicas the stream had.
 	Replicas int `json:"replicas"`

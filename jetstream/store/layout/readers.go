@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReadersFile is the file that lists the consumers that an account's mirrors and sources have created on origin
-// streams, and that the account still has to delete. The file is in Dir, outside the stream directories, and is named
-// after the account's directory.
+// ReadersFile is a file that lists consumers that an account still has to delete. The account's mirrors and sources
+// created these consumers to read from their origin streams. The file is in Dir, outside the stream directories, and
+// is named after the account's directory.
 type ReadersFile struct {
 	FS         vfs.FS
 	Dir        string
@@ -26,7 +26,7 @@ func (f ReadersFile) Load() ([]byte, error) {
 	return m.Data, err
 }
 
-// Save replaces the file, or removes it if text is empty.
+// Save replaces the file's content with text, or removes the file if text is empty.
 func (f ReadersFile) Save(text []byte) error {
 	if len(text) == 0 {
 		return metafile.Remove(f.FS, f.Dir, path.Base(f.AccountDir()))

@@ -27,8 +27,8 @@ func SalvageSubjects(fs vfs.FS, dir string) []string {
 	return nil
 }
 
-// Quarantine renames a directory, if it exists, to a name that no stream can have, and returns the new
-// path.
+// Quarantine gives a directory a name that no stream can have, and returns the new path. It is not an error if the
+// directory does not exist.
 func Quarantine(fs vfs.FS, dir string) (newDir string, err error) {
 	newDir = dir + quarantineMark + strconv.FormatInt(time.Now().UnixNano(), 36)
 	if err := fs.Rename(dir, newDir); err != nil && !errors.Is(err, vfs.ErrNotExist) {

@@ -21,7 +21,7 @@ type SyncTrackingFS struct {
 // SyncDir implements vfs.FS.
 func (d *SyncTrackingFS) SyncDir(name string) error { return d.recordFailure(d.FS.SyncDir(name)) }
 
-// MkdirAll implements vfs.FS. It syncs directories, too.
+// MkdirAll implements vfs.FS. Its failures are recorded because MkdirAll, like SyncDir, syncs directories.
 func (d *SyncTrackingFS) MkdirAll(name string) error { return d.recordFailure(d.FS.MkdirAll(name)) }
 
 func (d *SyncTrackingFS) recordFailure(err error) error {
@@ -58,7 +58,8 @@ func SyncAfterKill(fs vfs.FS, storeDir string) error {
 	}
 	sync := func(dir string) []string {
 		names, err := fs.List(dir)
-		// Skip a path that is missing, is a regular file, or may not be read by this process.
+		// List fails for a path that is missing, is a regular file, or is not readable by this process. Such a path is
+		// not synced.
 		if err == nil {
 			failed = errors.Join(failed, fs.SyncDir(dir))
 		}

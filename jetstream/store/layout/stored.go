@@ -47,7 +47,7 @@ func ReadStored(fs vfs.FS, dir, account string) (s StoredStream, ok bool) {
 // QuarantinedStream describes a quarantined stream directory. Name and ID are "" if its metadata cannot be read.
 type QuarantinedStream struct {
 	StoredStream
-	Since time.Time
+	Since time.Time // when the directory was quarantined
 }
 
 // ListQuarantined returns an account's quarantined stream directories. It recognizes them by the names that
@@ -80,7 +80,7 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 // they stay in place and the result is ErrOtherFiles.
 func DiscardStream(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
-	// ErrNotExist only means that the stream's metadata file has not been written yet.
+	// ErrNotExist is harmless: it means that the stream's metadata file has not been written yet.
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
 	}

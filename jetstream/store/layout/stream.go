@@ -19,8 +19,8 @@ func (e *DirMismatchError) Error() string {
 }
 
 // ReadStream reads the metadata of the stream in dir, and checks that this server can serve the stream from that
-// directory. If the error is a DirMismatchError, the metadata is returned as well. The result damaged reports whether
-// one of the metadata file's two generations is damaged.
+// directory. If the error is a DirMismatchError, the metadata is returned as well. The boolean result reports whether
+// one of the metadata file's two generations (see package metafile) is damaged.
 func ReadStream(fs vfs.FS, dir string) (meta *StreamFileMeta, damaged bool, err error) {
 	if meta, damaged, err = ReadStreamFile(fs, dir); err != nil {
 		return nil, damaged, err

@@ -25,22 +25,22 @@ type Store struct {
 	mu                 sync.RWMutex
 	closed             bool
 	limits             store.Limits
-	configuredFirstSeq uint64 // configured first sequence
+	configuredFirstSeq uint64 // the firstSeq passed to Open; at least 1
 	blocks             map[uint64]*block
 	table              subjects.Table
 	seqsBySubject      []subjectSeqs // by subject ID
 	totals             store.Totals
 	next               uint64 // sequence of the next message
 	firstLiveSeq       uint64 // sequence of the first message
-	lastTime           int64
-	applied            uint64
-	everUsed           bool // a message was stored or a sequence skipped at some time
+	lastTime           int64  // timestamp of the last message, in Unix nanoseconds
+	applied            uint64 // the index passed to the last Commit
+	everUsed           bool   // the stream has ever stored a message or skipped a sequence
 	ttls               store.ExpiryHeap
-	ageScanFrom        uint64
+	ageScanFrom        uint64 // sequence at which the search for messages older than max_age begins
 	consumers          map[string]*consumer
 }
 
-// block holds the messages of messagesPerBlock sequences.
+// block holds the messages of messagesPerBlock consecutive sequences.
 type block struct {
 	numLive int
 	msgs    [messagesPerBlock]message
@@ -56,7 +56,7 @@ type message struct {
 	headerLen  uint32
 }
 
-// subjectSeqs is the sorted list of one subject's sequences. The entries before index head belong to removed messages.
+// subjectSeqs is the sorted list of one subject's sequences. The entries in seqs[:head] belong to removed messages.
 type subjectSeqs struct {
 	seqs []uint64
 	head int
@@ -133,9 +133,9 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// checkLimits checks whether a message may be stored under the limits, and returns its accounted size. The parameter before
-// is the number of messages on the same subject that precede it in its batch and are not stored yet.
-func (s *Store) checkLimits(r *store.Record, have store.Totals, before uint64) (uint64, error) {
+// checkLimits checks whether a message may be stored under the limits, and returns its accounted size. numPending is
+// the number of earlier messages in the same batch that have the same subject and are not stored yet.
+func (s *Store) checkLimits(r *store.Record, have store.Totals, numPending uint64) (uint64, error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > 1<<16-1 {
 		return 0, store.ErrTooLarge
 	}
@@ -149,7 +149,7 @@ func (s *Store) checkLimits(r *store.Record, have store.Totals, before uint64) (
 			a.OnSubject, a.Oldest = e.Messages, s.messageAt(e.First).size()
 		}
 	}
-	a.OnSubject += before
+	a.OnSubject += numPending
 	return size, s.limits.Refuse(have, &a)
 }
 

@@ -61,11 +61,11 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	return seq, nil
 }
 
-// nextSeq returns the sequence of the first message at or after from that matches m, or 0 if there is none.
-func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
-	from = max(from, s.firstLiveSeq)
+// nextSeq returns the sequence of the first message at or after fromSeq that matches m, or 0 if there is none.
+func (s *Store) nextSeq(m *subjects.Match, fromSeq uint64) uint64 {
+	fromSeq = max(fromSeq, s.firstLiveSeq)
 	if m.MatchesAll() {
-		if seq := s.firstLive(from); seq < s.next {
+		if seq := s.firstLive(fromSeq); seq < s.next {
 			return seq
 		}
 		return 0
@@ -73,11 +73,11 @@ func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 	if m.Update(&s.table) <= 64 {
 		best := uint64(0)
 		for id := range m.Each {
-			if int(id) >= len(s.seqsBySubject) || s.table.Entry(id).Last < from {
+			if int(id) >= len(s.seqsBySubject) || s.table.Entry(id).Last < fromSeq {
 				continue
 			}
 			p := &s.seqsBySubject[id]
-			if i, _ := slices.BinarySearch(p.seqs[p.head:], from); p.head+i < len(p.seqs) {
+			if i, _ := slices.BinarySearch(p.seqs[p.head:], fromSeq); p.head+i < len(p.seqs) {
 				if seq := p.seqs[p.head+i]; best == 0 || seq < best {
 					best = seq
 				}
@@ -85,7 +85,7 @@ func (s *Store) nextSeq(m *subjects.Match, from uint64) uint64 {
 		}
 		return best
 	}
-	for seq := s.firstLive(from); seq < s.next; seq = s.firstLive(seq + 1) {
+	for seq := s.firstLive(fromSeq); seq < s.next; seq = s.firstLive(seq + 1) {
 		if m.HasID(s.messageAt(seq).subjectID) {
 			return seq
 		}
@@ -174,8 +174,8 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	if s.totals.Messages == 0 {
 		return s.next
 	}
-	// Do a binary search over the sequences. A sequence whose message was removed counts as the next sequence that
-	// has a message.
+	// Do a binary search over the sequences. For a sequence whose message was removed, use the time of the next
+	// message that exists.
 	n := sort.Search(int(s.next-s.firstLiveSeq), func(i int) bool {
 		seq := s.firstLive(s.firstLiveSeq + uint64(i))
 		return seq == s.next || s.messageAt(seq).time >= unixNano

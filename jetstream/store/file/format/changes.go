@@ -55,7 +55,8 @@ func (c *Codec) AppendFrameChange(b []byte, f Frame, off int64) ([]byte, bool) {
 	return AppendChange(b, f.Kind(), f[5]&^flagEncrypted, f[FrameHead:area+len(plain)]), err == nil
 }
 
-// AppendMessageChange appends a message to encoded changes. packed is the result of Pack for the message, or nil.
+// AppendMessageChange appends a message to encoded changes. The packed argument is the result of Pack for the message,
+// or nil.
 func AppendMessageChange(b []byte, r *store.Record, packed []byte) []byte {
 	return AppendChange(b, KindMessage, messageFlags(r, packed), appendMessageBody(nil, r, packed))
 }
@@ -82,9 +83,9 @@ func HasMessages(changes []byte) bool {
 	return false
 }
 
-// EachMessage calls the function seen for each message that the encoded changes add, including messages that the same
-// changes remove again. The callback must not retain the message.
-func EachMessage(changes []byte, seen func(m *store.Record)) error {
+// EachMessage calls f for each message that the encoded changes add, including messages that the same changes also
+// remove. The callback must not retain the message.
+func EachMessage(changes []byte, f func(m *store.Record)) error {
 	v := store.Varints{Rest: changes}
 	ReadChangesHead(&v)
 	var m store.Record
@@ -101,7 +102,7 @@ func EachMessage(changes []byte, seen func(m *store.Record)) error {
 		if err := c.DecodeMessage(frame, 0, &m); err != nil {
 			return err
 		}
-		seen(&m)
+		f(&m)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // Cipher is how a stream is encrypted at rest. [J-127]
 type Cipher uint8
 
-// The ciphers. The comments give their names in the cipher configuration option.
+// The ciphers. The quoted names are the values of the cipher option in the server's configuration.
 const (
 	NoCipher Cipher = iota
 	AESGCM          // "aes"
@@ -40,12 +40,12 @@ type keyHint [saltBytes + keyCheckBytes]byte
 // newFileKey derives the encryption key of a new file, or returns nil for NoCipher. Every file has its own key, so
 // the file offset can serve as the nonce. No offset of a file is encrypted twice, because a segment is never written
 // to again after a write has failed.
-func newFileKey(c Cipher, key []byte, use string) (a cipher.AEAD, hint keyHint, err error) {
+func newFileKey(c Cipher, key []byte, purpose string) (a cipher.AEAD, hint keyHint, err error) {
 	if c == NoCipher {
 		return nil, hint, nil
 	}
 	_, _ = rand.Read(hint[:saltBytes]) // rand.Read never returns an error; it crashes the process instead
-	if a, err = newAEAD(c, key, hint[:saltBytes], use); err != nil {
+	if a, err = newAEAD(c, key, hint[:saltBytes], purpose); err != nil {
 		return nil, hint, err
 	}
 	var n [nonceBytes]byte
@@ -53,25 +53,25 @@ func newFileKey(c Cipher, key []byte, use string) (a cipher.AEAD, hint keyHint, 
 	return a, hint, nil
 }
 
-// openFileKey returns the cipher of an existing file, derived from whichever of keys matches the file's hint. It
-// returns nil for NoCipher.
-func openFileKey(c Cipher, keys [][]byte, hint keyHint, use string) (cipher.AEAD, error) {
+// openFileKey returns the cipher of an existing file, derived from whichever of the given keys matches the file's
+// keyHint. It returns nil for NoCipher.
+func openFileKey(c Cipher, keys [][]byte, hint keyHint, purpose string) (cipher.AEAD, error) {
 	if c == NoCipher {
 		return nil, nil
 	}
-	a, _, err := openSealed(c, keys, hint[:saltBytes], use, keyCheckOffset, hint[saltBytes:])
+	a, _, err := openSealed(c, keys, hint[:saltBytes], purpose, keyCheckOffset, hint[saltBytes:])
 	return a, err
 }
 
-// openSealed tries each of keys to decrypt data that was encrypted with the nonce for offset off. It returns the
-// matching cipher and the plaintext, or ErrKey.
-func openSealed(c Cipher, keys [][]byte, salt []byte, use string, off uint64, sealed []byte) (cipher.AEAD, []byte, error) {
+// openSealed tries each of the given keys to decrypt data that was encrypted with the nonce for offset off. It returns
+// the matching cipher and the plaintext, or ErrKey.
+func openSealed(c Cipher, keys [][]byte, salt []byte, purpose string, off uint64, sealed []byte) (cipher.AEAD, []byte, error) {
 	var n [nonceBytes]byte
 	for _, key := range keys {
 		if len(key) == 0 {
 			continue
 		}
-		a, err := newAEAD(c, key, salt, use)
+		a, err := newAEAD(c, key, salt, purpose)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -82,12 +82,13 @@ func openSealed(c Cipher, keys [][]byte, salt []byte, use string, off uint64, se
 	return nil, nil, store.ErrKey
 }
 
-// newAEAD derives one file's key from key and salt, and returns the cipher for it.
-func newAEAD(c Cipher, key []byte, salt []byte, use string) (cipher.AEAD, error) {
+// newAEAD derives a file's own key from the given key and salt, and returns a cipher that uses the derived key. The
+// purpose argument names the kind of file, such as "segment", and is part of the derivation.
+func newAEAD(c Cipher, key []byte, salt []byte, purpose string) (cipher.AEAD, error) {
 	if len(key) == 0 {
 		return nil, store.ErrKey
 	}
-	k, err := hkdf.Key(sha256.New, key, salt, "midge store "+use, 32)
+	k, err := hkdf.Key(sha256.New, key, salt, "midge store "+purpose, 32)
 	if err != nil {
 		return nil, fmt.Errorf("derive key: %w", err)
 	}
@@ -130,8 +131,8 @@ func Seal(c Cipher, key, data []byte) ([]byte, error) {
 	return a.Seal(salt[:], n[:], data, nil), nil
 }
 
-// Unseal decrypts data that Seal has encrypted with one of keys. It returns ErrKey if the data was encrypted with a
-// different key, or is not encrypted.
+// Unseal decrypts data that Seal has encrypted with one of the given keys. It returns ErrKey if the data was encrypted
+// with a different key, or is not encrypted.
 func Unseal(c Cipher, keys [][]byte, sealed []byte) ([]byte, error) {
 	if c == NoCipher {
 		return sealed, nil

@@ -74,10 +74,10 @@ func (c *Codec) Open(f Frame, off int64) ([]byte, bool) {
 	return b, err == nil
 }
 
-// open decrypts in place the part of a frame that starts at index area, and returns the plaintext. The bytes before
-// that index are never encrypted.
-func (c *Codec) open(f Frame, area int, off int64) ([]byte, error) {
-	b := f[area : len(f)-checksumBytes]
+// open decrypts a frame in place from index cipherStart on, and returns the plaintext. The bytes before that index are
+// never encrypted.
+func (c *Codec) open(f Frame, cipherStart int, off int64) ([]byte, error) {
+	b := f[cipherStart : len(f)-checksumBytes]
 	if f[5]&flagEncrypted == 0 {
 		return b, nil
 	}
@@ -85,7 +85,7 @@ func (c *Codec) open(f Frame, area int, off int64) ([]byte, error) {
 		return nil, store.ErrKey
 	}
 	var nonce [nonceBytes]byte
-	plain, err := c.aead.Open(b[:0], nonceAt(&nonce, uint64(off)), b, f[4:area])
+	plain, err := c.aead.Open(b[:0], nonceAt(&nonce, uint64(off)), b, f[4:cipherStart])
 	if err != nil {
 		return nil, ErrFrame
 	}

@@ -79,8 +79,8 @@ func FrameLen(b []byte) int {
 	return int(n)
 }
 
-// hasNames reports whether frames of this kind contain subjects or consumer names. Only such frames are encrypted in
-// an encrypted segment.
+// hasNames reports whether frames of this kind contain subjects or consumer names. In an encrypted segment, frames of
+// other kinds stay unencrypted.
 func (k Kind) hasNames() bool {
 	switch k {
 	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindForget:
@@ -105,8 +105,8 @@ func unencryptedBytes(k Kind, flags byte) int {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// frameChecksum returns the checksum of a frame that is stored at offset off. The argument frame excludes the four checksum
-// bytes.
+// frameChecksum returns the checksum of a frame that is stored at offset off. The frame argument excludes the four
+// checksum bytes.
 func frameChecksum(seed uint32, off int64, frame []byte) uint32 {
 	return crc32.Update(seed^uint32(off)*0x9E3779B1, castagnoli, frame)
 }

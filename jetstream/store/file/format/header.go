@@ -129,7 +129,7 @@ func decodeHeaderCopy(b []byte) (h Header, err error) {
 	return h, nil
 }
 
-// NewCodec derives a unique encryption key for a new segment from key, records the key's salt in h, and returns the
+// NewCodec derives a new segment's own encryption key from the given key, records the salt in h, and returns the
 // segment's codec.
 func (h *Header) NewCodec(key []byte) (c Codec, err error) {
 	c.seed = h.seed()
@@ -137,7 +137,8 @@ func (h *Header) NewCodec(key []byte) (c Codec, err error) {
 	return c, err
 }
 
-// OpenCodec returns the codec of an existing segment. If the segment is encrypted, one of keys must match it.
+// OpenCodec returns the codec of an existing segment. If the segment is encrypted, one of the given keys must match
+// it.
 func (h *Header) OpenCodec(keys [][]byte) (c Codec, err error) {
 	c.seed = h.seed()
 	c.aead, err = openFileKey(h.Cipher, keys, h.key, "segment")

@@ -64,14 +64,14 @@ type IndexRow struct {
 // index.
 type IndexHeader struct {
 	Cipher     Cipher
-	Generation uint32
+	Generation uint32 // how often the segment was compacted
 	Stream     uint64 // ID of the stream
 	Segment    uint64 // segment number
-	End        int64
-	Base       uint64
-	Entries    int // number of positions in sequence order
-	Rows       int // number of subjects
-	Posts      int // number of positions in the posting lists of all subjects
+	End        int64  // offset at which the log ends in the segment
+	Base       uint64 // the segment's base sequence; see Header.Base
+	Entries    int    // number of positions in sequence order
+	Rows       int    // number of subjects
+	Posts      int    // number of positions in the posting lists of all subjects
 	key        keyHint
 }
 
@@ -114,24 +114,26 @@ func (h *IndexHeader) OpenKey(keys [][]byte) (cipher.AEAD, error) {
 	return openFileKey(h.Cipher, keys, h.key, "index")
 }
 
-// Pages returns the number of pages.
+// Pages returns the number of pages in the index file, including the header page.
 func (h *IndexHeader) Pages() int {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + pagesFor(h.Posts, entriesPerPage)
 }
 
 func pagesFor(n, perPage int) int { return (n + perPage - 1) / perPage }
 
-// EntryAt returns the page of the ith entry, and its offset there.
+// EntryAt returns the number of the page that holds the ith entry (a message position, in sequence order), and the
+// entry's offset in that page.
 func (h *IndexHeader) EntryAt(i int) (page, off int) {
 	return 1 + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
 
-// RowAt returns the page of the ith row, and its offset there.
+// RowAt returns the number of the page that holds the ith IndexRow, and the row's offset in that page.
 func (h *IndexHeader) RowAt(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + i/rowsPerPage, i % rowsPerPage * rowBytes
 }
 
-// PostAt returns the page of the ith post, and its offset there.
+// PostAt returns the number of the page that holds the ith post (a message position in the subjects' posting lists),
+// and the post's offset in that page.
 func (h *IndexHeader) PostAt(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
@@ -139,7 +141,7 @@ func (h *IndexHeader) PostAt(i int) (page, off int) {
 // ParsePosition decodes a message position from the entries or posts section of an index.
 func ParsePosition(b []byte) Position { return Position(binary.LittleEndian.Uint64(b)) }
 
-// ParseRow reads a row.
+// ParseRow decodes the IndexRow at the start of b.
 func ParseRow(b []byte) IndexRow {
 	return IndexRow{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint32(b[8:]), binary.LittleEndian.Uint32(b[12:])}
 }
@@ -148,28 +150,28 @@ func pageChecksum(b []byte, n int) uint32 {
 	return crc32.Update(uint32(n)*0x9E3779B1, castagnoli, b[:PageBytes-checksumBytes])
 }
 
-// OpenPage verifies page n and returns its contents. If a is not nil, it decrypts them in place.
-func OpenPage(b []byte, n int, a cipher.AEAD) ([]byte, error) {
+// OpenPage verifies page n and returns its contents. If aead is not nil, OpenPage decrypts the contents in place.
+func OpenPage(b []byte, n int, aead cipher.AEAD) ([]byte, error) {
 	if binary.LittleEndian.Uint32(b[PageBytes-checksumBytes:]) != pageChecksum(b, n) {
 		return nil, fmt.Errorf("%w: page %d", ErrIndex, n)
 	}
-	if a == nil {
+	if aead == nil {
 		return b[:pageDataBytes], nil
 	}
 	var nonce [nonceBytes]byte
-	p, err := a.Open(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes+tagBytes], nil)
+	p, err := aead.Open(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes+tagBytes], nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: page %d does not open", ErrIndex, n)
 	}
 	return p, nil
 }
 
-// sealPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if a is not nil, and writes the
+// sealPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if aead is not nil, and writes the
 // checksum.
-func sealPage(b []byte, n int, a cipher.AEAD) {
-	if a != nil {
+func sealPage(b []byte, n int, aead cipher.AEAD) {
+	if aead != nil {
 		var nonce [nonceBytes]byte
-		a.Seal(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes], nil)
+		aead.Seal(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes], nil)
 	}
 	binary.LittleEndian.PutUint32(b[PageBytes-checksumBytes:], pageChecksum(b, n))
 }
@@ -196,7 +198,8 @@ func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, po
 	}), nil
 }
 
-// appendPages encodes list as one section of an index, with perPage items on each page, and appends the pages to out.
+// appendPages encodes the items in list as one section of an index, with perPage items on each page, and appends the
+// pages to out.
 func appendPages[T any](out []byte, a cipher.AEAD, perPage int, list []T, put func([]byte, T) []byte) []byte {
 	for len(list) > 0 {
 		n := len(out) / PageBytes

@@ -27,8 +27,8 @@ import (
 // encrypted and followed by the authentication tag.
 const messageFixedBytes = 26
 
-// MinMessageSize is the smallest size of a message frame in bytes. MessageOverhead is the most that a message frame
-// adds to the subject, header and payload.
+// MinMessageSize is the smallest size of a message frame in bytes. MessageOverhead is the largest number of bytes that
+// a message frame adds to the subject, header and payload.
 const (
 	MinMessageSize  = FrameOverhead + messageFixedBytes
 	MessageOverhead = MinMessageSize + 8 + tagBytes
@@ -44,8 +44,8 @@ type messageHead struct {
 	payloadLen int
 }
 
-// AppendMessage appends the frame of a message that will be stored at offset off. packed is the result of Pack for
-// the message, or nil to store it uncompressed.
+// AppendMessage appends the frame of a message that will be stored at offset off. The packed argument is the result of
+// Pack for the message, or nil to store the message uncompressed.
 func (c *Codec) AppendMessage(b []byte, off int64, r *store.Record, packed []byte) []byte {
 	start := len(b)
 	return c.End(appendMessageBody(c.Begin(b, KindMessage, messageFlags(r, packed)), r, packed), start, off)
@@ -141,8 +141,8 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	return nil
 }
 
-// PackedBlock returns the compressed block with the header and payload of a message frame, or nil if they are
-// not compressed. The frame must have been decoded successfully before. It decrypts in place.
+// PackedBlock returns the compressed block with the header and payload of a message frame, or nil if they are not
+// compressed. The frame must have been decoded successfully before. PackedBlock decrypts the frame in place.
 func (c *Codec) PackedBlock(f Frame, off int64) []byte {
 	if f[5]&flagS2 == 0 {
 		return nil
@@ -176,10 +176,10 @@ func Pack(r *store.Record, scratch *[]byte) []byte {
 
 var unpackPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// unpack fills a record from area, which is the subject followed by the compressed header and payload. Because area
+// unpack fills a record from src, which holds the subject followed by the compressed header and payload. Because src
 // aliases the record's buffer, it is first copied to a temporary buffer.
-func unpack(h *messageHead, area []byte, into *store.Record) error {
-	if n, err := s2.DecodedLen(area[h.subjectLen:]); err != nil || n != h.headerLen+h.payloadLen {
+func unpack(h *messageHead, src []byte, into *store.Record) error {
+	if n, err := s2.DecodedLen(src[h.subjectLen:]); err != nil || n != h.headerLen+h.payloadLen {
 		return ErrFrame
 	}
 	p, ok := unpackPool.Get().(*[]byte)
@@ -187,7 +187,7 @@ func unpack(h *messageHead, area []byte, into *store.Record) error {
 		p = new([]byte)
 	}
 	defer unpackPool.Put(p)
-	*p = append((*p)[:0], area...)
+	*p = append((*p)[:0], src...)
 	b := into.Bytes(h.subjectLen + h.headerLen + h.payloadLen)
 	n := copy(b, (*p)[:h.subjectLen])
 	if _, err := s2.Decode(b[n:], (*p)[h.subjectLen:]); err != nil {

@@ -14,8 +14,8 @@ import (
 //	+--------+---------+----------+-----------+------+----------+
 //	  8        2         4          8           length 4
 const (
-	MetaHead     = 22
-	MetaOverhead = MetaHead + checksumBytes
+	MetaHead     = 22                       // bytes before the data
+	MetaOverhead = MetaHead + checksumBytes // bytes other than the data
 )
 
 // MetaMagic is the magic number at the start of a metadata file.

@@ -15,7 +15,7 @@ const (
 	TempSuffix    = ".tmp" // a file that is still being written
 )
 
-// The name of the checkpoint, and the prefix of quarantined segments.
+// The name of the checkpoint file, and the prefix of the file names of quarantined segments.
 const (
 	CheckpointName = "checkpoint"
 	LostPrefix     = "lost-"

@@ -59,9 +59,9 @@ func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
 //	  4       8         8      8       8
 type Commit struct {
 	Start   uint32 // offset of the batch's first frame
-	Applied uint64 // index of the last log entry in the batch
+	Applied uint64 // index of the last Raft entry in the batch
 	Next    uint64 // sequence that the next message will get
-	Floor   uint64 // all lower sequences have no message
+	Floor   uint64 // the stream's first sequence: there is no message below it
 	Time    int64  // timestamp of the last message, in Unix nanoseconds
 }
 
@@ -94,9 +94,9 @@ func ParseCommit(b []byte) (c Commit, ok bool) {
 }
 
 // AppendPurge appends the body of a purge frame, which removes the messages that match filter and have a sequence
-// lower than below.
-func AppendPurge(b []byte, below uint64, filter []byte) []byte {
-	return append(binary.LittleEndian.AppendUint64(b, below), filter...)
+// lower than belowSeq.
+func AppendPurge(b []byte, belowSeq uint64, filter []byte) []byte {
+	return append(binary.LittleEndian.AppendUint64(b, belowSeq), filter...)
 }
 
 // ParsePurge reads the body of a purge frame.

@@ -45,16 +45,16 @@ func (c *Codec) Scan(b []byte, base int64) (out ScanResult) {
 	return out
 }
 
-// findNextFrame returns the index in b of the next valid frame, searching from the index at, or -1 if there is none. The
+// findNextFrame returns the index in b of the next valid frame, searching from b[start], or -1 if there is none. The
 // search is cheap: in random data only one offset in 100,000 looks like a frame header, and only those offsets are
 // checksummed.
-func (c *Codec) findNextFrame(b []byte, at int, base int64) int {
-	for ; at+FrameOverhead <= len(b); at++ {
-		if b[at+4] == 0 || b[at+4] >= byte(kindEnd) || b[at+3] > maxFrameBytes>>24 {
+func (c *Codec) findNextFrame(b []byte, start int, base int64) int {
+	for ; start+FrameOverhead <= len(b); start++ {
+		if b[start+4] == 0 || b[start+4] >= byte(kindEnd) || b[start+3] > maxFrameBytes>>24 {
 			continue
 		}
-		if c.Check(b[at:], base+int64(at)) != nil {
-			return at
+		if c.Check(b[start:], base+int64(start)) != nil {
+			return start
 		}
 	}
 	return -1
