@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-const requireCert = tls.RequireAndVerifyClientCert
+const requireVerifiedClientCert = tls.RequireAndVerifyClientCert
 
 // Serve serves a client connection on the caller's goroutine until the connection closes.
 func (s *Server) Serve(nc net.Conn) {

@@ -21,12 +21,12 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	verbose         bool   // acknowledge each accepted operation with +OK
-	pedantic        bool   // send an error for a publish to an invalid subject
-	noResponders    bool   // send status 503 for a request that has no subscriber
-	headers         bool   // both the client and the server support message headers
-	connectAccepted bool   // CONNECT was accepted
-	scratch         []byte // reusable buffer for the subject that a mapping produces
+	verbose          bool   // acknowledge each accepted operation with +OK
+	pedantic         bool   // send an error for a publish to an invalid subject
+	noResponders     bool   // send status 503 for a request that has no subscriber
+	headers          bool   // both the client and the server support message headers
+	connectAccepted  bool   // CONNECT was accepted
+	mappedSubjectBuf []byte // reusable buffer for the subject that a mapping produces
 
 	// Safe to read from any goroutine.
 	proxy         *netx.ProxyConn            // the socket, if the listener accepts the PROXY protocol; otherwise nil
@@ -85,7 +85,7 @@ func stricterLimit[T int | int64](a, b T) T {
 // HandleOp processes one operation. If the server requires no credentials, the first operation need not be CONNECT.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	if c.conn.Grant() == nil && op != protocol.OpConnect {
-		if err := c.admitDefault(); err != nil {
+		if err := c.admitWithoutConnect(); err != nil {
 			return err
 		}
 	}

@@ -22,9 +22,9 @@ func (c *Conn) expectConnect() {
 	}
 }
 
-// admitDefault authenticates a client that has sent no CONNECT. The client joins the global account, or is logged in as
+// admitWithoutConnect authenticates a client that has sent no CONNECT. The client joins the global account, or is logged in as
 // the no_auth_user if one is configured.
-func (c *Conn) admitDefault() error {
+func (c *Conn) admitWithoutConnect() error {
 	o := protocol.DefaultConnect()
 	if err := c.admit(&o); err != nil {
 		return err

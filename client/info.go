@@ -33,7 +33,7 @@ func (c *Conn) newInfo() *infoLine {
 	if s.TLS != nil {
 		i.TLSRequired = !s.AllowNonTLS
 		i.TLSAvailable = s.AllowNonTLS
-		i.TLSVerify = s.TLS.ClientAuth == requireCert
+		i.TLSVerify = s.TLS.ClientAuth == requireVerifiedClientCert
 	}
 	return i
 }

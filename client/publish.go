@@ -62,7 +62,7 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 // applyMappings applies the account's mappings to the subject of m. If the message has to be discarded, it returns
 // the drop reason and true. [A-15] [T-24]
 func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Reason, lost bool) {
-	to, matched, lost := maps.Map(c.scratch[:0], m.Subject)
+	to, matched, lost := maps.Map(c.mappedSubjectBuf[:0], m.Subject)
 	if !matched {
 		return why, false
 	}
@@ -70,8 +70,8 @@ func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Rea
 		return drops.SubjectTooLong, true
 	}
 	if !lost {
-		c.scratch = append(c.scratch[:0], to...)
-		m.Subject = c.scratch
+		c.mappedSubjectBuf = append(c.mappedSubjectBuf[:0], to...)
+		m.Subject = c.mappedSubjectBuf
 	}
 	if m.Trace != nil {
 		m.Trace.Mapping(string(to))

@@ -33,7 +33,7 @@ func init() {
 		"jetstream":           func(d *decoder, a *A, f *field) { a.JetStream = d.accountJetStream(f) },
 		"mappings":            func(d *decoder, a *A, f *field) { a.Mappings = d.mappings(f) },
 		"limits":              func(d *decoder, a *A, f *field) { a.Limits = d.accountLimits(f) },
-		"msg_trace":           func(d *decoder, a *A, f *field) { d.msgTrace(a.Account, f) },
+		"msg_trace":           func(d *decoder, a *A, f *field) { d.decodeMsgTrace(a.Account, f) },
 	}
 	accountFields.alias("mappings", "maps")
 	accountFields.alias("msg_trace", "trace_dest")
@@ -131,18 +131,18 @@ func (d *decoder) accountLimits(f *field) *AccountLimits {
 // maxTraceSampling is both the default and the maximum sampling percentage for an account's message traces.
 const maxTraceSampling = 100
 
-// msgTrace decodes an account's trace destination and sampling. [T-12]
-func (d *decoder) msgTrace(a *Account, f *field) {
+// decodeMsgTrace decodes an account's trace destination and sampling. [T-12]
+func (d *decoder) decodeMsgTrace(a *Account, f *field) {
 	switch v := f.Node.Value.(type) {
 	case string:
-		d.traceDest(a, f, v)
+		d.setTraceDest(a, f, v)
 		a.TraceSampling = maxTraceSampling
 	case *tree:
 		sampled := false
 		decodeBlock(d, block[Account]{
 			"dest": func(d *decoder, a *Account, f *field) {
 				if s, ok := f.Node.Value.(string); ok {
-					d.traceDest(a, f, s)
+					d.setTraceDest(a, f, s)
 				} else {
 					d.fail(f.Pos, "Field %q should be a string, got %s", f.Key, typeName(f.Node.Value))
 				}
@@ -164,8 +164,8 @@ func (d *decoder) msgTrace(a *Account, f *field) {
 	}
 }
 
-// traceDest sets the trace destination of the account, or reports an error if dest is not a literal subject.
-func (d *decoder) traceDest(a *Account, f *field, dest string) {
+// setTraceDest sets the trace destination of the account, or reports an error if dest is not a literal subject.
+func (d *decoder) setTraceDest(a *Account, f *field, dest string) {
 	if !subject.ValidLiteral(dest) {
 		d.fail(f.Pos, "Trace destination %q is not valid", dest)
 		return

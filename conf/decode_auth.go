@@ -19,10 +19,10 @@ type authBlock struct {
 
 // The decoders for authorization blocks. Each kind of listener accepts a different set of options.
 var (
-	authFields     block[authBlock] // for clients
-	linkAuthFields block[authBlock] // for routes and gateways
-	leafAuthFields block[authBlock]
-	webAuthFields  block[authBlock] // for WebSocket and MQTT
+	authFields              block[authBlock] // for clients
+	linkAuthFields          block[authBlock] // for routes and gateways
+	leafAuthFields          block[authBlock]
+	websocketMQTTAuthFields block[authBlock] // for WebSocket and MQTT
 )
 
 func init() {
@@ -47,10 +47,10 @@ func init() {
 	linkAuthFields = authFields.only("user", "username", "token", "timeout", "default_permissions", "default_permission", "permissions")
 	linkAuthFields["password"], linkAuthFields["users"] = decodeLinkPassword, decodeLinkUsers
 	linkAuthFields.alias("password", "pass")
-	webAuthFields = authFields.only("user", "username", "password", "pass", "token", "timeout")
+	websocketMQTTAuthFields = authFields.only("user", "username", "password", "pass", "token", "timeout")
 	leafAuthFields = authFields.only("user", "username", "password", "pass", "timeout", "proxy_required")
 	leafAuthFields["account"] = stringOption(func(a *A) *string { return &a.account })
-	leafAuthFields["nkey"] = decodeLeafKey
+	leafAuthFields["nkey"] = decodeLeafNkey
 	leafAuthFields["users"] = func(d *decoder, a *A, f *field) { a.hasUsers, a.users = true, d.leafUsers(f) }
 }
 

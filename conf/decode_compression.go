@@ -28,17 +28,17 @@ func compressionOption[T any](parts func(*T) (mode *string, rtt *[]time.Duration
 		mode, rtt := parts(to)
 		t, ok := f.Node.Value.(*tree)
 		if !ok {
-			d.compressionMode(f, mode, onMode)
+			d.decodeCompressionMode(f, mode, onMode)
 			return
 		}
 		decodeBlock(d, block[T]{
-			"mode":           func(d *decoder, _ *T, f *field) { d.compressionMode(f, mode, onMode) },
+			"mode":           func(d *decoder, _ *T, f *field) { d.decodeCompressionMode(f, mode, onMode) },
 			"rtt_thresholds": func(d *decoder, _ *T, f *field) { *rtt = d.rttThresholds(f) },
 		}, to, t, unknownField)
 	}
 }
 
-func (d *decoder) compressionMode(f *field, mode *string, onMode string) {
+func (d *decoder) decodeCompressionMode(f *field, mode *string, onMode string) {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		if *mode = "off"; v {

@@ -23,18 +23,18 @@ func init() {
 				d.fail(f.Pos, "Detected stream %q but already saw a service", f.Node.Value)
 				return
 			}
-			d.exportSubject(f, &e.Stream)
+			d.decodeExportSubject(f, &e.Stream)
 		},
 		"service": func(d *decoder, e *E, f *field) {
 			if e.Stream != "" {
 				d.fail(f.Pos, "Detected service %q but already saw a stream", f.Node.Value)
 				return
 			}
-			d.exportSubject(f, &e.Service)
+			d.decodeExportSubject(f, &e.Service)
 		},
 		"accounts":               func(d *decoder, e *E, f *field) { e.Accounts = d.strings(f) },
 		"account_token_position": intOption(func(e *E) *int { return &e.TokenPosition }),
-		"response_type":          func(d *decoder, e *E, f *field) { e.responsePos = f.Pos; d.responseType(&e.Export, f) },
+		"response_type":          func(d *decoder, e *E, f *field) { e.responsePos = f.Pos; d.decodeResponseType(&e.Export, f) },
 		"response_threshold": func(d *decoder, e *E, f *field) {
 			e.thresholdPos = f.Pos
 			e.ResponseThreshold = d.responseThreshold(f)
@@ -49,7 +49,7 @@ func init() {
 	exportFields.alias("response_threshold", "threshold", "response_max_time", "response_time")
 }
 
-func (d *decoder) exportSubject(f *field, to *string) {
+func (d *decoder) decodeExportSubject(f *field, to *string) {
 	v, ok := typedValue[string](d, f)
 	if ok && !subject.Valid(v) {
 		d.fail(f.Pos, "subject %q is not a valid subject", v)
@@ -60,7 +60,7 @@ func (d *decoder) exportSubject(f *field, to *string) {
 // responseTypes maps each accepted spelling of response_type to the value that is stored in Export.ResponseType.
 var responseTypes = map[string]string{"single": "", "singleton": "", "stream": "stream", "chunk": "chunked", "chunked": "chunked"}
 
-func (d *decoder) responseType(e *Export, f *field) {
+func (d *decoder) decodeResponseType(e *Export, f *field) {
 	v, ok := f.Node.Value.(string)
 	if !ok {
 		d.fail(f.Pos, "Expected response type to be string, got %s", typeName(f.Node.Value))

@@ -46,7 +46,7 @@ func (d *decoder) leafUsers(f *field) []*User {
 	return users
 }
 
-func decodeLeafKey(d *decoder, a *authBlock, f *field) {
+func decodeLeafNkey(d *decoder, a *authBlock, f *field) {
 	v, ok := typedValue[string](d, f)
 	if ok && !validUserKey(v) {
 		d.fail(f.Pos, "Not a valid public nkey for a user")
@@ -78,8 +78,8 @@ func decodeLeafAuth(d *decoder, l *LeafNodeOpts, f *field) {
 // ten bits each for major, minor and patch.
 const minLeafVersion = 2<<20 | 8<<10 // 2.8.0
 
-// decodeLeafVersion decodes min_version, the oldest release that may connect as a leafnode.
-func decodeLeafVersion(d *decoder, l *LeafNodeOpts, f *field) {
+// decodeLeafMinVersion decodes min_version, the oldest release that may connect as a leafnode.
+func decodeLeafMinVersion(d *decoder, l *LeafNodeOpts, f *field) {
 	v, ok := typedValue[string](d, f)
 	if !ok {
 		return

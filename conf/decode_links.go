@@ -12,10 +12,10 @@ import (
 
 // The decoders for the options in the cluster, gateway and leafnodes blocks, and in the blocks nested in them.
 var (
-	clusterBlock        block[ClusterOpts]
-	gatewayBlock        block[GatewayOpts]
+	clusterFields       block[ClusterOpts]
+	gatewayFields       block[GatewayOpts]
 	remoteGatewayFields block[RemoteGatewayOpts]
-	leafBlock           block[LeafNodeOpts]
+	leafFields          block[LeafNodeOpts]
 	leafRemoteFields    block[RemoteLeafOpts]
 	proxyFields         block[ProxyOpts]
 )
@@ -64,7 +64,7 @@ func subjectListOption[T any](target func(*T) *[]string) decodeField[T] {
 
 func init() {
 	type C = ClusterOpts
-	clusterBlock = block[C]{
+	clusterFields = block[C]{
 		"name":   func(d *decoder, c *C, f *field) { d.decodeName(f, &c.Name, "cluster name") },
 		"listen": func(d *decoder, c *C, f *field) { d.decodeAddress(f, &c.Host, &c.Port) },
 		"port":   portOption(func(c *C) *int { return &c.Port }),
@@ -94,15 +94,15 @@ func init() {
 		"write_deadline":  durationOption(func(c *C) *time.Duration { return &c.WriteDeadline }),
 		"write_timeout":   linkWriteTimeoutOption(func(c *C) *string { return &c.WriteTimeout }),
 	}
-	clusterBlock.alias("host", "net")
-	clusterBlock.alias("advertise", "cluster_advertise")
+	clusterFields.alias("host", "net")
+	clusterFields.alias("advertise", "cluster_advertise")
 	initGateways()
 	initLeafnodes()
 }
 
 func initGateways() {
 	type G = GatewayOpts
-	gatewayBlock = block[G]{
+	gatewayFields = block[G]{
 		"name":   func(d *decoder, g *G, f *field) { d.decodeName(f, &g.Name, "gateway name") },
 		"listen": func(d *decoder, g *G, f *field) { d.decodeAddress(f, &g.Host, &g.Port) },
 		"port":   portOption(func(g *G) *int { return &g.Port }),
@@ -130,8 +130,8 @@ func initGateways() {
 			}
 		},
 	}
-	gatewayBlock.alias("host", "net")
-	gatewayBlock.alias("reject_unknown", "reject_unknown_cluster")
+	gatewayFields.alias("host", "net")
+	gatewayFields.alias("reject_unknown", "reject_unknown_cluster")
 	type R = RemoteGatewayOpts
 	remoteGatewayFields = block[R]{
 		"name": stringOption(func(r *R) *string { return &r.Name }),
@@ -143,7 +143,7 @@ func initGateways() {
 
 func initLeafnodes() {
 	type L = LeafNodeOpts
-	leafBlock = block[L]{
+	leafFields = block[L]{
 		"listen":         func(d *decoder, l *L, f *field) { d.decodeAddress(f, &l.Host, &l.Port) },
 		"port":           portOption(func(l *L) *int { return &l.Port }),
 		"host":           stringOption(func(l *L) *string { return &l.Host }),
@@ -153,7 +153,7 @@ func initLeafnodes() {
 		"no_advertise":   boolOption(func(l *L) *bool { return &l.NoAdvertise }),
 		"reconnect":      quietDurationOption(func(l *L) *time.Duration { return &l.ReconnectInterval }),
 		"dial_timeout":   durationOption(func(l *L) *time.Duration { return &l.DialTimeout }),
-		"min_version":    decodeLeafVersion,
+		"min_version":    decodeLeafMinVersion,
 		"compression":    compressionOption(func(l *L) (*string, *[]time.Duration) { return &l.Compression, &l.CompressionRTT }, "s2_auto"),
 		"isolate":        boolOption(func(l *L) *bool { return &l.Isolate }),
 		"write_deadline": durationOption(func(l *L) *time.Duration { return &l.WriteDeadline }),
@@ -166,11 +166,11 @@ func initLeafnodes() {
 			}
 		},
 	}
-	leafBlock.alias("host", "net")
-	leafBlock.alias("advertise", "leafnode_advertise")
-	leafBlock.alias("reconnect", "reconnect_delay", "reconnect_interval")
-	leafBlock.alias("min_version", "minimum_version")
-	leafBlock.alias("isolate", "isolate_leafnode_interest")
+	leafFields.alias("host", "net")
+	leafFields.alias("advertise", "leafnode_advertise")
+	leafFields.alias("reconnect", "reconnect_delay", "reconnect_interval")
+	leafFields.alias("min_version", "minimum_version")
+	leafFields.alias("isolate", "isolate_leafnode_interest")
 	type R = RemoteLeafOpts
 	leafRemoteFields = block[R]{
 		"url":                       urlListOption(func(r *R) *[]*url.URL { return &r.URLs }, "leafnode"),

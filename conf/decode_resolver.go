@@ -47,7 +47,7 @@ func decodeResolver(d *decoder, o *Options, f *field) {
 		case u != nil:
 			r.Type, r.URL = "url", u[1]
 		default:
-			d.fail(f.Pos, "%s", unknownResolver)
+			d.fail(f.Pos, "%s", unknownResolverMessage)
 		}
 	case *tree:
 		before := len(d.problems)
@@ -61,8 +61,8 @@ func decodeResolver(d *decoder, o *Options, f *field) {
 	}
 }
 
-// unknownResolver is nats-server's error for an unknown kind of resolver.
-const unknownResolver = `error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`
+// unknownResolverMessage is nats-server's error for an unknown kind of resolver.
+const unknownResolverMessage = `error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`
 
 func (d *decoder) checkResolver(r *Resolver, at position) {
 	if r.Dir == "" {
@@ -90,7 +90,7 @@ func (d *decoder) checkResolver(r *Resolver, at position) {
 			d.fail(at, "hard_delete has no effect without delete")
 		}
 	default:
-		d.fail(at, "%s", unknownResolver)
+		d.fail(at, "%s", unknownResolverMessage)
 	}
 }
 

@@ -78,9 +78,9 @@ func init() { //nolint:funlen // a table
 		"allow_non_tls":           boolOption(func(o *O) *bool { return &o.AllowNonTLS }),
 		"ocsp":                    decodeOCSP,
 		"ocsp_cache":              decodeOCSPCache,
-		"max_connections":         func(d *decoder, o *O, f *field) { d.maxConnections(o, f) },
+		"max_connections":         func(d *decoder, o *O, f *field) { d.decodeMaxConnections(o, f) },
 		"max_subscriptions":       intOption(func(o *O) *int { return &o.MaxSubs }),
-		"max_sub_tokens":          decodeSubTokens,
+		"max_sub_tokens":          decodeMaxSubTokens,
 		"max_control_line":        intOption(func(o *O) *int32 { return &o.MaxControlLine }),
 		"max_payload":             intOption(func(o *O) *int32 { return &o.MaxPayload }),
 		"max_pending":             intOption(func(o *O) *int64 { return &o.MaxPending }),
@@ -89,7 +89,7 @@ func init() { //nolint:funlen // a table
 		"ping_max":                intOption(func(o *O) *int { return &o.MaxPingsOut }),
 		"write_deadline":          durationOption(func(o *O) *time.Duration { return &o.WriteDeadline }),
 		"write_timeout":           writeTimeoutOption(func(o *O) *string { return &o.WriteTimeout }),
-		"lame_duck_duration":      decodeLameDuck,
+		"lame_duck_duration":      decodeLameDuckDuration,
 		"connect_error_reports":   intOption(func(o *O) *int { return &o.ConnectErrorReports }),
 		"reconnect_error_reports": intOption(func(o *O) *int { return &o.ReconnectErrorReports }),
 		"no_header_support":       boolOption(func(o *O) *bool { return &o.NoHeaderSupport }),
@@ -103,12 +103,12 @@ func init() { //nolint:funlen // a table
 		"disable_short_first_ping": boolOption(func(o *O) *bool { return &o.DisableShortFirstPing }),
 		"lame_duck_grace_period":   decodeGracePeriod,
 
-		"cluster":   blockOption(&clusterBlock, func(o *O) *ClusterOpts { return &o.Cluster }, unknownField),
-		"gateway":   blockOption(&gatewayBlock, func(o *O) *GatewayOpts { return &o.Gateway }, unknownField),
-		"leafnodes": blockOption(&leafBlock, func(o *O) *LeafNodeOpts { return &o.LeafNode }, unknownField),
+		"cluster":   blockOption(&clusterFields, func(o *O) *ClusterOpts { return &o.Cluster }, unknownField),
+		"gateway":   blockOption(&gatewayFields, func(o *O) *GatewayOpts { return &o.Gateway }, unknownField),
+		"leafnodes": blockOption(&leafFields, func(o *O) *LeafNodeOpts { return &o.LeafNode }, unknownField),
 		"jetstream": decodeJetStream,
-		"websocket": blockOption(&websocketBlock, func(o *O) *WebsocketOpts { return &o.Websocket }, unknownField),
-		"mqtt":      blockOption(&mqttBlock, func(o *O) *MQTTOpts { return &o.MQTT }, unknownField),
+		"websocket": blockOption(&websocketFields, func(o *O) *WebsocketOpts { return &o.Websocket }, unknownField),
+		"mqtt":      blockOption(&mqttFields, func(o *O) *MQTTOpts { return &o.MQTT }, unknownField),
 	}
 	for name, others := range map[string][]string{
 		"host": {"net"}, "logfile": {"log_file"}, "logfile_size_limit": {"log_size_limit"}, "logfile_max_num": {"log_max_num"},
@@ -213,8 +213,8 @@ func (d *decoder) decodeTraceFlag(o *Options, f *field, to *bool) {
 	}
 }
 
-// maxConnections decodes max_connections, where 0 means unlimited. [C-25]
-func (d *decoder) maxConnections(o *Options, f *field) {
+// decodeMaxConnections decodes max_connections, where 0 means unlimited. [C-25]
+func (d *decoder) decodeMaxConnections(o *Options, f *field) {
 	if v, ok := typedValue[int64](d, f); ok {
 		o.MaxConn = int(v)
 		if v <= 0 {
@@ -223,7 +223,7 @@ func (d *decoder) maxConnections(o *Options, f *field) {
 	}
 }
 
-func decodeLameDuck(d *decoder, o *Options, f *field) {
+func decodeLameDuckDuration(d *decoder, o *Options, f *field) {
 	before := len(d.problems)
 	durationOption(func(o *Options) *time.Duration { return &o.LameDuckDuration })(d, o, f)
 	if v := o.LameDuckDuration; v < MinLameDuckDuration && len(d.problems) == before {
@@ -238,7 +238,7 @@ func decodeGracePeriod(d *decoder, o *Options, f *field) {
 	}
 }
 
-func decodeSubTokens(d *decoder, o *Options, f *field) {
+func decodeMaxSubTokens(d *decoder, o *Options, f *field) {
 	intOption(func(o *Options) *uint8 { return &o.MaxSubTokens })(d, o, f)
 	if v, ok := f.Node.Value.(int64); ok && v == 0 {
 		d.fail(f.Pos, "%s value can not be negative", f.Key)

@@ -4,11 +4,11 @@ import (
 	"time"
 )
 
-var websocketBlock block[WebsocketOpts]
+var websocketFields block[WebsocketOpts]
 
 func init() {
 	type W = WebsocketOpts
-	websocketBlock = block[W]{
+	websocketFields = block[W]{
 		"listen":            func(d *decoder, w *W, f *field) { d.decodeAddress(f, &w.Host, &w.Port) },
 		"port":              portOption(func(w *W) *int { return &w.Port }),
 		"host":              stringOption(func(w *W) *string { return &w.Host }),
@@ -20,7 +20,7 @@ func init() {
 		"handshake_timeout": quietDurationOption(func(w *W) *time.Duration { return &w.HandshakeTimeout }),
 		"compression":       boolOption(func(w *W) *bool { return &w.Compression }),
 		"authorization": func(d *decoder, w *W, f *field) {
-			if a := d.authorization(f, webAuthFields); a != nil {
+			if a := d.authorization(f, websocketMQTTAuthFields); a != nil {
 				w.Username, w.Password, w.Token, w.AuthTimeout = a.user, a.password, a.token, a.timeout
 			}
 		},
@@ -35,6 +35,6 @@ func init() {
 	for name, others := range map[string][]string{
 		"host": {"net"}, "compression": {"compress"}, "allowed_origins": {"allow_origin", "allow_origins", "allowed_origin", "origin", "origins"},
 	} {
-		websocketBlock.alias(name, others...)
+		websocketFields.alias(name, others...)
 	}
 }

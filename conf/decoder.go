@@ -67,9 +67,9 @@ const (
 	unknownSubjectPermission unknownKeyFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
 )
 
-// maxHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
+// maxProblemsWithHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
 // suggestion requires a search, and a file that is not a configuration at all may have an unknown key on every line.
-const maxHints = 100
+const maxProblemsWithHints = 100
 
 // decodeBlock decodes the fields of the map t with the decoders in b. An unknown key is an error, unless the file
 // refers to it as a variable ($name).
@@ -79,7 +79,7 @@ func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownK
 			decode(d, to, f)
 		} else if !f.UsedAsVariable {
 			p := Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf(string(unknown), f.Key)}
-			if len(d.problems) < maxHints {
+			if len(d.problems) < maxProblemsWithHints {
 				p.Hint = nearestWord(f.Key, slices.Sorted(maps.Keys(b)))
 			}
 			d.problems = append(d.problems, p)

@@ -31,9 +31,9 @@ func (f *ineffectiveOptions) warnIf(cond bool, path, why string) {
 // Unused returns warnings about options that have no effect but do not prevent the server from starting. [C-9]
 func (o *Options) Unused() []Problem { return o.findIneffectiveOptions().warnings }
 
-// checkEffective returns an error if an option that protects the server, such as a password or certificate check,
+// checkNoSecurityOptionIgnored returns an error if an option that protects the server, such as a password or certificate check,
 // would be ignored.
-func (o *Options) checkEffective() error {
+func (o *Options) checkNoSecurityOptionIgnored() error {
 	if refused := o.findIneffectiveOptions().errs; len(refused) > 0 {
 		return &Errors{refused}
 	}

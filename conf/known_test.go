@@ -27,12 +27,12 @@ func knownKeys() map[string]knownBlock {
 		"tls": {keys(tlsFields), `cert_file key_file ca_file certs certificates verify verify_and_map verify_cert_and_check_known_urls insecure timeout
 		handshake_first first immediate cipher_suites curve_preferences allow_insecure_cipher_suites min_version pinned_certs
 		connection_rate_limit cert_store cert_match cert_match_by ca_certs_match cert_match_skip_invalid ocsp_peer`},
-		"cluster": {keys(clusterBlock), `name listen port host net routes authorization permissions tls advertise cluster_advertise no_advertise
+		"cluster": {keys(clusterFields), `name listen port host net routes authorization permissions tls advertise cluster_advertise no_advertise
 		connect_retries connect_backoff pool_size accounts compression ping_interval ping_max write_deadline write_timeout`},
-		"gateway": {keys(gatewayBlock), `name listen port host authorization tls advertise connect_retries connect_backoff reject_unknown_cluster
+		"gateway": {keys(gatewayFields), `name listen port host authorization tls advertise connect_retries connect_backoff reject_unknown_cluster
 		reject_unknown write_deadline write_timeout gateways`},
 		"remote gateway": {keys(remoteGatewayFields), "name url urls tls"},
-		"leafnodes": {keys(leafBlock), `listen port host net authorization tls advertise leafnode_advertise no_advertise remotes reconnect reconnect_delay
+		"leafnodes": {keys(leafFields), `listen port host net authorization tls advertise leafnode_advertise no_advertise remotes reconnect reconnect_delay
 		reconnect_interval dial_timeout min_version minimum_version compression isolate_leafnode_interest isolate write_deadline write_timeout`},
 		"remote leafnode": {keys(leafRemoteFields), `url urls account credentials creds nkey seed tls hub deny_imports deny_import deny_exports deny_export
 		no_randomize dont_randomize compression first_info_timeout dial_timeout disabled isolate_leafnode_interest isolate request_isolation
@@ -45,10 +45,10 @@ func knownKeys() map[string]knownBlock {
 		meta_compact_sync max_concurrent_io`},
 		"jetstream of an account": {keys(accountJSLimitFields), `max_mem memory max_file disk store max_streams streams max_consumers consumers
 		max_bytes_required max_bytes memory_max_stream_bytes store_max_stream_bytes max_ack_pending cluster_traffic`},
-		"websocket": {keys(websocketBlock), `listen port host advertise no_tls tls same_origin allowed_origins allow_origin allow_origins allowed_origin
+		"websocket": {keys(websocketFields), `listen port host advertise no_tls tls same_origin allowed_origins allow_origin allow_origins allowed_origin
 		origin origins handshake_timeout compression compress authorization jwt_cookie user_cookie pass_cookie token_cookie no_auth_user
 		headers ping_interval`},
-		"mqtt": {keys(mqttBlock), `listen port host tls authorization no_auth_user ack_wait js_api_timeout api_timeout max_ack_pending max_pending
+		"mqtt": {keys(mqttFields), `listen port host tls authorization no_auth_user ack_wait js_api_timeout api_timeout max_ack_pending max_pending
 		max_inflight js_domain stream_replicas consumer_memory_storage consumer_inactive_threshold consumer_auto_cleanup
 		reject_qos2_publish downgrade_qos2_subscribe consumer_replicas`},
 		"account":     {keys(accountFields), "nkey users default_permissions imports exports jetstream mappings maps limits msg_trace trace_dest"},

@@ -71,7 +71,7 @@ func TestTopLevelProblems(t *testing.T) {
 		{"trusted_keys: [x]", `1:15: trust key "x" required to be a valid public operator nkey`},
 		{"operator: ./none.jwt", "1:0: error parsing operator JWT: open ./none.jwt: no such file or directory"},
 		{"operator: eyJx", "1:0: error parsing operator JWT: expected 3 chunks"},
-		{"resolver: FOO", "1:0: " + unknownResolver}, {"resolver: MEM", ""}, {`resolver: URL("http://x/")`, ""}, {"resolver: URL(http://x/)", ""},
+		{"resolver: FOO", "1:0: " + unknownResolverMessage}, {"resolver: MEM", ""}, {`resolver: URL("http://x/")`, ""}, {"resolver: URL(http://x/)", ""},
 		{"resolver {type: full}", "1:0: dir has no value and needs to point to a directory"},
 		{"resolver {type: full, dir: doc.go}", "1:0: dir needs to point to an accessible directory"},
 		{"resolver {type: full, dir: a, ttl: 1h}", "1:0: FULL does not accept ttl"},

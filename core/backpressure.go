@@ -56,7 +56,7 @@ func (p *Publisher) stallLocked(c *Conn) string {
 	o.mu.Unlock()
 	// Flush first, so that the stall does not delay the receivers that are keeping up.
 	p.flush()
-	p.stallTime += waitFor(relief, min(wait, left))
+	p.stallTime += waitUntilClosed(relief, min(wait, left))
 	p.broker.stalls.Add(1)
 	o.mu.Lock()
 	if o.flags&outClosed != 0 {
@@ -89,11 +89,11 @@ func (p *Publisher) pauseForBacklog(c *Conn) {
 	}
 	relief := o.stallEnded
 	o.mu.Unlock()
-	waitFor(relief, maxBacklogPause)
+	waitUntilClosed(relief, maxBacklogPause)
 }
 
-// waitFor waits until c is closed or limit has elapsed, and returns how long it waited.
-func waitFor(c <-chan struct{}, limit time.Duration) time.Duration {
+// waitUntilClosed waits until c is closed or limit has elapsed, and returns how long it waited.
+func waitUntilClosed(c <-chan struct{}, limit time.Duration) time.Duration {
 	began := time.Now()
 	timer := time.NewTimer(limit)
 	defer timer.Stop()

@@ -33,18 +33,18 @@ type Broker struct {
 	mu       sync.Mutex // serializes writes to the accounts map; reads need no lock
 	accounts sync.Map   // string -> *Account
 
-	traffic, clientTraffic inOutTraffic            // traffic of all connections, and of clients only
-	subscriptions          atomic.Int64            // number of subscriptions in all accounts
-	slowConsumers          [kindCount]atomic.Int64 // number of connections closed as slow consumers, by kind
-	openConns              [kindCount]atomic.Int64 // number of open connections, by kind
-	staleConns             [kindCount]atomic.Int64 // number of connections closed as stale, by kind
-	stalls                 atomic.Int64            // how often a slow receiver has stalled a publisher
-	drops                  *drops.Ledger           // dropped messages that belong to no account; the pointer never changes
-	dropExamples           drops.Examples
-	noStall                atomic.Bool                 // see SetNoStall
-	maxPayload, maxSubject atomic.Int64                // bytes; see SetSizeLimits
-	protocolLog            atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
-	streams                atomic.Pointer[Streams]     // nil unless JetStream is clustered
+	traffic, clientTraffic    inOutTraffic            // traffic of all connections, and of clients only
+	subscriptions             atomic.Int64            // number of subscriptions in all accounts
+	slowConsumers             [kindCount]atomic.Int64 // number of connections closed as slow consumers, by kind
+	openConns                 [kindCount]atomic.Int64 // number of open connections, by kind
+	staleConns                [kindCount]atomic.Int64 // number of connections closed as stale, by kind
+	stalls                    atomic.Int64            // how often a slow receiver has stalled a publisher
+	drops                     *drops.Ledger           // dropped messages that belong to no account; the pointer never changes
+	dropExamples              drops.Examples
+	noStall                   atomic.Bool                 // see SetNoStall
+	maxPayload, maxSubjectLen atomic.Int64                // bytes; see SetSizeLimits
+	protocolLog               atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
+	streams                   atomic.Pointer[Streams]     // nil unless JetStream is clustered
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]

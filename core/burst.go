@@ -41,9 +41,9 @@ type burst struct {
 // this limit is reached if they would otherwise overflow one outbound block.
 const maxBurst = 1024
 
-// maxLinePrefix is the estimated length, in bytes, of a delivery's control line without its subject and size fields.
+// controlLineOverhead is the estimated length, in bytes, of a delivery's control line without its subject and size fields.
 // With a long sid the estimate is too low, and the delivery may then need another outbound block.
-const maxLinePrefix = 32
+const controlLineOverhead = 32
 
 // burstBuffers pools the arrays for burst.buffered, which a connection needs only briefly.
 var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
@@ -71,7 +71,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	b := &p.burst
 	for {
 		n := msg.Repeat(buf[used:], b.prefix, b.hasHeaders)
-		if n == 0 || b.hasHeaders && p.needsInspection(msg.Wire[:msg.HdrLen]) || b.result == nil && !p.findBurstReceivers() {
+		if n == 0 || b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen]) || b.result == nil && !p.findBurstReceivers() {
 			return used
 		}
 		used += n
@@ -83,9 +83,9 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	}
 }
 
-// needsInspection reports whether a message has to be processed individually because of its headers: they ask for
+// headerPreventsBurst reports whether a message has to be processed individually because of its headers: they ask for
 // tracing, or the message comes from a leafnode and has a request info header.
-func (p *Publisher) needsInspection(header []byte) bool {
+func (p *Publisher) headerPreventsBurst(header []byte) bool {
 	return trace.Wanted(header, p.burst.account.acc.Tracing() != nil) ||
 		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader)
 }
@@ -94,7 +94,7 @@ func (p *Publisher) needsInspection(header []byte) bool {
 // first.
 func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	b := &p.burst
-	if b.count == maxBurst || b.bufferedBytes+len(msg.Rest)+(b.count+1)*(maxLinePrefix+len(b.subject)) > blockBytes {
+	if b.count == maxBurst || b.bufferedBytes+len(msg.Rest)+(b.count+1)*(controlLineOverhead+len(b.subject)) > blockBytes {
 		p.deliverBurst()
 	}
 	if b.buffered == nil {

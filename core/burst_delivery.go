@@ -68,7 +68,7 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	if b.hasHeaders {
 		line.HdrText, sizes = placeholderSize, len(placeholderSize)+len(" ")+len(crlf)
 	}
-	if !b.fitsPayloadLimit(c) || !line.WellFormed() || line.ArgBytes()+maxSizesBytes > c.peerMaxControlLine() {
+	if !b.fitsPayloadLimit(c) || !line.WellFormed() || line.ArgBytes()+maxSizeFieldsLen > c.peerMaxControlLine() {
 		return false
 	}
 	p.textScratch = c.style(p.textScratch[:0], line)
@@ -95,8 +95,8 @@ func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	return true
 }
 
-// maxSizesBytes is the maximum length of the header size and total size fields of a control line.
-const maxSizesBytes = len("999999999 999999999")
+// maxSizeFieldsLen is the maximum length of the header size and total size fields of a control line.
+const maxSizeFieldsLen = len("999999999 999999999")
 
 // placeholderSize is a dummy header size. It makes a LinkStyle format the control line of a message with headers.
 var placeholderSize = []byte("0")
@@ -143,7 +143,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 
 	b.account.stats.out.addMany(b.count, b.msgBytes)
 	if much && b.clientCount+len(p.links) > 1 {
-		p.flushShared(c)
+		p.flushOneOfMany(c)
 	} else if much {
 		c.flush(true, p.batchStart())
 	} else if !listed {

@@ -10,7 +10,7 @@ import (
 // can be delivered together.
 func (p *Publisher) findBurstReceivers() bool {
 	b := &p.burst
-	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.tracksReplies.Load() || IsGatewayReply(b.subject) {
+	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.hasAllowResponses.Load() || IsGatewayReply(b.subject) {
 		return false
 	}
 	if !b.account.acc.isUnrestricted(b.subject) {

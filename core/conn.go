@@ -49,7 +49,7 @@ type Conn struct {
 	lastActivity        atomic.Int64                       // last message or subscription (not ping), in Unix nanoseconds
 	rtt                 atomic.Int64                       // nanoseconds; 0 while not measured
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
-	tracksReplies       atomic.Bool                        // whether the connection's permissions include allow_responses
+	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
 	peerSupportsIntents atomic.Bool                        // whether the other server of a link understands intent marks
 	forwardsAPI         atomic.Bool                        // see SetForwardsAPI

@@ -122,7 +122,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		c.recordRequestTime(reply)
 	}
 	var permission *access.Responses
-	if len(reply) > 0 && c.tracksReplies.Load() {
+	if len(reply) > 0 && c.hasAllowResponses.Load() {
 		permission = c.responseRule(reply)
 	}
 	o := &c.outbound

@@ -73,12 +73,12 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 // keepDropExample records a dropped message as an example in l, if l needs a new example for the reason r.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
 	if now := p.batchStart(); l.WantsExample(r, now) {
-		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.dropParty(), To: to.dropParty()})
+		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.describeForDrop(), To: to.describeForDrop()})
 	}
 }
 
-// dropParty describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
-func (c *Conn) dropParty() *drops.Party {
+// describeForDrop describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
+func (c *Conn) describeForDrop() *drops.Party {
 	if c == nil {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropNoInterest(m *Msg) {
-	if !m.From.IsClient() && !m.From.IsLink() || p.dropLeaderless(m) || m.Trace != nil && m.Trace.Only() {
+	if !m.From.IsClient() && !m.From.IsLink() || p.dropIfLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
 	}
 	p.dropCount++
@@ -137,6 +137,6 @@ func (c *Conn) countUnsent(reason protocol.CloseReason) {
 	}
 	l.Add(why, lost)
 	if now := time.Now(); l.WantsExample(why, now.UnixNano()) {
-		l.KeepExample(why, &drops.Example{Time: now.UTC(), Messages: lost, To: c.dropParty()})
+		l.KeepExample(why, &drops.Example{Time: now.UTC(), Messages: lost, To: c.describeForDrop()})
 	}
 }

@@ -22,7 +22,7 @@ func (p *Publisher) flush() {
 	default:
 		for i, c := range p.toFlush {
 			p.toFlush[i] = nil
-			p.flushShared(c)
+			p.flushOneOfMany(c)
 		}
 	}
 	p.toFlush = p.toFlush[:0]
@@ -31,10 +31,10 @@ func (p *Publisher) flush() {
 	}
 }
 
-// flushShared flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the
+// flushOneOfMany flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the
 // writing, which costs less than waking another goroutine and slows the publisher down to the pace of its receivers. If
 // there is a lot to write, helper goroutines take over some of the receivers.
-func (p *Publisher) flushShared(c *Conn) {
+func (p *Publisher) flushOneOfMany(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
 		p.parallelFlush = newSharedWork(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })

@@ -86,7 +86,7 @@ func (c *Conn) setGrant(g *Grant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.grant.Store(g)
-	c.tracksReplies.Store(g.Permissions.MayRespond())
+	c.hasAllowResponses.Store(g.Permissions.MayRespond())
 	c.setLogPrefix()
 	c.stopExpiryLocked()
 	if !g.Expires.IsZero() && c.closeReason.Load() == 0 {

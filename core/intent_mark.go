@@ -12,7 +12,7 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // intentMarks maps an intent to the queue group name that represents it on links. intentPeer and IntentServer have no
 // mark.
 var intentMarks = [IntentServer + 1]string{
-	IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
+	IntentUserSubject: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
 }
 
 // unmarkedPrefixes lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports,
@@ -52,7 +52,7 @@ func (p *Publisher) readMarks(m *Msg) {
 		if isPositionMark(name) {
 			p.readPosition(m, name)
 		}
-		for intent := IntentOutput; intent < IntentServer && name[0] == '$'; intent++ {
+		for intent := IntentUserSubject; intent < IntentServer && name[0] == '$'; intent++ {
 			if string(name) == intentMarks[intent] {
 				m.intent = intent
 			}

@@ -23,12 +23,12 @@ const defaultMaxPayload = 1 << 20
 // SetSizeLimits sets this server's max_payload and max_control_line, in bytes.
 func (b *Broker) SetSizeLimits(maxPayload int64, maxControlLine int) {
 	b.maxPayload.Store(maxPayload)
-	b.maxSubject.Store(int64(max(maxControlLine, protocol.DefaultControlLine)))
+	b.maxSubjectLen.Store(int64(max(maxControlLine, protocol.DefaultControlLine)))
 }
 
 // MaxSubjectLen returns the maximum length, in bytes, of a subject that does not arrive in a control line, such as a
 // trace destination or the result of a mapping. It is max_control_line, but at least the default of that option.
-func (b *Broker) MaxSubjectLen() int { return int(b.maxSubject.Load()) }
+func (b *Broker) MaxSubjectLen() int { return int(b.maxSubjectLen.Load()) }
 
 // SubjectGrewTooLong reports whether a mapping or transform has lengthened a subject beyond MaxSubjectLen. The
 // arguments are the subject before and after the change. Without this check, a chain of mappings could multiply a
@@ -109,7 +109,7 @@ func (c *Conn) MayAnnounce(acc *Account, i *protocol.Interest) bool {
 		return true
 	}
 	if i.Weight > 0 {
-		acc.Drop(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.dropParty()} })
+		acc.Drop(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.describeForDrop()} })
 		c.warnLinkLimit(acc, "subscription", i.Subject, trace.NotDeliveredControlLine)
 	}
 	return false

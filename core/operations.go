@@ -59,7 +59,7 @@ func (o *Operations) Process(buf []byte) (used, need int, err error) {
 			}
 			c.ReplyErr(e)
 		}
-		c.publisher.flushTraces()
+		c.publisher.flushIfManyTraces()
 	}
 	return used, 0, nil
 }

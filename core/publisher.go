@@ -105,8 +105,8 @@ func (p *Publisher) EndBatch() {
 // early, while they are still in the CPU caches.
 const maxBatchTraces = 64
 
-// flushTraces flushes the batch early if maxBatchTraces completed traces are waiting to be published.
-func (p *Publisher) flushTraces() {
+// flushIfManyTraces flushes the batch early if maxBatchTraces completed traces are waiting to be published.
+func (p *Publisher) flushIfManyTraces() {
 	if len(p.traces) >= maxBatchTraces {
 		p.flushBatch()
 	}

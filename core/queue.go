@@ -144,7 +144,7 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 // server that sent m, nor on a server that has already been sent m for its plain subscriptions.
 func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if c == nil || !mayRedirect(m.From, c.Kind()) || p.isSender(c, m) || c.Name() == p.conn.Name() || len(m.Origin) > 0 && sub.origin == string(m.Origin) {
+	if c == nil || !mayRedirect(m.From, c.Kind()) || p.arrivedOver(c, m) || c.Name() == p.conn.Name() || len(m.Origin) > 0 && sub.origin == string(m.Origin) {
 		return false
 	}
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })

@@ -29,10 +29,10 @@ type Intent uint8
 const (
 	// intentPeer is for messages received from a client or another server.
 	intentPeer Intent = iota
-	// IntentOutput is for messages that this server publishes to a subject that a user may have chosen, such as a reply
+	// IntentUserSubject is for messages that this server publishes to a subject that a user may have chosen, such as a reply
 	// subject or a consumer's deliver subject.
-	IntentOutput
-	// IntentAPIResponse is like IntentOutput, for the JetStream API's responses to accounts other than the system
+	IntentUserSubject
+	// IntentAPIResponse is like IntentUserSubject, for the JetStream API's responses to accounts other than the system
 	// account. These responses are published in the system account, and a leafnode receives them only if it forwards
 	// the API; see SetForwardsAPI.
 	IntentAPIResponse
@@ -64,7 +64,7 @@ const (
 // allowedClassesByIntent maps each intent of the server's own messages to the subject classes that such a message may be published
 // to, as a bit set.
 var allowedClassesByIntent = [...]uint8{
-	IntentOutput:      1<<classOrdinary | 1<<classServerResponse,
+	IntentUserSubject: 1<<classOrdinary | 1<<classServerResponse,
 	IntentAPIResponse: 1 << classOrdinary,
 	IntentFlowControl: 1<<classOrdinary | 1<<classFlowControl,
 	IntentSourcing:    1<<classOrdinary | 1<<classSourcing,

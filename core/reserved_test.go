@@ -8,7 +8,7 @@ import (
 // Each of the server's own messages reaches only the reserved subjects that its intent needs,
 // also behind a gateway's reply prefix. [P-31]
 func TestOwnMessagesReachByIntent(t *testing.T) {
-	all := []Intent{IntentOutput, IntentFlowControl, IntentSourcing, IntentServer}
+	all := []Intent{IntentUserSubject, IntentFlowControl, IntentSourcing, IntentServer}
 	server := []Intent{IntentServer}
 	for _, c := range []struct {
 		subject string

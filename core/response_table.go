@@ -37,12 +37,12 @@ type responseTable struct {
 // responseEntry is an entry of a responseTable. It routes back either the responses to a request, or the trace messages
 // that other servers publish about the request after it was imported. An entry occupies two cache lines.
 type responseEntry struct {
-	id       token.Token     // 0 if the slot is free
-	expires  time.Duration   // relative to the table's creation
-	im       *ServiceImport  // the import through which the request arrived
-	extras   *responseExtras // nil for nearly all entries
-	replyLen uint8
-	reply    [95]byte // the requester's reply subject
+	id        token.Token     // 0 if the slot is free
+	expires   time.Duration   // relative to the table's creation
+	viaImport *ServiceImport  // the import through which the request arrived
+	extras    *responseExtras // nil for nearly all entries
+	replyLen  uint8
+	reply     [95]byte // the requester's reply subject
 }
 
 // responseExtras has the fields that few entries of a responseTable need.
@@ -81,8 +81,8 @@ func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, 
 	t.nextSlot = at + 1
 	r := &t.slots[at]
 	r.id, r.expires = token.New(at, len(t.slots)), expires
-	if r.im != im {
-		r.im = im
+	if r.viaImport != im {
+		r.viaImport = im
 	}
 	if len(reply) > len(r.reply) {
 		if extras == nil {
@@ -129,7 +129,7 @@ func (t *responseTable) removeLocked(r *responseEntry) {
 	r.id = 0
 	if r.extras != nil {
 		if ms := r.extras.measurement; ms != nil && ms.hadReplyInterest {
-			r.im.importer.measuredReplies.Remove(r.subject())
+			r.viaImport.importer.measuredReplies.Remove(r.subject())
 		}
 		r.extras = nil
 	}
@@ -159,7 +159,7 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 	found := make(map[token.Token][]byte)
 	for i := range t.slots {
 		r := &t.slots[i]
-		if r.id != 0 && r.im.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.hadReplyInterest {
+		if r.id != 0 && r.viaImport.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.hadReplyInterest {
 			found[r.id] = bytes.Clone(r.subject())
 		}
 	}
@@ -177,7 +177,7 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	if r == nil {
 		return nil, dst, nil
 	}
-	im, extras = r.im, r.extras
+	im, extras = r.viaImport, r.extras
 	reply = append(dst, r.subject()...)
 	switch {
 	case extras != nil && extras.traceReturns != nil:

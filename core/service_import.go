@@ -119,7 +119,7 @@ func (a *Account) ServiceImports() []*ServiceImport {
 // Only the server that first received a request applies the import. A request from a route or gateway has been
 // through the import already, unless it was sent to a gateway reply subject of this server; see isGatewayAck.
 func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
-	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.passedThrough(im) {
+	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.hasPassedThrough(im) {
 		return false
 	}
 	n := p.Push()
@@ -198,9 +198,9 @@ func (p *Publisher) popImport(n *Msg) {
 	p.Pop()
 }
 
-// passedThrough reports whether the current message has already passed through im or an equivalent import. That can
+// hasPassedThrough reports whether the current message has already passed through im or an equivalent import. That can
 // happen because imports may briefly form a cycle while they are being updated.
-func (p *Publisher) passedThrough(im *ServiceImport) bool {
+func (p *Publisher) hasPassedThrough(im *ServiceImport) bool {
 	for i := range p.depth {
 		if via := p.frames[i].importedBy; via != nil && (via == im || via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
 			return true
@@ -288,7 +288,7 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 // Only the requester's own account decides whether details of its users are shared, so the Share field of the first
 // import in a chain applies. The server's own messages, such as traces, have no requesting connection.
 func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
-	k := requestInfoKey{im: im, first: n.firstImport, account: n.request.Account}
+	k := requestInfoKey{im: im, firstImport: n.firstImport, account: n.request.Account}
 	if p.conn != nil && n.request.From == p.kind {
 		k.conn, k.rtt = p.conn, p.conn.RTT()
 	}
@@ -311,18 +311,18 @@ type requestInfoCache struct {
 
 // requestInfoKey is the set of inputs that determine a request info header.
 type requestInfoKey struct {
-	im, first *ServiceImport // the current import, and the first import of the chain
-	account   *Account       // the requester's account
-	conn      *Conn          // the requester; nil if the server itself sent the message
-	rtt       time.Duration
+	im, firstImport *ServiceImport // the current import, and the first import of the chain
+	account         *Account       // the requester's account
+	conn            *Conn          // the requester; nil if the server itself sent the message
+	rtt             time.Duration
 }
 
 func (k *requestInfoKey) encode(b *Broker) string {
 	service := ""
-	if k.im != k.first {
+	if k.im != k.firstImport {
 		service = k.im.importer.name
 	}
-	if k.first.Share && b.requesterInfo != nil && k.conn != nil {
+	if k.firstImport.Share && b.requesterInfo != nil && k.conn != nil {
 		return string(b.requesterInfo(k.conn, service))
 	}
 	text := `{"acc":` + strconv.Quote(k.account.name)

@@ -81,9 +81,9 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		n.Account, n.From, n.crossedAccount = im.importer, KindAccount, true
 		// The requester chose the reply subject, so restrict the subjects that the response may reach. Flow control
 		// subjects are allowed, because a client may be responding to a consumer. They are not allowed if m has
-		// IntentOutput or IntentAPIResponse.
-		if n.intent = IntentFlowControl; m.intent == IntentOutput || m.intent == IntentAPIResponse {
-			n.intent = IntentOutput
+		// IntentUserSubject or IntentAPIResponse.
+		if n.intent = IntentFlowControl; m.intent == IntentUserSubject || m.intent == IntentAPIResponse {
+			n.intent = IntentUserSubject
 		}
 		n.subject, n.Subject, n.Reply, n.DeliverSubject = reply, reply, m.Reply, m.DeliverSubject
 		forward := extras != nil && extras.traceReturns != nil || n.applyMappings()

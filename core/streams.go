@@ -51,9 +51,9 @@ func (p *Publisher) findLeaderlessStream(from Kind, acc *Account, subject []byte
 // or supercluster. Such a connection belongs to one account and carries no replication traffic.
 func isClientOrLeafnode(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 
-// dropLeaderless checks whether a clustered stream captures the subject of m, a message that had no receiver. If so,
+// dropIfLeaderless checks whether a clustered stream captures the subject of m, a message that had no receiver. If so,
 // it counts and traces m as dropped because the stream has no leader, and returns true.
-func (p *Publisher) dropLeaderless(m *Msg) bool {
+func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 	stream := p.findLeaderlessStream(m.From, m.Account, m.Subject)
 	if stream == "" {
 		return false
@@ -69,7 +69,7 @@ func (p *Publisher) dropLeaderless(m *Msg) bool {
 	l.Add(drops.StreamNoLeader, 1)
 	if now := p.batchStart(); l.WantsExample(drops.StreamNoLeader, now) {
 		l.KeepExample(drops.StreamNoLeader, &drops.Example{
-			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.dropParty(), To: &drops.Party{Kind: "Stream", Name: stream},
+			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.describeForDrop(), To: &drops.Party{Kind: "Stream", Name: stream},
 		})
 	}
 	return true

@@ -14,23 +14,23 @@ import (
 // server has several matching subscriptions. The field queues names the queue groups for which the other server must
 // deliver the message to a member.
 type linkTarget struct {
-	conn      *Conn
-	renamedBy *StreamImport // the import that changes the subject; nil if none does
-	untraced  bool          // the link matched only through stream imports that do not allow tracing
-	reply     []byte        // replaces the message's reply subject, unless nil
-	queues    [][]byte
+	conn           *Conn
+	renamingImport *StreamImport // the import that changes the subject; nil if none does
+	untraced       bool          // the link matched only through stream imports that do not allow tracing
+	reply          []byte        // replaces the message's reply subject, unless nil
+	queues         [][]byte
 }
 
-// isSender reports whether m arrived over the link c, and so must not be sent back over it. It is false for a message
+// arrivedOver reports whether m arrived over the link c, and so must not be sent back over it. It is false for a message
 // that this server itself publishes on the link's read loop, such as a trace.
-func (p *Publisher) isSender(c *Conn, m *Msg) bool { return c == p.conn && m.From == p.kind }
+func (p *Publisher) arrivedOver(c *Conn, m *Msg) bool { return c == p.conn && m.From == p.kind }
 
 // mayForward reports whether m may be sent over the link that sub belongs to. A message is not sent back over the
 // link that it arrived on, nor to the leafnode cluster that it came from. A spoke does not send messages from routes
 // to its hub, except responses to the hub's service requests. [L-10] [L-11]
 func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if p.isSender(c, m) || len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin) {
+	if p.arrivedOver(c, m) || len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin) {
 		return false
 	}
 	if sub.viaImport != nil && p.importsSystemAPI(sub, m) {
@@ -71,13 +71,13 @@ func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue st
 // none. Matches through different imports share a target if the imports give the message the same subject.
 func (p *Publisher) findOrAddLinkTarget(first int, m *Msg, c *Conn, renamed *StreamImport, untraced bool) *linkTarget {
 	for i := first; i < len(p.links); i++ {
-		if t := &p.links[i]; t.conn == c && (t.renamedBy == renamed || p.sameLocalSubject(t.renamedBy, renamed, m.Subject)) {
+		if t := &p.links[i]; t.conn == c && (t.renamingImport == renamed || p.sameLocalSubject(t.renamingImport, renamed, m.Subject)) {
 			t.untraced = t.untraced && untraced
 			return t
 		}
 	}
 	t := p.newLinkTarget(c)
-	t.renamedBy, t.untraced = renamed, untraced
+	t.renamingImport, t.untraced = renamed, untraced
 	return t
 }
 
@@ -244,7 +244,7 @@ func replaceRequester(info []byte, quoted string) (string, bool) {
 // sendToLink checks m against the link's permissions and size limits, and queues it. It returns "", or a
 // trace.NotDelivered reason.
 func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
-	c, subject := t.conn, p.localSubject(t.renamedBy, m.Subject)
+	c, subject := t.conn, p.localSubject(t.renamingImport, m.Subject)
 	if reason := c.sendDeniedReason(subject, ""); reason != "" {
 		return reason
 	}
@@ -280,7 +280,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string {
 	reply := line.Reply
 	var permission *access.Responses
-	if len(reply) > 0 && c.tracksReplies.Load() {
+	if len(reply) > 0 && c.hasAllowResponses.Load() {
 		permission = c.responseRule(PlainReply(reply))
 	}
 	wire := m.Wire
@@ -340,7 +340,7 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	if acc := c.Account(); acc != nil && acc.name != r.Account() {
 		e.Account = acc.name // [T-27]
 	}
-	if e.Error = c.sendDeniedReason(p.localSubject(t.renamedBy, m.Subject), ""); e.Error != "" {
+	if e.Error = c.sendDeniedReason(p.localSubject(t.renamingImport, m.Subject), ""); e.Error != "" {
 		r.Egress(e)
 		return e.Error
 	}
@@ -384,7 +384,7 @@ func withoutTraceHeaders(hdr []byte) []byte {
 // the import, and a header tells the other server not to start a new trace. A trace-only message is not sent, but
 // counts as delivered. [T-49]
 func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
-	m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamedBy, m.Subject)))
+	m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamingImport, m.Subject)))
 	if m.Trace.Only() {
 		return ""
 	}

@@ -56,7 +56,7 @@ func (p *Publisher) awaitThrottles() {
 	left := maxThrottleDelay
 	for _, t := range p.throttles {
 		for relief := t.RetrySignal(); relief != nil && left > 0; relief = t.RetrySignal() {
-			left -= waitFor(relief, left)
+			left -= waitUntilClosed(relief, left)
 		}
 	}
 	clear(p.throttles)

@@ -111,10 +111,10 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	p.PublishInternal(acc, p.destScratch, nil, header, body)
 }
 
-// PublishInternal publishes a message with IntentOutput and with the account itself (KindAccount) as the sender. It
+// PublishInternal publishes a message with IntentUserSubject and with the account itself (KindAccount) as the sender. It
 // does not retain the slices. Handlers that receive the message may publish on p during the call.
 func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payload []byte) bool {
-	return p.PublishInternalWithIntent(IntentOutput, acc, subject, reply, header, payload)
+	return p.PublishInternalWithIntent(IntentUserSubject, acc, subject, reply, header, payload)
 }
 
 // PublishInternalWithIntent is like PublishInternal, but uses the given intent.
@@ -122,11 +122,11 @@ func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subje
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishOutput publishes a message with IntentOutput and with the publisher's own Kind as the sender. If the deliver
+// PublishOutput publishes a message with IntentUserSubject and with the publisher's own Kind as the sender. If the deliver
 // argument is not nil, subscribers see it as the message's subject. PublishOutput does not retain the slices. Handlers
 // that receive the message may publish on p during the call.
 func (p *Publisher) PublishOutput(acc *Account, subject, reply, deliver, header, payload []byte) bool {
-	return p.publishInternal(p.kind, IntentOutput, acc, subject, reply, deliver, header, payload)
+	return p.publishInternal(p.kind, IntentUserSubject, acc, subject, reply, deliver, header, payload)
 }
 
 // PublishWithIntent is like PublishOutput, but uses the given intent and has no deliver subject.

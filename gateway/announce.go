@@ -28,7 +28,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 		return
 	}
 	for _, c := range m.Inbound() {
-		c.sendChange(acc, all, i, now > 0)
+		c.sendInterestChange(acc, all, i, now > 0)
 	}
 }
 
@@ -41,9 +41,9 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) 
 	})
 }
 
-// sendChange sends one change of interest to the other server. If that server has not yet been sent the account's
-// interest, sendChange sends all of it instead. [G-15]
-func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, begins bool) {
+// sendInterestChange sends one change of interest to the other server. If that server has not yet been sent the account's
+// interest, sendInterestChange sends all of it instead. [G-15]
+func (c *Conn) sendInterestChange(acc *core.Account, all link.Tally, i link.Interest, begins bool) {
 	already, absent := c.sentAccounts.add(acc.Name())
 	if !already {
 		var lines []byte
@@ -56,9 +56,9 @@ func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, be
 	c.conn.Send(c.appendInterest(nil, acc, i, begins))
 }
 
-// sendSnapshot sends the interest of all accounts to a newly registered server. The connection is already visible to
+// sendAllInterest sends the interest of all accounts to a newly registered server. The connection is already visible to
 // SubscriptionChanged, which sends any changes that happen in the meantime. [gateway.md 5.2]
-func (c *Conn) sendSnapshot() {
+func (c *Conn) sendAllInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		acc.WithInterestLock(func() {
 			if already, _ := c.sentAccounts.add(acc.Name()); !already {
@@ -76,17 +76,17 @@ func (c *Conn) appendAccountInterest(dst []byte, acc *core.Account, all link.Tal
 			dst = c.appendInterest(dst, acc, i, true)
 		}
 	}
-	dst = append(dst, c.manager.commandLine(cmdInterestStart, acc)...)
+	dst = append(dst, c.manager.interestCommandInfo(cmdInterestStart, acc)...)
 	for i := range all {
 		if i.Queue == "" {
 			dst = c.appendInterest(dst, acc, i, true)
 		}
 	}
-	return append(dst, c.manager.commandLine(cmdInterestDone, acc)...)
+	return append(dst, c.manager.interestCommandInfo(cmdInterestDone, acc)...)
 }
 
-// commandLine returns an INFO line that carries the gateway command n for an account. [G-13] [G-38]
-func (m *Manager) commandLine(n int, acc *core.Account) []byte {
+// interestCommandInfo returns an INFO line that carries the gateway command n for an account. [G-13] [G-38]
+func (m *Manager) interestCommandInfo(n int, acc *core.Account) []byte {
 	i := protocol.Info{Gateway: m.settings().Name, GatewayCmd: n, GatewayCmdPayload: []byte(acc.Name())}
 	return i.Marshal()
 }

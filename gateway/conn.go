@@ -38,7 +38,7 @@ type Conn struct {
 func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, remote: r}
-	c.interest.changed = m.deps.InterestChanged
+	c.interest.onChange = m.deps.InterestChanged
 	c.conn = m.deps.Broker.NewConn(nc, core.KindGateway, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Gateway, c)
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
@@ -115,8 +115,8 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 // other addresses of the remote cluster are not tried until it has elapsed.
 const infoTimeout = 5 * time.Second
 
-// awaitInfo closes a dialed connection if the other server sends no INFO in time.
-func (c *Conn) awaitInfo() {
+// startInfoTimer closes a dialed connection if the other server sends no INFO in time.
+func (c *Conn) startInfoTimer() {
 	c.authTimer.Store(time.AfterFunc(infoTimeout, func() { c.conn.Close(protocol.StaleConnection) }))
 }
 

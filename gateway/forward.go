@@ -54,4 +54,4 @@ func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
 }
 
 // Hash returns the short hash that identifies a cluster or a server in mapped reply subjects. [G-25]
-func Hash(name string) string { return token.ShortName(name, 6) }
+func Hash(name string) string { return token.HashName(name, 6) }

@@ -66,8 +66,8 @@ func (m *Manager) DiscoverCluster(name string, urls []string) {
 		r = &remote{manager: m, name: name, hash: Hash(name), learnedAddresses: make(map[string]bool)}
 		m.remotes[name] = r
 	}
-	r.learnLocked(urls)
-	m.solicitLocked(r)
+	r.learnAddressesLocked(urls)
+	m.startDialingLocked(r)
 }
 
 // learnURLs records the addresses of a remote cluster and announces them to the other servers of this cluster. If
@@ -78,7 +78,7 @@ func (m *Manager) learnURLs(r *remote, urls []string, replace bool) {
 	if replace {
 		clear(r.learnedAddresses)
 	}
-	r.learnLocked(urls)
+	r.learnAddressesLocked(urls)
 	line := gossipLine("GW"+info.ServerID, info.ServerName, r)
 	m.mu.Unlock()
 	m.deps.SendToRoutes(line)
@@ -95,7 +95,7 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	case info.GatewayCmd == cmdGossip:
 		m.DiscoverCluster(info.Gateway, info.GatewayURLs)
 	case info.GatewayCmd == cmdInterestStart, info.GatewayCmd == cmdInterestDone:
-		return c.handleCommand(info)
+		return c.handleInterestCommand(info)
 	case info.GatewayCmd != 0:
 		m.deps.Broker.Log().Warnf("%s - Received unknown gateway command %v", c.conn, info.GatewayCmd)
 	case info.Gateway == c.remote.name:
@@ -104,9 +104,9 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	return nil
 }
 
-// handleCommand handles cmdInterestStart and cmdInterestDone, which the other server sends before and after its
+// handleInterestCommand handles cmdInterestStart and cmdInterestDone, which the other server sends before and after its
 // complete interest in an account.
-func (c *Conn) handleCommand(info *protocol.Info) error {
+func (c *Conn) handleInterestCommand(info *protocol.Info) error {
 	account := string(info.GatewayCmdPayload)
 	word, to := "start", modeTransitioning
 	if info.GatewayCmd == cmdInterestDone {

@@ -27,7 +27,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	}
 	c.Parser.ConnectFirst = true // [G-2]
 	c.urls = m.clusterURLs()
-	c.conn.Send(m.info())
+	c.conn.Send(m.infoLine())
 	c.authTimer.Store(time.AfterFunc(limit, func() { c.conn.Fail(protocol.ErrAuthTimeout) })) // [G-6]
 	c.conn.Serve()
 }
@@ -41,7 +41,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	}
 	c.ended = make(chan struct{})
 	defer close(c.ended)
-	c.awaitInfo()
+	c.startInfoTimer()
 	c.conn.Serve()
 	return c
 }
@@ -118,10 +118,10 @@ func (c *Conn) handleInfo(arg []byte) error {
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	if !slices.Equal(c.urls, m.clusterURLs()) {
 		// This cluster's addresses have changed during the handshake, so send them again. [G-11]
-		c.conn.Send(m.info())
+		c.conn.Send(m.infoLine())
 	}
 	c.conn.Send(m.gossipLines(info.Gateway))
-	c.sendSnapshot()
+	c.sendAllInterest()
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		return link.CloseSilently(protocol.TLSHandshakeFailure)
 	}
-	c.conn.Send(m.info())
+	c.conn.Send(m.infoLine())
 	if !m.registerOutbound(c) {
 		return link.CloseSilently(protocol.WrongGateway)
 	}

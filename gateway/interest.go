@@ -37,8 +37,8 @@ func (m interestMode) String() string {
 
 // remoteInterest holds the subscriptions that a remote cluster has announced, by account.
 type remoteInterest struct {
-	// changed is called whenever an interest is added or removed, in the order of the changes. The field is immutable.
-	changed func(account string, i link.Interest, by int32)
+	// onChange is called whenever an interest is added or removed, in the order of the changes. The field is immutable.
+	onChange func(account string, i link.Interest, by int32)
 
 	mu       sync.RWMutex // guards the fields below
 	accounts map[string]*accountInterest
@@ -124,7 +124,7 @@ func (w *remoteInterest) add(account, key string, v *interestEntry) {
 	if v.queue != "" {
 		i.queueCount++
 	}
-	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, 1)
+	w.onChange(account, link.Interest{Subject: v.subject, Queue: v.queue}, 1)
 }
 
 func (w *remoteInterest) remove(account, key string) {
@@ -140,7 +140,7 @@ func (w *remoteInterest) remove(account, key string) {
 	if v.queue != "" {
 		i.queueCount--
 	}
-	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
+	w.onChange(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
 }
 
 // close removes all interest after the connection has closed. It empties each subscription list, because publishers may
@@ -152,7 +152,7 @@ func (w *remoteInterest) close() {
 	for account, i := range w.accounts {
 		for _, v := range i.entries {
 			i.subs.Remove(v.subject, v.queue, v)
-			w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
+			w.onChange(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
 		}
 	}
 	w.accounts = nil

@@ -12,7 +12,7 @@ func TestWants(t *testing.T) {
 	heard := make(map[link.Interest]int32) // what leafnodes are told
 	c := new(Conn)
 	w, known := &c.interest, new(matchCache)
-	w.changed = func(_ string, i link.Interest, by int32) {
+	w.onChange = func(_ string, i link.Interest, by int32) {
 		if heard[i] += by; heard[i] == 0 {
 			delete(heard, i)
 		}

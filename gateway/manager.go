@@ -116,7 +116,7 @@ func (m *Manager) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.remotes {
-		m.solicitLocked(r)
+		m.startDialingLocked(r)
 	}
 }
 
@@ -221,14 +221,14 @@ func (m *Manager) ClusterChanged() {
 	if same {
 		return
 	}
-	line := m.info()
+	line := m.infoLine()
 	for _, c := range m.Inbound() {
 		c.conn.Send(line)
 	}
 }
 
-// info returns this server's complete INFO for gateways.
-func (m *Manager) info() []byte {
+// infoLine returns this server's complete INFO for gateways.
+func (m *Manager) infoLine() []byte {
 	base := m.deps.Info()
 	i := protocol.Info{
 		ServerID: base.ServerID, ServerName: base.ServerName, Version: base.Version, Proto: trace.Level, Go: base.Go,

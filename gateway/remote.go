@@ -33,7 +33,7 @@ type remote struct {
 // maxLearnedAddresses is the maximum number of announced addresses that are remembered for one cluster.
 const maxLearnedAddresses = 1000
 
-func (r *remote) learnLocked(urls []string) {
+func (r *remote) learnAddressesLocked(urls []string) {
 	for _, u := range urls {
 		if len(r.learnedAddresses) < maxLearnedAddresses {
 			r.learnedAddresses[u] = true
@@ -104,9 +104,9 @@ const (
 	defaultPort  = 7222
 )
 
-// solicitLocked starts a goroutine that dials a cluster until it is connected, and dials again whenever the
+// startDialingLocked starts a goroutine that dials a cluster until it is connected, and dials again whenever the
 // connection is lost. It does nothing if that goroutine is already running.
-func (m *Manager) solicitLocked(r *remote) {
+func (m *Manager) startDialingLocked(r *remote) {
 	if m.Stopped() || r.dialing {
 		return
 	}

@@ -20,7 +20,7 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	case !home && far:
 		return false // [G-29]
 	case !home:
-		return m.sendToOrigin(p, msg, string(cluster))
+		return m.sendToRequesterCluster(p, msg, string(cluster))
 	}
 	if string(server) != m.serverHash && !msg.From.IsRoute() {
 		if c := m.deps.RouteTo(string(server)); c != nil {
@@ -30,10 +30,10 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	return m.deliverReply(p, msg, plain)
 }
 
-// sendToOrigin sends a response to the requester's cluster, whether or not that cluster has announced interest in it.
+// sendToRequesterCluster sends a response to the requester's cluster, whether or not that cluster has announced interest in it.
 // The response may have a reply subject of its own, for example if it is a JetStream acknowledgement that requests
 // confirmation. [G-26] [G-27]
-func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
+func (m *Manager) sendToRequesterCluster(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
 	for _, c := range *m.outbound.Load() {
 		if c.remote.hash == cluster {
 			return p.ForwardTo(c.conn, msg, m.mappedReply(p, msg))

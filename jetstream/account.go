@@ -83,7 +83,7 @@ func (acc *account) registerStream(s *stream.Stream) {
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
 	acc.engine.standby.policy.noteStreamOpened()
-	acc.engine.recheckAssigned()
+	acc.engine.requestAssignmentCheck()
 }
 
 // sortedStreams returns the streams, sorted by name.
@@ -185,8 +185,8 @@ func (acc *account) stopStreams() {
 	}
 }
 
-// usageHere returns the account's usage of the given tier on this server. Tier 0 means all tiers together.
-func (acc *account) usageHere(tier int) api.Usage {
+// localUsage returns the account's usage of the given tier on this server. Tier 0 means all tiers together.
+func (acc *account) localUsage(tier int) api.Usage {
 	stored, coming := acc.storedBytes.InTier(tier), acc.pendingReplicaBytes.InTier(tier)
 	for i := range stored {
 		stored[i] += coming[i]

@@ -55,7 +55,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	if failed != nil {
 		// The commit failed, so the new consumer's state is not on disk. Remove the consumer again.
 		if made != nil {
-			failed = errors.Join(failed, s.UndoConsumer(made))
+			failed = errors.Join(failed, s.UndoAddConsumer(made))
 		}
 		return api.ErrConsumerCreate.With(failed)
 	}

@@ -129,7 +129,7 @@ func (rs *restore) recoverPanic(part func() error) (err error) {
 func (rs *restore) build(info *api.StreamInfo) error {
 	acc, name := rs.account, rs.config.Name
 	rs.config.Stamp()
-	s, err := rs.reserve()
+	s, err := rs.reserveStream()
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	limits := &restoreLimits{account: acc, stream: s}
 	defer limits.release()
 	if err = rs.recoverPanic(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
-		err = limits.admitTotal()
+		err = limits.checkFinalSize()
 	}
 	if err != nil {
 		return errors.Join(err, rs.undo(s))
@@ -216,9 +216,9 @@ func (rs *restore) awaitReplicas() {
 	}
 }
 
-// reserve returns the new stream, whose store is not open yet, and reserves its name and directory in
+// reserveStream returns the new stream, whose store is not open yet, and reserves its name and directory in
 // account.restoring.
-func (rs *restore) reserve() (*stream.Stream, error) {
+func (rs *restore) reserveStream() (*stream.Stream, error) {
 	acc, name := rs.account, rs.config.Name
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
@@ -285,7 +285,7 @@ func (rs *restore) serve(s *stream.Stream) error {
 		return err
 	}
 	acc.registerStream(s)
-	if err := s.Call(s.Resume); err != nil {
+	if err := s.Call(s.ResumeAfterRecovery); err != nil {
 		return err
 	}
 	s.StartSources()

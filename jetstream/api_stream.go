@@ -249,7 +249,7 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Pr
 		return nil, api.ErrStreamCreate.With(errors.Join(err, acc.discardStream(s)))
 	}
 	if c.Replicas > 1 {
-		return s, acc.addReplicas(s, c, servers, pre)
+		return s, acc.createReplicatedStream(s, c, servers, pre)
 	}
 	if err := acc.assignNewStream(s, c, nil, pre); err != nil {
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {

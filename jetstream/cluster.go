@@ -41,16 +41,16 @@ type clusterEngine struct {
 	dedupe      rpc.Dedupe // keeps a repeated request from being executed twice
 
 	interruptedCreates interruptedCreates
-	returning          returningState // progress of catching up with the meta group after a restart
+	returning          restartCatchUp // progress of catching up with the meta group after a restart
 
 	heldReads      heldReads
 	repeater       *rpc.Repeater                                // republishes requests that have received no response
 	handleRequest  func(r *request)                             // request.handle; stored in a field to avoid an initialization cycle with endpoints
 	serveForwarded func(p *core.Publisher, f *forwardedRequest) // Engine.serveForwarded; stored in a field for the same reason
 
-	// lostMeta is set if the server started without the meta group's files and was not a standby before. Only such a
+	// startedWithoutMeta is set if the server started without the meta group's files and was not a standby before. Only such a
 	// server may replace an older assigned stream with a stream from its own disk.
-	lostMeta bool
+	startedWithoutMeta bool
 
 	workers group.Group
 	stop    chan struct{}
@@ -76,8 +76,8 @@ const (
 // clustered reports whether this server has joined a JetStream cluster. Start joins the cluster if one is configured.
 func (e *Engine) clustered() bool { return e.cluster.Load() != nil }
 
-// isMetaUsable reports whether this server is clustered, and its meta group has been bootstrapped.
-func (e *Engine) isMetaUsable() bool {
+// isMetaBootstrapped reports whether this server is clustered, and its meta group has been bootstrapped.
+func (e *Engine) isMetaBootstrapped() bool {
 	ce := e.cluster.Load()
 	return ce != nil && ce.node.State().Usable
 }
@@ -119,7 +119,7 @@ func (e *Engine) startCluster() error {
 	}
 	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStream, CheckLimits: e.admitOnMetaLeader}
 	ce.placer.LoadPlaces(ce.node)
-	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
+	ce.startedWithoutMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
 	e.cluster.Store(ce)
 	ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
 	if leader := e.standby.savedLeader(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
@@ -262,10 +262,10 @@ func (e *Engine) startClusterWork() {
 	}
 	ce.reconciler.Start()
 	if ce.returning.inProgress.Load() {
-		ce.workers.Go("jetstream return", ce.serveWithheldWhenCurrent)
+		ce.workers.Go("jetstream return", ce.serveWithheldAfterCatchUp)
 	}
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
-	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
+	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.requestMissingAssignments) })
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
 	e.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
 	ce.replicas.MustCompactSoon = func() bool { return ce.node.State().HasFullDisk() }
@@ -305,23 +305,23 @@ func (ce *clusterEngine) maintain() {
 	})
 }
 
-// recheckAssigned makes offerStreams check the local streams again.
-func (e *Engine) recheckAssigned() {
+// requestAssignmentCheck makes requestMissingAssignments check the local streams again.
+func (e *Engine) requestAssignmentCheck() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.allAssigned.Store(false)
 	}
 }
 
-// offerStreams asks the meta leader to assign each stream on this server that has no assignment.
-func (ce *clusterEngine) offerStreams() {
+// requestMissingAssignments asks the meta leader to assign each stream on this server that has no assignment.
+func (ce *clusterEngine) requestMissingAssignments() {
 	if st := ce.node.State(); st.Usable && st.Leader != "" && !ce.allAssigned.Swap(true) {
-		ce.engine.eachStream(ce.offerStream)
+		ce.engine.eachStream(ce.requestAssignment)
 	}
 }
 
-// offerStream asks the meta leader to assign a local stream that has no assignment. If the meta leader refuses
+// requestAssignment asks the meta leader to assign a local stream that has no assignment. If the meta leader refuses
 // because the name or a subject is taken, the stream is taken offline.
-func (ce *clusterEngine) offerStream(s *stream.Stream) {
+func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	account := s.Env.Account.Name()
 	acc := ce.engine.account(account)
 	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == streamID(s) && (a.IsDeleted() || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
@@ -407,7 +407,7 @@ func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 		return nil
 	}
 	if _, known := ce.registrar.Leader(); !known {
-		return nil // offerStreams will assign the stream later
+		return nil // requestMissingAssignments will assign the stream later
 	}
 	if err := acc.assign(s, s.Config()); err != nil && err.IsTaken() {
 		return errStreamConflict

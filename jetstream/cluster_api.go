@@ -241,7 +241,7 @@ func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.Stream
 	}
 	for _, name := range q.Streams {
 		s := acc.stream(name)
-		if s == nil || !ce.respondsFor(acc, s) {
+		if s == nil || !ce.isResponderFor(acc, s) {
 			continue
 		}
 		if info := acc.streamListEntry(s); info != nil {
@@ -306,9 +306,9 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 // usage returns an account's usage on this server.
 func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
 	if acc := ce.engine.account(account); acc != nil {
-		u.Usage = acc.usageHere(0)
+		u.Usage = acc.localUsage(0)
 		for tier := 1; tier <= api.MaxReplicas && acc.accounting().Tiers; tier++ {
-			u.Tiers = append(u.Tiers, acc.usageHere(tier))
+			u.Tiers = append(u.Tiers, acc.localUsage(tier))
 		}
 	}
 	return u

@@ -94,7 +94,7 @@ func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, nex
 		return nil, api.ErrStreamMoveInProgress
 	}
 	ce := acc.engine.cluster.Load()
-	return ce.placer.PlaceUpdated(ce.node.State(), a, next, acc.engine.opts.ServerName)
+	return ce.placer.ChooseForUpdate(ce.node.State(), a, next, acc.engine.opts.ServerName)
 }
 
 // comparePlacement reports whether an update changes a stream's placement (moved), and whether it changes the number of
@@ -181,7 +181,7 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return api.ErrStreamMoveInProgress
 	}
 	q.Server = cmp.Or(q.Server, r.engine.opts.ServerName)
-	servers, err := ce.placer.PlaceMoved(ce.node.State(), a, &q)
+	servers, err := ce.placer.ChooseForMove(ce.node.State(), a, &q)
 	if err == nil {
 		err = acc.moveTo(&s, a, servers)
 	}

@@ -56,9 +56,9 @@ type orphan struct {
 	identity uint64 // the identity of the replica's file store
 }
 
-// isUnassigned reports whether the orphan can still be given an assignment. The argument is the current assignment for
+// canBeAssigned reports whether the orphan can still be given an assignment. The argument is the current assignment for
 // the stream's name, or nil.
-func (o *orphan) isUnassigned(a *meta.Assignment) bool {
+func (o *orphan) canBeAssigned(a *meta.Assignment) bool {
 	return a == nil || a.IsSupersededBy(o.Created)
 }
 
@@ -72,7 +72,7 @@ type orphanCache struct {
 // other servers.
 func (ce *clusterEngine) recoverOrphans() {
 	ce.orphans.mu.Lock()
-	maps.DeleteFunc(ce.orphans.byStream, func(k meta.Key, o *orphan) bool { return !o.isUnassigned(ce.assignments.Get(k.Account, k.Stream)) })
+	maps.DeleteFunc(ce.orphans.byStream, func(k meta.Key, o *orphan) bool { return !o.canBeAssigned(ce.assignments.Get(k.Account, k.Stream)) })
 	ce.orphans.mu.Unlock()
 	st := ce.node.State()
 	if !ce.isMetaCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
@@ -183,10 +183,10 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 			continue
 		}
 		if errors.Is(why, errNotAssigned) {
-			o, err := acc.findOrphan(name)
+			o, err := acc.describeOrphan(name)
 			if err != nil {
 				acc.takeOffline(name, err)
-			} else if o.isUnassigned(acc.assignment(name)) && !slices.Contains(logs, o.group) {
+			} else if o.canBeAssigned(acc.assignment(name)) && !slices.Contains(logs, o.group) {
 				r.Orphans[name] = o
 				continue
 			}
@@ -196,9 +196,9 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	return r, nil
 }
 
-// findOrphan describes the offline replica of the named stream, reading it from disk unless it is cached. The caller
+// describeOrphan describes the offline replica of the named stream, reading it from disk unless it is cached. The caller
 // holds changeMu.
-func (acc *account) findOrphan(name string) (*orphan, error) {
+func (acc *account) describeOrphan(name string) (*orphan, error) {
 	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -239,7 +239,7 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, acc.engine
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
-	if !errors.Is(acc.offlineError(name), errNotAssigned) || !o.isUnassigned(acc.assignment(name)) || !e.isStarted() {
+	if !errors.Is(acc.offlineError(name), errNotAssigned) || !o.canBeAssigned(acc.assignment(name)) || !e.isStarted() {
 		return
 	}
 	// Save the stream without its old group name, because a replica whose group differs from its assignment would be

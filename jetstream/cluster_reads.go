@@ -100,7 +100,7 @@ func (e *Engine) holdRead(g *stream.DirectGet) bool {
 		ce.engine.workers.Go("jetstream held reads", func() {
 			p := ce.engine.broker.NewPublisher(core.KindJetStream)
 			for gets := ce.heldReads.popAll(k, 0); len(gets) > 0; gets = ce.heldReads.popAll(k, len(gets)) {
-				ce.releaseReads(p, k, gets)
+				ce.dispatchHeldReads(p, k, gets)
 				p.EndBatch()
 			}
 		})
@@ -108,9 +108,9 @@ func (e *Engine) holdRead(g *stream.DirectGet) bool {
 	return ok
 }
 
-// releaseReads passes each held get to a replica that has reached the get's position, or refuses the get if there is
+// dispatchHeldReads passes each held get to a replica that has reached the get's position, or refuses the get if there is
 // no such replica.
-func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []*stream.DirectGet) {
+func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, gets []*stream.DirectGet) {
 	needs := gets[0].MinPosition
 	for _, g := range gets {
 		if needs.Before(g.MinPosition) {

@@ -107,7 +107,7 @@ func (ce *clusterEngine) isMetaCurrent() bool {
 // readLocalState returns the local state of a stream, as input for reconcile.Next.
 func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *reconcile.LocalState {
 	acc := p.account
-	have := &reconcile.LocalState{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), AccountLoaded: acc != nil, HasLeftoverFiles: p.hasRemains(k, want)}
+	have := &reconcile.LocalState{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), AccountLoaded: acc != nil, HasLeftoverFiles: p.hasLeftoverFiles(k, want)}
 	if acc == nil {
 		if files := p.findDeletedStreamDir(k, want); files != nil {
 			have.ID = files.ID
@@ -135,7 +135,7 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 	have.ID = streamID(s)
 	rep := acc.replica(s)
 	if rep == nil {
-		have.StoredAfterDeletion = p.outlivesDeletion(s, want)
+		have.StoredAfterDeletion = p.hasMessagesAfterDeletion(s, want)
 		return have
 	}
 	have.Replica = &reconcile.Replica{
@@ -143,8 +143,8 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
-	have.Replica.Unjoined = rep.Leadership().Leader == "" && rep.IsUnused() && !rep.HasGroup() && rep.FailedAt() == nil
-	have.Replica.BootstrapLost = p.isBootstrapLost(rep, want)
+	have.Replica.NeverJoined = rep.Leadership().Leader == "" && rep.NeverHadMessages() && !rep.HasGroup() && rep.FailedAt() == nil
+	have.Replica.BootstrapServerLost = p.isBootstrapServerLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
 		have.Replica.AloneFor, have.Replica.Difference = rep.AloneFor(others), p.describeMembershipMismatch(k, want, others)
@@ -187,7 +187,7 @@ func (p *reconcilePass) runAction(action reconcile.Action, k meta.Key, want *met
 		p.storedDirs[k.Stream] = slices.DeleteFunc(p.storedDirs[k.Stream], func(s layout.StoredStream) bool { return s.Dir == files.Dir })
 		return err
 	case reconcile.DeleteLeftoverFiles:
-		return p.deleteRemains(k, want)
+		return p.deleteLeftoverFiles(k, want)
 	default:
 		// Invalidate the cached list, because the action may quarantine another directory.
 		p.quarantinedDirs = nil

@@ -14,8 +14,8 @@ import (
 // This file removes the leftover files of deleted streams and purged accounts that belong to no open stream:
 // quarantined directories, and the directories of offline streams. [J-14] [JC-63]
 
-// findRemains returns the quarantined and offline directories of streams that the given assignment records as deleted.
-func (p *reconcilePass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.StoredStream) {
+// findLeftoverDirs returns the quarantined and offline directories of streams that the given assignment records as deleted.
+func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (list []layout.StoredStream) {
 	if want == nil || want.IsLive() && want.ReplacedID == "" && len(want.DeletedIDs) == 0 {
 		return nil
 	}
@@ -36,14 +36,14 @@ func (p *reconcilePass) findRemains(k meta.Key, want *meta.Assignment) (list []l
 	return list
 }
 
-// hasRemains reports whether deleteRemains has something to do.
-func (p *reconcilePass) hasRemains(k meta.Key, want *meta.Assignment) bool {
-	return len(p.findRemains(k, want)) > 0 || p.hasStaleReaders(want)
+// hasLeftoverFiles reports whether deleteLeftoverFiles has something to do.
+func (p *reconcilePass) hasLeftoverFiles(k meta.Key, want *meta.Assignment) bool {
+	return len(p.findLeftoverDirs(k, want)) > 0 || p.hasStaleReadersFile(want)
 }
 
-// hasStaleReaders reports whether a purged account still has a layout.ReadersFile (the list of consumers that its
+// hasStaleReadersFile reports whether a purged account still has a layout.ReadersFile (the list of consumers that its
 // mirrors and sources have created), although the account has neither JetStream nor streams any more.
-func (p *reconcilePass) hasStaleReaders(want *meta.Assignment) bool {
+func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
 	if want == nil || !want.IsPurge() || p.account != nil {
 		return false
 	}
@@ -53,9 +53,9 @@ func (p *reconcilePass) hasStaleReaders(want *meta.Assignment) bool {
 	return empty && (err != nil || text != nil)
 }
 
-// deleteRemains removes the files that hasRemains has found, and removes the Raft groups of their streams from the
+// deleteLeftoverFiles removes the files that hasLeftoverFiles has found, and removes the Raft groups of their streams from the
 // journal.
-func (p *reconcilePass) deleteRemains(k meta.Key, want *meta.Assignment) (err error) {
+func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (err error) {
 	e := p.engine
 	if p.account == nil {
 		e.enableMu.Lock()
@@ -64,14 +64,14 @@ func (p *reconcilePass) deleteRemains(k meta.Key, want *meta.Assignment) (err er
 			return nil
 		}
 	}
-	for _, s := range p.findRemains(k, want) {
+	for _, s := range p.findLeftoverDirs(k, want) {
 		if live := p.assignments.Live(p.accountName, s.Name); s.ID != "" && (live == nil || live.ID != s.ID) {
 			p.forgetGroupsOf(s.ID)
 		}
-		err = errors.Join(err, e.discardRemains(p.account, s.Dir))
+		err = errors.Join(err, e.discardLeftoverDir(p.account, s.Dir))
 	}
 	p.quarantinedDirs = nil
-	if p.hasStaleReaders(want) {
+	if p.hasStaleReadersFile(want) {
 		err = errors.Join(err, e.readersFile(p.accountName).Save(nil))
 	}
 	return err
@@ -90,9 +90,9 @@ func (ce *clusterEngine) forgetGroupsOf(id string) {
 	})
 }
 
-// discardRemains removes the directory of a stream that is not open. acc is the stream's account, or nil if the
+// discardLeftoverDir removes the directory of a stream that is not open. acc is the stream's account, or nil if the
 // account has no JetStream on this server.
-func (e *Engine) discardRemains(acc *account, dir string) error {
+func (e *Engine) discardLeftoverDir(acc *account, dir string) error {
 	if acc != nil {
 		acc.mu.Lock()
 		acc.ignoredDirs = slices.DeleteFunc(acc.ignoredDirs, func(note string) bool { return strings.HasPrefix(note, dir+" ") })
@@ -121,8 +121,8 @@ func (e *Engine) readersFile(account string) layout.ReadersFile {
 	}}
 }
 
-// purgeRemains removes the quarantined directories of an account on a standalone server, and returns their number.
-func (e *Engine) purgeRemains(account string) (deleted int, err error) {
+// purgeQuarantinedDirs removes the quarantined directories of an account on a standalone server, and returns their number.
+func (e *Engine) purgeQuarantinedDirs(account string) (deleted int, err error) {
 	e.enableMu.Lock()
 	defer e.enableMu.Unlock()
 	acc := e.account(account)
@@ -130,7 +130,7 @@ func (e *Engine) purgeRemains(account string) (deleted int, err error) {
 		err = e.readersFile(account).Save(nil)
 	}
 	for _, a := range layout.ListQuarantined(e.opts.FS, e.dir(), account) {
-		err = errors.Join(err, e.discardRemains(acc, a.Dir))
+		err = errors.Join(err, e.discardLeftoverDir(acc, a.Dir))
 		deleted++
 	}
 	return deleted, err

@@ -29,9 +29,9 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 	return nil
 }
 
-// addReplicas assigns a new, open stream and bootstraps its Raft group, which the given servers then join. The stream
+// createReplicatedStream assigns a new, open stream and bootstraps its Raft group, which the given servers then join. The stream
 // begins to serve once one of the other servers has created its replica.
-func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
+func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
@@ -80,7 +80,7 @@ func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 		}
 		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.Obstacle(server, k) != "" })
 		if 2*len(able) <= len(a.Members) {
-			ce.withdrawWithoutMajority(k, rep, a)
+			ce.withdrawIfNoMajority(k, rep, a)
 			return api.ErrClusterNotAvail
 		}
 	}
@@ -389,7 +389,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 			acc.publishQuorumLost(rep)
 		}
 	}
-	if ce.isBootstrapLost(rep, ce.assignments.Get(k.Account, k.Stream)) {
+	if ce.isBootstrapServerLost(rep, ce.assignments.Get(k.Account, k.Stream)) {
 		ce.reconciler.Retry(k)
 	}
 	// No event signals a change in a group's membership, so the leader has the reconciler check every second.

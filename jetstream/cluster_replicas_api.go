@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// respondsFor reports whether this server responds to requests about a stream that is open here.
-func (ce *clusterEngine) respondsFor(acc *account, s *stream.Stream) bool {
+// isResponderFor reports whether this server responds to requests about a stream that is open here.
+func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
 	rep := ce.replicas.OfStream(s)
 	if rep == nil || rep.Leadership().Leads {
 		return true

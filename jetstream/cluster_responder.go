@@ -44,7 +44,7 @@ type requestView struct {
 
 	// These fields are set only for a stream that is not replicated.
 	ownerOnline         bool   // the server that the stream is assigned to is online
-	openID              string // the ID of the stream that is open on this server, or ""
+	openStreamID        string // the ID of the stream that is open on this server, or ""
 	starting            bool   // this server waits for the meta group before it serves its streams
 	mayOpenLater        bool   // the stream may still be opened here, or this server's view of its assignment may be outdated
 	offline             bool   // the stream is on this server's disk but could not be opened
@@ -131,7 +131,7 @@ func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 	switch {
 	case v.starting: // the stream may have been deleted, in which case another server responds
 		return actionHoldForStart, api.ErrStreamOffline
-	case v.openID != "", v.offline, v.endpoint == "stream_delete": // deleting a lost stream frees its name
+	case v.openStreamID != "", v.offline, v.endpoint == "stream_delete": // deleting a lost stream frees its name
 		return actionRespond, nil
 	case v.mayOpenLater, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a lost memory stream will be recreated
 		return actionRespond, api.ErrStreamOffline
@@ -147,11 +147,11 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	// A follower can be open before its stream's assignment has reached this server.
 	follows := a == nil && v.leadership != nil && !v.leadership.Leads
 	// A deleted stream stays open until the reconciler removes it.
-	deleted := a.IsDeleted() && a.ID == v.openID
+	deleted := a.IsDeleted() && a.ID == v.openStreamID
 	switch {
 	case follows && v.leadership.Leader != "":
 		return actionIgnore, nil
-	case v.openID != "" && !follows && !deleted, v.offline:
+	case v.openStreamID != "" && !follows && !deleted, v.offline:
 		return actionRespond, nil
 	case v.migrationWaitReason != "" && v.isMetaLeader:
 		return actionRespond, api.ErrStreamOfflineReason.With(v.migrationWaitReason)
@@ -221,7 +221,7 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 	switch {
 	case !a.IsReplicated():
 		if s != nil {
-			v.openID = streamID(s)
+			v.openStreamID = streamID(s)
 		}
 		v.offline = acc.offlineReason(name) != ""
 		if !a.IsLive() {

@@ -17,21 +17,21 @@ import (
 // removed. [JC-49]
 
 const (
-	// returnTimeout is how long a restarted server waits to catch up with the meta group before it serves its
+	// restartCatchUpTimeout is how long a restarted server waits to catch up with the meta group before it serves its
 	// unreplicated streams.
-	returnTimeout = leaderTimeout
-	// returnPollInterval is how often a restarted server checks whether it has caught up with the meta group.
-	returnPollInterval = 2 * time.Millisecond
+	restartCatchUpTimeout = leaderTimeout
+	// restartCatchUpPollInterval is how often a restarted server checks whether it has caught up with the meta group.
+	restartCatchUpPollInterval = 2 * time.Millisecond
 )
 
-// returningState tracks a restarted server while it catches up with the meta group. Until it has caught up, the
+// restartCatchUp tracks a restarted server while it catches up with the meta group. Until it has caught up, the
 // assignments on its disk may be outdated.
-type returningState struct {
+type restartCatchUp struct {
 	withholdsStreams atomic.Bool // streams that are recovered now must wait for the meta group
 	inProgress       atomic.Bool // the withheld streams have not all been served yet
 }
 
-func (r *returningState) begin() {
+func (r *restartCatchUp) begin() {
 	r.withholdsStreams.Store(true)
 	r.inProgress.Store(true)
 }
@@ -54,12 +54,12 @@ func (acc *account) serveRecoveredStream(s *stream.Stream) error {
 	return s.Resubscribe()
 }
 
-// serveWithheldWhenCurrent waits until this server has caught up with the meta group, or until returnTimeout has
+// serveWithheldAfterCatchUp waits until this server has caught up with the meta group, or until restartCatchUpTimeout has
 // passed. It then serves the streams that were withheld since startup.
-func (ce *clusterEngine) serveWithheldWhenCurrent() {
-	for deadline := time.Now().Add(returnTimeout); !ce.isMetaCurrent() && time.Now().Before(deadline); {
+func (ce *clusterEngine) serveWithheldAfterCatchUp() {
+	for deadline := time.Now().Add(restartCatchUpTimeout); !ce.isMetaCurrent() && time.Now().Before(deadline); {
 		select {
-		case <-time.After(returnPollInterval):
+		case <-time.After(restartCatchUpPollInterval):
 		case <-ce.stop:
 			return
 		}
@@ -87,10 +87,10 @@ func (acc *account) serveWithheldStreams() {
 	acc.withheldStreams = nil
 }
 
-// outlivesDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
+// hasMessagesAfterDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
 // It returns false for a mirror, which has no messages of its own, and after an account purge, which must leave
 // nothing behind.
-func (p *reconcilePass) outlivesDeletion(s *stream.Stream, want *meta.Assignment) bool {
+func (p *reconcilePass) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignment) bool {
 	id := streamID(s)
 	if want == nil || !want.RecordsDeletionOf(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.accountName, s.Created) {
 		return false

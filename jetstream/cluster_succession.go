@@ -16,7 +16,7 @@ import (
 // that it conflicts with.
 func (ce *clusterEngine) supersedesAssigned(account string, s *stream.Stream) bool {
 	older, ok := ce.assignments.Predecessors(account, s.Config(), s.Created)
-	return ok && len(older) > 0 && ce.lostMeta
+	return ok && len(older) > 0 && ce.startedWithoutMeta
 }
 
 // isSuperseded reports whether the named local stream, which is open or offline, has been replaced by a newer stream.

@@ -124,12 +124,12 @@ func (ce *clusterEngine) withdrawAbandonedCreate(k meta.Key, want *meta.Assignme
 	return nil
 }
 
-// isBootstrapLost reports whether a new stream's Raft group cannot finish forming because its bootstrap server is
+// isBootstrapServerLost reports whether a new stream's Raft group cannot finish forming because its bootstrap server is
 // offline or has lost its disk. It returns false for a replica that has had messages: the group did form, and the
 // assignment is outdated, for example because the meta group was restored from a backup.
-func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignment) bool {
+func (ce *clusterEngine) isBootstrapServerLost(rep *replica.Replica, a *meta.Assignment) bool {
 	switch who := rep.Leadership(); {
-	case a == nil || !a.Forming || a.Group != rep.Group() || !rep.IsUnused():
+	case a == nil || !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages():
 		return false
 	case who.Leader != "" && who.Leader != a.BootstrapServer, time.Since(who.Since) < cluster.ElectionTimeout:
 		return false
@@ -139,12 +139,12 @@ func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignmen
 	return !ce.node.State().IsPresent(a.BootstrapServer)
 }
 
-// withdrawWithoutMajority deletes a stream whose Raft group is still forming if at least half of its servers are
+// withdrawIfNoMajority deletes a stream whose Raft group is still forming if at least half of its servers are
 // offline. The client's next attempt is then placed on other servers. If the deletion fails, the group forms when the
 // offline servers return.
-func (ce *clusterEngine) withdrawWithoutMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
+func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
 	offline := slices.DeleteFunc(slices.Clone(a.Members), ce.node.State().IsPresent)
-	if !a.Forming || a.Group != rep.Group() || !rep.IsUnused() || 2*len(offline) < len(a.Members) {
+	if !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages() || 2*len(offline) < len(a.Members) {
 		return
 	}
 	if ce.registrar.Withdraw(k, a.ID) != nil {

@@ -107,7 +107,7 @@ func (e *Engine) newStandby() *Standby {
 	o := &e.opts
 	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, OnClaimChange: o.OnClaimChange}
 	if e.isClusterConfigured() {
-		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaUsable)
+		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaBootstrapped)
 	}
 	return newSingleLeaderStandby(opt)
 }

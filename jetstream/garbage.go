@@ -21,10 +21,10 @@ const (
 	// minHeapGrowth is how much the heap must have grown, in bytes, before memory is released. A large heap must also
 	// have grown by a quarter, since collecting it takes longer.
 	minHeapGrowth = 32 << 20
-	// A burst is over when the bytes allocated between two samples drop to quietBytes, or to 1/quietPeakDivisor of the
+	// A burst is over when the bytes allocated between two samples drop to quietAllocBytes, or to 1/quietPeakDivisor of the
 	// burst's peak. The second condition allows for the other work of a server. Under a steady load, a burst never
 	// counts as over.
-	quietBytes       = 2 << 20
+	quietAllocBytes  = 2 << 20
 	quietPeakDivisor = 4
 	// releasesPerBurst is how many times memory is released after a burst. Once is not enough, because pools, caches
 	// and streams each drop their buffers only after they have been idle for a while.
@@ -55,14 +55,14 @@ func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
 	// Start a series of releases if the heap has grown enough. Also start one when the process becomes quiet after an
 	// early release: the burst may only have slowed down, so baselineHeapBytes may include its memory.
-	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietBytes {
+	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietAllocBytes {
 		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}
-	if fresh > max(quietBytes, g.peakAllocBytes/quietPeakDivisor) || g.releasesLeft == 0 {
+	if fresh > max(quietAllocBytes, g.peakAllocBytes/quietPeakDivisor) || g.releasesLeft == 0 {
 		return false
 	}
 	if g.releasesLeft--; g.releasesLeft == 0 {
-		g.peakAllocBytes, g.releasedEarly = 0, fresh > quietBytes
+		g.peakAllocBytes, g.releasedEarly = 0, fresh > quietAllocBytes
 	}
 	return true
 }

@@ -17,7 +17,7 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 		deleted, err = r.engine.unassignAll(name)
 	} else if n, failed := r.engine.purgeLocalStreams(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
-	} else if remains, failed := r.engine.purgeRemains(name); failed != nil {
+	} else if remains, failed := r.engine.purgeQuarantinedDirs(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
 	} else {
 		deleted = n + remains

@@ -159,7 +159,7 @@ func (acc *account) recoverStream(dir string) error {
 		return err
 	}
 	acc.registerStream(s)
-	err = s.Call(s.Resume)
+	err = s.Call(s.ResumeAfterRecovery)
 	// At startup, thousands of streams may be opened before any of them is used, so do not keep their files open.
 	s.FileStore().CloseIdleFiles()
 	return err

@@ -85,7 +85,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 
 // detail returns the account's entry in /jsz.
 func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
-	u := acc.usageHere(0)
+	u := acc.localUsage(0)
 	d := &api.AccountDetail{Name: acc.core.DisplayName(), ID: acc.name, ServerStats: api.ServerStats{
 		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage,
 		API: api.Stats{Level: api.Level, Total: acc.apiTotal.Load(), Errors: acc.apiErrors.Load()},

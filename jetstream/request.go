@@ -225,7 +225,7 @@ func (r *request) serve() {
 		return
 	}
 	if err == nil {
-		err = r.checkEndpoint(c)
+		err = r.checkPreconditions(c)
 	}
 	if err == nil {
 		err = c.run(r, resp)
@@ -272,7 +272,7 @@ func (r *request) respond(resp response, err *api.Error) {
 	if r.reply != "" {
 		intent := core.IntentAPIResponse
 		if r.clientAccount == r.engine.system {
-			intent = core.IntentOutput
+			intent = core.IntentUserSubject
 		}
 		r.publisher.PublishAck(intent, r.writePosition, r.engine.system, []byte(r.reply), header, body)
 	}
@@ -292,9 +292,9 @@ func (r *request) findEndpoint() *endpoint {
 	return nil
 }
 
-// checkEndpoint returns the error that rejects a request before it runs, or nil. For a consumer create request, invalid
+// checkPreconditions returns the error that rejects a request before it runs, or nil. For a consumer create request, invalid
 // JSON takes precedence over the other errors. [jetstream-api.md 1]
-func (r *request) checkEndpoint(c *endpoint) *api.Error {
+func (r *request) checkPreconditions(c *endpoint) *api.Error {
 	if c.typ == "consumer_create" {
 		if err := r.decode(new(api.ConsumerRequest)); err != nil {
 			return err

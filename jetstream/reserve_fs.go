@@ -37,7 +37,7 @@ func (d *reserveFS) wrap(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reserveFile{f, d.reserve}, nil
+	return &reserveFSFile{f, d.reserve}, nil
 }
 
 // Rename implements vfs.FS.
@@ -50,14 +50,14 @@ func (d *reserveFS) MkdirAll(name string) error {
 	return d.reserve.retry(func() error { return d.FS.MkdirAll(name) })
 }
 
-// reserveFile is any file that was opened through a reserveFS. Its writes draw on the reserve when the disk is full.
-type reserveFile struct {
+// reserveFSFile is any file that was opened through a reserveFS. Its writes draw on the reserve when the disk is full.
+type reserveFSFile struct {
 	vfs.File
 	reserve *reserve
 }
 
 // WriteAt implements vfs.File.
-func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
+func (f *reserveFSFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
 	for err != nil && vfs.IsNoSpace(err) && f.reserve.release(len(p)-n) {
 		var more int
@@ -70,7 +70,7 @@ func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
 
 // Sync implements vfs.File. A sync that fails for lack of space is not retried, because the operating system may have
 // dropped the unsynced data. Sync only releases some of the reserve for the caller's next attempt.
-func (f *reserveFile) Sync() error {
+func (f *reserveFSFile) Sync() error {
 	err := f.File.Sync()
 	if err != nil && vfs.IsNoSpace(err) {
 		f.reserve.release(maxSmallWriteBytes)

@@ -9,11 +9,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// When a restore exceeds a storage limit, it retries the check for a random period of one to three times spaceTimeout.
+// When a restore exceeds a storage limit, it retries the check for a random period of one to three times restoreSpaceTimeout.
 // If a stream has just been deleted, this leaves time for its replicas to be removed. Because the period is random,
 // restores that compete for the same space give up one after another, and one of them gets the space.
 const (
-	spaceTimeout        = 250 * time.Millisecond
+	restoreSpaceTimeout = 250 * time.Millisecond
 	restorePollInterval = 20 * time.Millisecond
 )
 
@@ -45,7 +45,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	if !acc.engine.clustered() && acc.runningRestores.Load() == 1 {
 		return err
 	}
-	for deadline := time.Now().Add(spaceTimeout + rand.N(2*spaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
+	for deadline := time.Now().Add(restoreSpaceTimeout + rand.N(2*restoreSpaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
 		l.remoteUsage = nil
 		if err = acc.checkStorage(c, size, l.bytesElsewhere); err == nil {
 			return nil
@@ -67,9 +67,9 @@ func (l *restoreLimits) bytesElsewhere(tier int) int64 {
 	return int64(stored) + l.account.pendingReplicaBytes.InTier(tier).Of(kind)
 }
 
-// admitTotal returns an error if the fully restored stream exceeds a limit. It requests the current usage from the
+// checkFinalSize returns an error if the fully restored stream exceeds a limit. It requests the current usage from the
 // other servers again for this check.
-func (l *restoreLimits) admitTotal() error {
+func (l *restoreLimits) checkFinalSize() error {
 	if l.stream.Messages.State().Bytes == 0 {
 		return nil
 	}

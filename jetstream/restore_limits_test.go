@@ -124,7 +124,7 @@ func expectNothingOfS(t *testing.T, b *bench, disk *vfs.Mem) {
 			t.Errorf("%s is left", file)
 		}
 	}
-	if u := b.engine.account("APP").usageHere(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.diskBytes.Load()+b.engine.memoryBytes.Load() != 0 {
+	if u := b.engine.account("APP").localUsage(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.diskBytes.Load()+b.engine.memoryBytes.Load() != 0 {
 		t.Errorf("the account still uses %+v", u)
 	}
 }
@@ -248,7 +248,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			u := b.engine.account("APP").usageHere(0)
+			u := b.engine.account("APP").localUsage(0)
 			// Restores that give up at the same moment may leave space unused.
 			if restored > 2 || restored < 2 && c.messages == 0 || u.Streams != restored || int(u.Storage)/400_000 != restored*c.messages/40 {
 				t.Errorf("%d were restored, and the account has %+v", restored, u)

@@ -66,7 +66,7 @@ func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.C
 			return nil, err
 		}
 	}
-	floor, start := c.RestartAs(asked)
+	floor, start := c.RestartFromConfig(asked)
 	s.ReleaseSourced(c, floor+1, start)
 	return c.Info(), nil
 }

@@ -66,7 +66,7 @@ func (acc *account) accounting() api.Accounting {
 func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	others := acc.usageElsewhere()
 	sum := func(tier int) api.Usage {
-		here, there := acc.usageHere(tier), others[tier]
+		here, there := acc.localUsage(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
 		acc.eachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
 		return u

@@ -37,7 +37,7 @@ func (m *Manager) Accept(nc net.Conn) {
 		return
 	}
 	c.Parser.ConnectFirst = true
-	c.timer.Store(time.AfterFunc(orDefault(m.settings().AuthTimeout, defaultAuthTimeout), func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
+	c.handshakeTimer.Store(time.AfterFunc(orDefault(m.settings().AuthTimeout, defaultAuthTimeout), func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	c.conn.Serve()
 }
 
@@ -207,7 +207,7 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	if p := g.Permissions; p != nil {
 		r := p.Rules()
 		allow, none := subscribeRules(r)
-		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(plainSubjects(r.SubscribeDeny), none)}
+		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(nonQueueSubjects(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
 		// Announce the publish rules only if the user does not have allow_responses. The spoke would apply the rules to
 		// responses too, and so would withhold responses that the user is allowed to send.
@@ -218,8 +218,8 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	return info
 }
 
-// plainSubjects returns the subjects of the permission rules that are not restricted to a queue group.
-func plainSubjects(rules []string) []string {
+// nonQueueSubjects returns the subjects of the permission rules that are not restricted to a queue group.
+func nonQueueSubjects(rules []string) []string {
 	var list []string
 	for _, r := range rules {
 		if f := strings.Fields(r); len(f) == 1 {
@@ -233,7 +233,7 @@ func plainSubjects(rules []string) []string {
 // leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
 // rules, every subject is denied, because an empty allow list would allow every subject.
 func subscribeRules(r access.Rules) (allow, deny []string) {
-	if allow = plainSubjects(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
+	if allow = nonQueueSubjects(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
 		return nil, []string{">"}
 	}
 	return allow, nil
@@ -273,7 +273,7 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.IsSpoke() {
 		allow, none := subscribeRules(r)
-		sends = access.Rules{PublishAllow: allow, PublishDeny: append(plainSubjects(r.SubscribeDeny), none...), Responses: r.Responses}
+		sends = access.Rules{PublishAllow: allow, PublishDeny: append(nonQueueSubjects(r.SubscribeDeny), none...), Responses: r.Responses}
 	}
 	coming, err := access.NewPermissions(sends)
 	if err != nil {
@@ -300,7 +300,7 @@ func (c *Conn) setPermissions(r access.Rules) error {
 // swapped.
 func reverseRules(r access.Rules) access.Rules {
 	return access.Rules{
-		PublishAllow: plainSubjects(r.SubscribeAllow), PublishDeny: plainSubjects(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
+		PublishAllow: nonQueueSubjects(r.SubscribeAllow), PublishDeny: nonQueueSubjects(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
 		Responses: r.Responses,
 	}
 }

@@ -44,7 +44,7 @@ type Conn struct {
 	compressionNegotiated bool                  // compression has been negotiated
 	peerConnect           *protocol.LinkConnect // the other server's CONNECT; nil if this server dialed
 	retryAfter            time.Duration         // pause before the hub is dialed again; 0 for the default
-	requestInfo           requestInfoCorrector
+	infoCorrector         requestInfoCorrector
 	// mappedPermissions is checked for JetStream API requests in the system account, after subject mappings have been
 	// applied. It denies the subjects that the configuration forbids the other server to send. It leaves out the
 	// subjects that are denied only because of JetStream domains.
@@ -55,7 +55,7 @@ type Conn struct {
 	// messages the other server may send to this server. Both may be read from any goroutine.
 	permissions, receivePermissions atomic.Pointer[access.Permissions]
 
-	timer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
+	handshakeTimer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
 
 	// sentInterest counts the subscriptions behind each interest that was announced to the other server. Guarded by the
 	// account's interest lock.
@@ -164,7 +164,7 @@ func (c *Conn) handleErr(text string) {
 func (c *Conn) log() core.Logger { return c.manager.deps.Broker.Log() }
 
 func (c *Conn) stopTimer() {
-	if t := c.timer.Swap(nil); t != nil {
+	if t := c.handshakeTimer.Swap(nil); t != nil {
 		t.Stop()
 	}
 }

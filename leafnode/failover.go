@@ -11,7 +11,7 @@ func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 		Conn: c.conn, ServerID: serverID,
 		Addresses: func() (list []string) {
 			for _, u := range *d.knownURLs.Load() {
-				list = append(list, address(u))
+				list = append(list, hostPort(u))
 			}
 			return list
 		},
@@ -29,7 +29,7 @@ func (d *dialer) probeServerID(r *Remote, addr string) (serverID string) {
 		return ""
 	}
 	// Use a separate dialer, because only d's own goroutine may use d's state.
-	own := &dialer{manager: d.manager, remote: r, tlsName: d.tlsName}
+	own := &dialer{manager: d.manager, remote: r, tlsServerName: d.tlsServerName}
 	nc, err := own.dial(urls[i])
 	if err != nil {
 		return ""

@@ -43,7 +43,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	if !info.InfoOnConnect {
 		return c.applyHubPermissions(info)
 	}
-	c.timer.Store(time.AfterFunc(connectInfoTimeout, func() {
+	c.handshakeTimer.Store(time.AfterFunc(connectInfoTimeout, func() {
 		c.log().Errorf("%s - Stale Leaf Node Connection - Closing", c.conn)
 		c.conn.Close(protocol.StaleConnection)
 	}))
@@ -137,7 +137,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if err := c.setPermissions(r); err != nil {
 		return err
 	}
-	if err := c.setAPIRules(plainSubjects(denied), info.JetStream || info.Domain != ""); err != nil {
+	if err := c.setAPIRules(nonQueueSubjects(denied), info.JetStream || info.Domain != ""); err != nil {
 		return err
 	}
 	c.conn.SetSendPermissions(sending)

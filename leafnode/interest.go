@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gatewayReplies is the interest in responses that are addressed to other clusters, which a server with gateways
+// gatewayReplyInterest is the interest in responses that are addressed to other clusters, which a server with gateways
 // announces to its leafnodes. Without this interest, a leafnode would still forward the responses of its own clients,
 // but not the responses of further leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
-var gatewayReplies = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
+var gatewayReplyInterest = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
 // SubscriptionChanged announces a change of a subscription to each leafnode of the account that needs to know of it.
 // It is called with the account's interest lock held, so the protocol lines are sent in the order of the changes.

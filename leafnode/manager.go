@@ -40,7 +40,7 @@ type Deps struct {
 	// HasMetaGroup reports whether this server runs clustered JetStream. It may be nil.
 	HasMetaGroup func() bool
 	// HasGateways is set if this server has gateways. The server then asks its leafnodes for the responses that are
-	// addressed to other clusters; see gatewayReplies.
+	// addressed to other clusters; see gatewayReplyInterest.
 	HasGateways bool
 }
 
@@ -49,7 +49,7 @@ type Manager struct {
 	*link.Acceptor
 	deps            Deps
 	currentSettings atomic.Pointer[Settings]
-	everLinked      atomic.Bool // set once any leafnode has registered
+	everRegistered  atomic.Bool // set once any leafnode has registered
 
 	mu sync.Mutex // guards the fields below
 	// advertisedURLs is the list of addresses that was most recently sent to the spokes.
@@ -116,7 +116,7 @@ func (m *Manager) Peers() []*Conn {
 
 // connsOf lists the leafnodes that are bound to an account.
 func (m *Manager) connsOf(acc *core.Account) []*Conn {
-	if !m.everLinked.Load() {
+	if !m.everRegistered.Load() {
 		return nil
 	}
 	m.mu.Lock()

@@ -14,8 +14,8 @@ import (
 // The prefixes of subjects that permissions do not restrict: service responses and JetStream acknowledgements.
 // [leafnode.md 8]
 var (
-	servicePrefix = []byte(protocol.ServiceReplyPrefix)
-	ackPrefix     = []byte(protocol.AckPrefix)
+	serviceReplyPrefix = []byte(protocol.ServiceReplyPrefix)
+	ackPrefix          = []byte(protocol.AckPrefix)
 )
 
 // handleMessage handles a message from the other server.
@@ -41,7 +41,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		// Replace the account in the request info header, because the other server could claim any account. The header
 		// is trusted in two cases, which skip this branch: on a connection of the system account and, as in
 		// nats-server, in a message from a hub that has no reply subject. [L-30]
-		c.requestInfo.correctAccount(m)
+		c.infoCorrector.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject) {
 		sent := m.Subject
@@ -70,7 +70,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 // allow_responses. A gateway reply prefix is removed from the subject before the check.
 func (c *Conn) mayReceive(subj []byte) bool {
 	subj = core.FinalSubject(subj)
-	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
+	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, serviceReplyPrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 
 // applyMappings applies the account's subject mappings to m. If the message must be dropped, it returns the reason and

@@ -28,7 +28,7 @@ const maxProxyResponse = 32 << 10
 // dial opens a connection to the hub at u, through the remote's proxy if it has one.
 func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 	network, limit, p := d.manager.settings().Network, orDefault(d.remote.DialTimeout, defaultDialTimeout), d.remote.Proxy
-	to := address(u)
+	to := hostPort(u)
 	if p != nil {
 		to = p.Address
 	}
@@ -43,7 +43,7 @@ func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
-	if err := p.connect(nc, address(u)); err != nil {
+	if err := p.connect(nc, hostPort(u)); err != nil {
 		return nil, errors.Join(fmt.Errorf("proxy %s: %w", p.Address, err), nc.Close())
 	}
 	return nc, nil

@@ -19,7 +19,7 @@ func (m *Manager) register(c *Conn) error {
 	c.registered, c.origin = true, []byte(c.cluster)
 	c.sentInterest = make(link.Tally)
 	if m.deps.HasGateways {
-		c.sentInterest[gatewayReplies] = 1
+		c.sentInterest[gatewayReplyInterest] = 1
 	}
 	var replaced []*Conn
 	c.account.WithSubscriptions(func(all iter.Seq[*core.Subscription]) {
@@ -40,7 +40,7 @@ func (m *Manager) register(c *Conn) error {
 			lines = c.appendInterest(lines, i, n)
 		}
 		c.conn.Send(lines)
-		m.everLinked.Store(true)
+		m.everRegistered.Store(true)
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for _, o := range m.peers[c.account] {

@@ -68,13 +68,13 @@ type Remote struct {
 
 // The default timeouts and delays, as specified in leafnode.md 2 and 6.
 const (
-	defaultAuthTimeout      = 2 * time.Second
-	defaultTLSTimeout       = 2 * time.Second
-	defaultReconnect        = time.Second
-	defaultDialTimeout      = time.Second
-	defaultFirstInfoTimeout = time.Second
-	defaultProxyTimeout     = 5 * time.Second
-	connectInfoTimeout      = 2 * time.Second // time limit for the hub's INFO in response to CONNECT
+	defaultAuthTimeout       = 2 * time.Second
+	defaultTLSTimeout        = 2 * time.Second
+	defaultReconnectInterval = time.Second
+	defaultDialTimeout       = time.Second
+	defaultFirstInfoTimeout  = time.Second
+	defaultProxyTimeout      = 5 * time.Second
+	connectInfoTimeout       = 2 * time.Second // time limit for the hub's INFO in response to CONNECT
 )
 
 func orDefault[T comparable](v, otherwise T) T {

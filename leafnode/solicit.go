@@ -37,22 +37,22 @@ type dialer struct {
 	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
 
 	// Owned by run.
-	remote     *Remote
-	urls       []*url.URL // the addresses to try, in order
-	currentURL *url.URL
-	netDialer  netx.Dialer
-	tlsName    string        // TLS server name when dialing an IP address: the first configured host name
-	pause      time.Duration // normal pause between attempts
+	remote        *Remote
+	urls          []*url.URL // the addresses to try, in order
+	currentURL    *url.URL
+	netDialer     netx.Dialer
+	tlsServerName string        // TLS server name when dialing an IP address: the first configured host name
+	pause         time.Duration // normal pause between attempts
 	// retryAfter is the pause before the next attempt if the last connection ended with an error that calls for a
 	// longer pause. It is 0 otherwise.
 	retryAfter time.Duration
 }
 
 func (m *Manager) newDialer(r *Remote) *dialer {
-	d := &dialer{manager: m, remote: r, urls: slices.Clone(r.URLs), pause: orDefault(m.settings().ReconnectInterval, defaultReconnect)}
+	d := &dialer{manager: m, remote: r, urls: slices.Clone(r.URLs), pause: orDefault(m.settings().ReconnectInterval, defaultReconnectInterval)}
 	for _, u := range r.URLs {
-		if d.tlsName == "" && net.ParseIP(u.Hostname()) == nil {
-			d.tlsName = u.Hostname()
+		if d.tlsServerName == "" && net.ParseIP(u.Hostname()) == nil {
+			d.tlsServerName = u.Hostname()
 		}
 	}
 	if !r.NoRandomize {
@@ -137,11 +137,11 @@ func (d *dialer) addDiscovered(info *protocol.Info) {
 }
 
 func indexOfAddress(urls []*url.URL, a string) int {
-	return slices.IndexFunc(urls, func(u *url.URL) bool { return address(u) == a })
+	return slices.IndexFunc(urls, func(u *url.URL) bool { return hostPort(u) == a })
 }
 
-// address returns the host:port of u. If u has no port, it uses the default port for u's scheme.
-func address(u *url.URL) string {
+// hostPort returns the host:port of u. If u has no port, it uses the default port for u's scheme.
+func hostPort(u *url.URL) string {
 	port := defaultPort
 	switch u.Scheme {
 	case "ws":
@@ -179,7 +179,7 @@ func (d *dialer) connect() (*Conn, error) {
 	info, tc, err := d.awaitInfo(nc, u)
 	if err != nil {
 		reason := protocol.WrongPort
-		if errors.Is(err, errHandshake) {
+		if errors.Is(err, errTLSHandshake) {
 			reason = protocol.TLSHandshakeFailure
 		}
 		c.conn.Discard(reason)
@@ -231,8 +231,8 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 	return info, nc, err
 }
 
-// errHandshake marks the errors of the TLS handshake.
-var errHandshake = errors.New("tls handshake")
+// errTLSHandshake marks the errors of the TLS handshake.
+var errTLSHandshake = errors.New("tls handshake")
 
 // errHubUntrusted is returned if a reload during the handshake has made the hub's certificate untrusted.
 var errHubUntrusted = errors.New("the hub's certificate is no longer trusted")
@@ -276,13 +276,13 @@ func (d *dialer) handshakeTLS(nc net.Conn, u *url.URL) (net.Conn, error) {
 	}
 	if cfg.ServerName == "" {
 		cfg.ServerName = u.Hostname()
-		if net.ParseIP(cfg.ServerName) != nil && d.tlsName != "" {
-			cfg.ServerName = d.tlsName
+		if net.ParseIP(cfg.ServerName) != nil && d.tlsServerName != "" {
+			cfg.ServerName = d.tlsServerName
 		}
 	}
 	tc := tls.Client(nc, cfg)
 	if err := netx.Handshake(tc, orDefault(d.remote.TLSTimeout, defaultTLSTimeout)); err != nil {
-		return nil, fmt.Errorf("%w: %w", errHandshake, err)
+		return nil, fmt.Errorf("%w: %w", errTLSHandshake, err)
 	}
 	return tc, nil
 }

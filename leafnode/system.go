@@ -47,7 +47,7 @@ func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
 func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):
-		if !c.sendsAPIRequests() {
+		if !c.canSendAPIRequests() {
 			m.MarkRemoteEvent()
 		}
 	case !c.mappedPermissions.MayPublish(core.FinalSubject(m.Subject)):
@@ -55,7 +55,7 @@ func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	case c.extendsDomain && bytes.HasPrefix(unmapped, apiPrefix) && c.mayReceive(unmapped):
 		c.conn.SetForwardsAPI(true)
 	default:
-		c.requestInfo.correctAccount(m)
+		c.infoCorrector.correctAccount(m)
 	}
 	return true
 }
@@ -66,8 +66,8 @@ func (c *Conn) recordAPIInterest(subject []byte) {
 	c.peerUsesJetStream = c.peerUsesJetStream || bytes.HasPrefix(subject, apiPrefix)
 }
 
-// sendsAPIRequests reports whether this server's JetStream API requests can reach the other server. A server that has
+// canSendAPIRequests reports whether this server's JetStream API requests can reach the other server. A server that has
 // neither JetStream nor a domain refuses such requests. [L-23]
-func (c *Conn) sendsAPIRequests() bool {
+func (c *Conn) canSendAPIRequests() bool {
 	return c.peerUsesJetStream && c.conn.MaySend(sampleAPISubject)
 }

@@ -114,8 +114,8 @@ func parseNumber(text []byte) int {
 	return n
 }
 
-// trimBlanks removes leading and trailing separators from b.
-func trimBlanks(b []byte) []byte {
+// trimSeparators removes leading and trailing separators from b.
+func trimSeparators(b []byte) []byte {
 	for len(b) > 0 && isSeparator(b[0]) {
 		b = b[1:]
 	}

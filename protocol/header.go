@@ -16,8 +16,8 @@ import (
 // parse.
 
 const (
-	headerLine = "NATS/1.0\r\n"
-	crlf       = "\r\n"
+	plainStatusLine = "NATS/1.0\r\n"
+	crlf            = "\r\n"
 )
 
 // HeaderValue returns the value of the first header with the given name in the block hdr, without surrounding
@@ -30,7 +30,7 @@ func HeaderValue(hdr []byte, name string) []byte {
 			break
 		}
 		if line := hdr[at : end-len(crlf)]; hasHeaderName(line, name) {
-			return trimBlanks(line[len(name)+1:])
+			return trimSeparators(line[len(name)+1:])
 		}
 		at = end
 	}
@@ -44,7 +44,7 @@ func HeaderValue(hdr []byte, name string) []byte {
 // All other lines are copied unchanged. CR, LF and NUL in value are replaced by spaces.
 func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
 	if len(hdr) == 0 {
-		dst = append(dst, headerLine...)
+		dst = append(dst, plainStatusLine...)
 		dst = appendHeader(dst, name, value)
 		return append(dst, crlf...)
 	}
@@ -83,7 +83,7 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	at := nextLine(hdr, 0)
 	if at == 0 || mayHaveHeaderName(hdr[:at], name) {
-		dst = append(dst, headerLine...)
+		dst = append(dst, plainStatusLine...)
 	} else {
 		dst = append(dst, hdr[:at]...)
 	}

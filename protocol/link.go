@@ -121,7 +121,7 @@ func (p *Parser) parseLinkSubArgs(v *verb, arg []byte) error {
 	default:
 		return ErrBadArguments
 	}
-	p.Key = trimBlanks(key)
+	p.Key = trimSeparators(key)
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
 		return ErrBadArguments
 	}
 	p.Weight = 0
-	p.Key = trimBlanks(key)
+	p.Key = trimSeparators(key)
 	return nil
 }
 

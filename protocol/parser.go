@@ -237,11 +237,11 @@ func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	case OpAccountSub, OpAccountUnsub:
 		err = p.parseAccountArgs(arg)
 	case OpConnect, OpInfo:
-		if p.Arg = trimBlanks(arg); len(p.Arg) == 0 {
+		if p.Arg = trimSeparators(arg); len(p.Arg) == 0 {
 			err = ErrBadArguments
 		}
 	case OpErr:
-		p.Arg = trimQuotes(trimBlanks(arg))
+		p.Arg = trimQuotes(trimSeparators(arg))
 		if p.Dialect == Client {
 			err = ErrClientError
 		}

@@ -24,7 +24,7 @@ type Conn struct {
 	settings       *Settings // the settings at the time the connection was created
 	url            *url.URL  // the URL that was dialed; nil for an accepted connection
 	address        string    // the address that url resolved to
-	explicit       bool      // url is a configured route
+	configured     bool      // url is a configured route
 	configuredHost string    // host of the configured route that supplies the credentials; "" if there is none
 	gossipMode     int       // the gossip mode, if the server was discovered by gossip
 	serverID       string    // expected id of the other server, if c was dialed as an additional connection
@@ -36,7 +36,7 @@ type Conn struct {
 	registered            bool              // the connection has been added to the Manager
 	authServerID          string            // the other server's id, if its first INFO says that it requires credentials
 	unauthorized          bool              // the other server has refused this server's credentials
-	dialedNext            bool              // the next connection of the pool is being dialed
+	dialedNextOfPool      bool              // the next connection of the pool is being dialed
 	accounts              link.AccountCache // speeds up the lookup of accounts by name
 
 	// Set on registration and immutable from then on.
@@ -69,7 +69,7 @@ func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, settings: s}
 	if t != nil {
-		c.url, c.explicit, c.gossipMode, c.serverID, c.dedicatedAccount = t.url, t.explicit, t.gossipMode, t.serverID, t.account
+		c.url, c.configured, c.gossipMode, c.serverID, c.dedicatedAccount = t.url, t.configured, t.gossipMode, t.serverID, t.account
 		c.address, c.configuredHost = nc.RemoteAddr().String(), t.configuredHost
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)
@@ -90,7 +90,7 @@ func (c *Conn) Core() *core.Conn { return c.conn }
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
 // Solicited reports whether this server dialed the connection, and whether it did so because of a configured route.
-func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.explicit }
+func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.configured }
 
 // PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
 func (c *Conn) PeerCredentials() *link.Credentials { return c.peerCredentials.Load() }

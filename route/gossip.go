@@ -21,7 +21,7 @@ const (
 // dedicated to an account, the announcement is sent on the other connections that are dedicated to that account.
 // [R-43] [route.md 10]
 func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
-	heard := c.url != nil && !c.explicit
+	heard := c.url != nil && !c.configured
 	if !first && c.dedicatedAccount == "" || heard && c.gossipMode != gossipOverride || info.GossipMode == gossipDisabled {
 		return
 	}
@@ -46,7 +46,7 @@ func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 // gossipModeFor returns the gossip mode for announcing c's remote server to the server at the far end of recipient.
 func (c *Conn) gossipModeFor(recipient *Conn) int {
 	switch {
-	case c.url != nil && c.explicit, c.url == nil && recipient.explicit:
+	case c.url != nil && c.configured, c.url == nil && recipient.configured:
 		return gossipOverride
 	case c.url == nil:
 		return gossipDisabled

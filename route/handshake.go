@@ -35,7 +35,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	if m.settings().Username != "" && m.settings().AuthTimeout > 0 {
 		c.authTimer.Store(time.AfterFunc(m.settings().AuthTimeout, func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	} else {
-		c.awaitInfo()
+		c.startInfoTimer()
 	}
 	c.conn.Serve()
 }
@@ -62,7 +62,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return c
 	}
-	c.awaitInfo()
+	c.startInfoTimer()
 	c.conn.Serve()
 	return c
 }
@@ -87,8 +87,8 @@ func (c *Conn) credentials(s *Settings) link.Credentials {
 	return link.CredentialsOf(cmp.Or(s.findRoute(&url.URL{Host: c.configuredHost}), c.url))
 }
 
-// awaitInfo starts a timer that closes the connection if the other server sends no INFO in time.
-func (c *Conn) awaitInfo() {
+// startInfoTimer starts a timer that closes the connection if the other server sends no INFO in time.
+func (c *Conn) startInfoTimer() {
 	c.authTimer.Store(c.manager.settings().pingPolicy().StartHandshakeTimer(c.conn))
 }
 
@@ -121,7 +121,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	c.Parser.ConnectFirst = false
 	if !c.registered {
 		c.stopAuthTimer()
-		c.awaitInfo()
+		c.startInfoTimer()
 	}
 	return nil
 }

@@ -117,9 +117,9 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n
 	})
 }
 
-// sendSnapshot sends this server's complete interest on a new connection, for the accounts that the connection carries.
+// sendInitialInterest sends this server's complete interest on a new connection, for the accounts that the connection carries.
 // The connection is already visible to SubscriptionChanged, which sends any changes that happen in the meantime.
-func (c *Conn) sendSnapshot() {
+func (c *Conn) sendInitialInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		if !c.carriesInterest(acc.Name()) {
 			continue

@@ -96,7 +96,7 @@ func (m *Manager) Start() {
 	log.Noticef("Listening for route connections on %s", netx.JoinHostPort(m.settings().Host, m.Port()))
 	m.Serve("route", m.serveAccepted)
 	for _, u := range m.settings().Routes {
-		m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, explicit: true})
+		m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, configured: true})
 	}
 }
 
@@ -131,15 +131,15 @@ func sortByID(list []*Conn) []*Conn {
 // ClientURLs returns the client URLs of the cluster's servers. If includeSelf is true, it includes this server's URLs
 // and lists them first. It returns nil until the first route has been established. [P-27]
 func (m *Manager) ClientURLs(includeSelf bool) []string {
-	return m.urls(includeSelf, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
+	return m.clusterURLs(includeSelf, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
 }
 
 // WebSocketURLs is like ClientURLs, but returns the URLs for WebSocket clients.
 func (m *Manager) WebSocketURLs(includeSelf bool) []string {
-	return m.urls(includeSelf, m.deps.WebSocketURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
+	return m.clusterURLs(includeSelf, m.deps.WebSocketURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
 }
 
-func (m *Manager) urls(includeSelf bool, ownURLs func() []string, urlsOf func(*protocol.Info) []string) []string {
+func (m *Manager) clusterURLs(includeSelf bool, ownURLs func() []string, urlsOf func(*protocol.Info) []string) []string {
 	if m.settings().NoAdvertise {
 		return nil
 	}

@@ -39,8 +39,8 @@ func (p *peer) firstConn() *Conn {
 	return nil
 }
 
-// empty reports whether the pool has no connection.
-func (p *peer) empty() bool {
+// poolEmpty reports whether the pool has no connection.
+func (p *peer) poolEmpty() bool {
 	return !slices.ContainsFunc(p.slots, func(c *Conn) bool { return c != nil })
 }
 
@@ -152,7 +152,7 @@ func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Co
 	if old != nil && !replaces(c, old, greater) {
 		return nil, false, false
 	}
-	first = c.dedicatedAccount == "" && p.empty()
+	first = c.dedicatedAccount == "" && p.poolEmpty()
 	m.peers[id] = p.replace(c, c)
 	m.everConnected = m.everConnected || first
 	m.publishPeersLocked()
@@ -174,7 +174,7 @@ func (m *Manager) releaseSlot(c *Conn, serverID string) (lastOfPool, last bool) 
 		delete(m.peers, serverID)
 	}
 	m.publishPeersLocked()
-	return c.dedicatedAccount == "" && p.empty(), last
+	return c.dedicatedAccount == "" && p.poolEmpty(), last
 }
 
 // publishPeersLocked updates the lock-free snapshot of the peers.

@@ -35,7 +35,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
-	c.sendSnapshot()
+	c.sendInitialInterest()
 	m.dialPool(c, info)
 	// Announcements that were sent on a displaced pool connection may have been lost, so repeat them.
 	again := displaced != nil && c.dedicatedAccount == ""

@@ -31,7 +31,7 @@ func (m *Manager) Apply(next *Settings) {
 	m.closeDetached(gone, protocol.RouteRemoved)
 	for _, u := range next.Routes {
 		if old.findRoute(u) == nil {
-			m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, explicit: true})
+			m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, configured: true})
 		}
 	}
 	for _, c := range m.Conns() {
@@ -52,7 +52,7 @@ func (c *Conn) renewLogin() {
 // fitsSettings reports whether a connection is still valid under the settings s, which may differ from those it was
 // created with if a reload has happened since.
 func (c *Conn) fitsSettings(s *Settings) bool {
-	return c.settings.sameHandshake(s) && (!c.explicit || s.findRoute(c.url) != nil)
+	return c.settings.sameHandshake(s) && (!c.configured || s.findRoute(c.url) != nil)
 }
 
 // sameHandshake reports whether s and o agree in everything that is negotiated in the handshake: pool size, dedicated

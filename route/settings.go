@@ -64,7 +64,7 @@ func (s *Settings) knownURLs() []*url.URL {
 
 // tlsName returns the host name that the certificate of the dialed server t must match. [route.md 4]
 func (s *Settings) tlsName(t *dialTarget) string {
-	if t.explicit {
+	if t.configured {
 		return t.url.Hostname()
 	}
 	var hosts []string

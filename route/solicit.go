@@ -28,7 +28,7 @@ const (
 // connection to a server that is already connected.
 type dialTarget struct {
 	url            *url.URL
-	explicit       bool   // url is a configured route
+	configured     bool   // url is a configured route
 	configuredHost string // host of the configured route that supplies the credentials; "" if learned by gossip
 	maxRetries     int    // maximum number of retries, unless the route is configured
 	gossipMode     int    // the gossip mode, if the server was learned by gossip
@@ -85,7 +85,7 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 	for _, acc := range m.settings().DedicatedAccounts {
 		if _, lacks := m.missingConn(info.ServerID, acc); lacks {
-			t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, explicit: c.explicit, gossipMode: c.gossipMode, serverID: info.ServerID, address: c.address, account: acc}
+			t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: info.ServerID, address: c.address, account: acc}
 			m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 		}
 	}
@@ -94,13 +94,13 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 // dialNextOfPool dials the next missing connection of the pool that c belongs to. It does so at most once for each
 // established connection c.
 func (m *Manager) dialNextOfPool(c *Conn) {
-	if c.url == nil || c.dedicatedAccount != "" || c.dialedNext || !c.registered {
+	if c.url == nil || c.dedicatedAccount != "" || c.dialedNextOfPool || !c.registered {
 		return
 	}
-	c.dialedNext = true
+	c.dialedNextOfPool = true
 	id := c.info.Load().ServerID
 	if _, lacks := m.missingConn(id, ""); lacks {
-		t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, explicit: c.explicit, gossipMode: c.gossipMode, serverID: id, address: c.address}
+		t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: id, address: c.address}
 		m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 	}
 }
@@ -120,7 +120,7 @@ func (t *dialTarget) Connect() error {
 	}
 	nc, err := m.dial(t)
 	switch {
-	case errors.Is(err, netx.ErrOnlySelf) && t.explicit:
+	case errors.Is(err, netx.ErrOnlySelf) && t.configured:
 		// Do not give up on a name that leads only to this server: it may resolve to other servers later.
 		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err)
 		return link.ErrNotCounted
@@ -143,10 +143,10 @@ func (t *dialTarget) ReportFailure(failures int, err error) {
 // NextAttempt returns the pause before the next attempt to dial the target, and whether to make another attempt.
 func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool) {
 	if t.lastConn == nil {
-		if t.serverID == "" && !t.explicit && failures > t.maxRetries {
+		if t.serverID == "" && !t.configured && failures > t.maxRetries {
 			return 0, false
 		}
-		return t.manager.settings().retryDelay(t.explicit, failures), true
+		return t.manager.settings().retryDelay(t.configured, failures), true
 	}
 	if !t.manager.shouldRedial(t.lastConn, t) {
 		return 0, false
@@ -154,8 +154,8 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 	reason, _ := t.lastConn.conn.Closed()
 	// Configured routes normally pause longer. Skip that pause if a reload closed the connection only to make it
 	// reconnect, or if the connection led to this server itself, so that the next address is tried at once.
-	atOnce := reason == protocol.RouteRemoved || t.lastConn.isThisServer()
-	return t.manager.settings().retryDelay(t.explicit && !atOnce || t.lastConn.unauthorized, failures), true
+	atOnce := reason == protocol.RouteRemoved || t.lastConn.ledToSelf()
+	return t.manager.settings().retryDelay(t.configured && !atOnce || t.lastConn.unauthorized, failures), true
 }
 
 // isWanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
@@ -163,7 +163,7 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 // connections to a server are lost, only the target of the first connection is therefore dialed again.
 func (m *Manager) isWanted(t *dialTarget) bool {
 	if t.serverID == "" {
-		return !t.explicit || m.refreshConfiguredTarget(t)
+		return !t.configured || m.refreshConfiguredTarget(t)
 	}
 	linked, lacks := m.missingConn(t.serverID, t.account)
 	return linked && lacks
@@ -205,17 +205,17 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 		return false
 	case t.serverID != "":
 		return c.registered || m.Pause(dialPause)
-	case c.isThisServer():
+	case c.ledToSelf():
 		return t.dialer.MarkSelf(t.url.Hostname())
-	case !t.explicit && reason == protocol.ClusterNameConflict:
+	case !t.configured && reason == protocol.ClusterNameConflict:
 		// Retry a few times, because one of the two servers may yet adopt the other's cluster name.
 		t.nameConflicts++
 		return t.nameConflicts <= maxNameConflicts
-	case !t.explicit && reason != protocol.DuplicateRoute && !c.registered:
+	case !t.configured && reason != protocol.DuplicateRoute && !c.registered:
 		// Retry if the other server requires credentials. It may refuse them for a while during a password change,
 		// and the gossip that announced the server is not repeated.
 		return c.authServerID != "" && m.Pause(dialPause) && !m.hasRouteTo(c.authServerID)
-	case !t.explicit && reason == protocol.DuplicateRoute:
+	case !t.configured && reason == protocol.DuplicateRoute:
 		// The connection that this one duplicated may have been closed as a duplicate too. Wait, and dial again if
 		// there is no route to the server.
 		return m.Pause(dialPause) && !m.hasRouteTo(info.ServerID)
@@ -231,9 +231,9 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	return true
 }
 
-// isThisServer reports whether a closed connection led to this server itself. Such a connection is closed as a
+// ledToSelf reports whether a closed connection led to this server itself. Such a connection is closed as a
 // duplicate before its INFO is stored.
-func (c *Conn) isThisServer() bool {
+func (c *Conn) ledToSelf() bool {
 	reason, _ := c.conn.Closed()
 	return reason == protocol.DuplicateRoute && c.info.Load() == nil
 }
@@ -254,7 +254,7 @@ func (m *Manager) dial(t *dialTarget) (net.Conn, error) {
 // split into groups that never connect to each other.
 func (m *Manager) dialOtherAddresses(t *dialTarget) {
 	others := t.dialer.OtherAddresses()
-	if !t.explicit || t.serverID != "" || len(others) == 0 {
+	if !t.configured || t.serverID != "" || len(others) == 0 {
 		return
 	}
 	// Copy the URL, because a reload may replace t.url while the goroutine runs.

@@ -101,28 +101,28 @@ func addrPort(l net.Listener) (int, bool) {
 	return a.Port, true
 }
 
-// chosenPort pairs a listener with the option that sets its port. The option may be -1, which lets the server choose a
+// listenerPort pairs a listener with the option that sets its port. The option may be -1, which lets the server choose a
 // free port.
-type chosenPort struct {
+type listenerPort struct {
 	listener net.Listener        // nil if the listener is not open
 	option   func(*Options) *int // returns the port field in the given options
 }
 
-// chosenPorts returns the listeners whose ports an embedding program can read back from its options. These are the
+// listenerPorts returns the listeners whose ports an embedding program can read back from its options. These are the
 // client, cluster, leafnode, gateway and WebSocket listeners, but not the monitoring listener.
-func (s *Server) chosenPorts() []chosenPort {
+func (s *Server) listenerPorts() []listenerPort {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ports := []chosenPort{
+	ports := []listenerPort{
 		{s.clientListener, func(o *Options) *int { return &o.Port }},
 		{s.clusterListener(), func(o *Options) *int { return &o.Cluster.Port }},
 		{s.leafListener(), func(o *Options) *int { return &o.LeafNode.Port }},
 	}
 	if s.gateways != nil {
-		ports = append(ports, chosenPort{s.gateways.Listener(), func(o *Options) *int { return &o.Gateway.Port }})
+		ports = append(ports, listenerPort{s.gateways.Listener(), func(o *Options) *int { return &o.Gateway.Port }})
 	}
 	if s.webSocket != nil {
-		ports = append(ports, chosenPort{s.webSocket.listener, func(o *Options) *int { return &o.Websocket.Port }})
+		ports = append(ports, listenerPort{s.webSocket.listener, func(o *Options) *int { return &o.Websocket.Port }})
 	}
 	return ports
 }
@@ -130,7 +130,7 @@ func (s *Server) chosenPorts() []chosenPort {
 // writeBackChosenPorts replaces each port of -1 in the caller's options with the port that the server chose. Tests use
 // these values to build addresses, and to restart servers on the same ports. [E-2]
 func (s *Server) writeBackChosenPorts() {
-	for _, p := range s.chosenPorts() {
+	for _, p := range s.listenerPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.option(s.callerOptions) == RANDOM_PORT {
 			*p.option(s.callerOptions) = port
 		}
@@ -141,7 +141,7 @@ func (s *Server) writeBackChosenPorts() {
 // server chose itself. restoreRandomPorts resets such a value to the one in the old options, so that the reload does
 // not see a change.
 func (s *Server) restoreRandomPorts(old, next *Options) {
-	for _, p := range s.chosenPorts() {
+	for _, p := range s.listenerPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.option(old) == RANDOM_PORT && *p.option(next) == port {
 			*p.option(next) = RANDOM_PORT
 		}

@@ -14,7 +14,7 @@ import (
 // verifies JWTs in operator mode, or calls an auth callout service.
 func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Authenticator, error) {
 	asker, err := callout.NewRequester(callout.Config{
-		Broker: s.broker, SigningKey: s.id.signer, CurveKey: s.id.curveKey, Server: s.calloutServer,
+		Broker: s.broker, SigningKey: s.id.signer, CurveKey: s.id.curveKey, Server: s.calloutServerID,
 		Timeout: func() time.Duration { return seconds(s.getOpts().AuthTimeout) },
 		OnRefused: func(acc *core.Account, c *core.Conn) {
 			if s.system != nil {
@@ -48,8 +48,8 @@ func (s *Server) calloutRules(opts *Options) *callout.Rules {
 	}
 }
 
-// calloutServer returns the description of this server that is sent to auth callout services.
-func (s *Server) calloutServer() jwt.ServerID {
+// calloutServerID returns the description of this server that is sent to auth callout services.
+func (s *Server) calloutServerID() jwt.ServerID {
 	opts := s.getOpts()
 	return jwt.ServerID{Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.ClusterName(), Tags: opts.Tags}
 }

@@ -332,7 +332,7 @@ func TestDisksFilledUnderLoad(t *testing.T) {
 	c.await("the reserves have grown with the load", func(context.Context) error {
 		c.store("BIG", 100)
 		for _, dir := range c.dirs {
-			if size := sumFiles(filepath.Join(dir, reserveFile)); size < 2*reserveBytes {
+			if size := sumFiles(filepath.Join(dir, reserveFile)); size < 2*diskReserveBytes {
 				return fmt.Errorf("one has %d bytes", size)
 			}
 		}

@@ -35,8 +35,8 @@ func (s *Server) fillFullInfo(info *protocol.Info) {
 	info.Domain = s.getOpts().JetStreamDomain
 }
 
-// fillMonitoredInfo fills in the client INFO in the form that the monitoring pages show.
-func (s *Server) fillMonitoredInfo(info *protocol.Info) {
+// fillMonitoringInfo fills in the client INFO in the form that the monitoring pages show.
+func (s *Server) fillMonitoringInfo(info *protocol.Info) {
 	s.fillBaseInfo(info)
 	info.AuthRequired = s.clients.Settings().AuthRequired
 	info.WSConnectURLs = s.clusterWebSocketAddrs()

@@ -19,8 +19,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// reserveBytes is the disk space that is reserved so that messages can still be removed when the disk is full.
-const reserveBytes = 4 << 20
+// diskReserveBytes is the disk space that is reserved so that messages can still be removed when the disk is full.
+const diskReserveBytes = 4 << 20
 
 // newJetStream creates the JetStream engine. It returns nil if JetStream is disabled, or if there is no system
 // account, which the JetStream API needs.
@@ -33,10 +33,10 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		return nil
 	}
 	o := jetstream.Options{
-		Dir: s.streamsDir(opts), MaxMemory: opts.JetStreamMaxMemory, MaxStore: opts.JetStreamMaxStore, Domain: opts.JetStreamDomain,
+		Dir: s.effectiveStoreDir(opts), MaxMemory: opts.JetStreamMaxMemory, MaxStore: opts.JetStreamMaxStore, Domain: opts.JetStreamDomain,
 		SyncInterval: opts.SyncInterval, SyncAlways: syncsAlways(opts), Strict: opts.JetStreamStrict || opts.ConfigFile == "",
 		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), Lifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
-		ReserveBytes: reserveBytes, OnClaimChange: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[ackV2Flag],
+		ReserveBytes: diskReserveBytes, OnClaimChange: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[ackV2Flag],
 		MaxRequests: int(opts.JetStreamRequestQueueLimit), MaxInfoRequests: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
 		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) },
@@ -284,7 +284,7 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 func (s *Server) startJetStreamAtRuntime(opts *Options) error {
 	wait, err := s.resumeJetStreamRole(opts)
 	if err == nil && wait {
-		err = s.startJetStreamUnlessReplaced(opts)
+		err = s.startJetStreamUnlessStandby(opts)
 	}
 	if err != nil {
 		s.jetstream.Store(nil)
@@ -320,7 +320,7 @@ func (s *Server) restartJetStream() {
 // startJetStream starts the engine, which recovers the streams on disk before it serves any requests.
 func (s *Server) startJetStream(opts *Options) error {
 	s.log.Noticef("Starting JetStream")
-	if dir := s.streamsDir(opts); dir == conf.DefaultStoreDir() {
+	if dir := s.effectiveStoreDir(opts); dir == conf.DefaultStoreDir() {
 		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
 	}
 	e := s.jetstream.Load()
@@ -334,13 +334,13 @@ func (s *Server) startJetStream(opts *Options) error {
 	if !syncsAlways(opts) {
 		sync = opts.SyncInterval.String() + ": a power cut may lose what was acknowledged since"
 	}
-	s.log.Noticef("  Store Directory: %q", s.streamsDir(opts))
+	s.log.Noticef("  Store Directory: %q", s.effectiveStoreDir(opts))
 	s.log.Noticef("  Sync Interval:   %s", sync)
 	return nil
 }
 
-// streams returns the JetStream engine for monitoring, or nil if JetStream is disabled.
-func (s *Server) streams() monitor.Streams {
+// engineForMonitoring returns the JetStream engine for monitoring, or nil if JetStream is disabled.
+func (s *Server) engineForMonitoring() monitor.Streams {
 	if e := s.jetstream.Load(); e != nil {
 		return e
 	}

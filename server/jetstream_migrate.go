@@ -56,7 +56,7 @@ func (s *Server) monitoredStreams() monitor.Streams {
 	if text := e.MigrationProgress(); text != "" {
 		return migratingEngine{e, text}
 	}
-	return s.streams()
+	return s.engineForMonitoring()
 }
 
 // migratingEngine wraps an engine while it migrates nats-server's streams. Its health check reports the progress of the

@@ -14,9 +14,9 @@ import (
 // streams and the others are on standby. Package jetstream decides which one serves. This file discovers the other
 // servers, at startup and from the statistics that they publish.
 
-// leaderDiscoveryTimeout is how long a server without stored streams waits at startup to learn whether another server already
+// standbyDiscoveryTimeout is how long a server without stored streams waits at startup to learn whether another server already
 // serves streams. If none does, the server starts serving streams itself.
-const leaderDiscoveryTimeout = 500 * time.Millisecond
+const standbyDiscoveryTimeout = 500 * time.Millisecond
 
 // hasLinks reports whether the options configure routes, gateways or leafnodes, so that there may be other servers.
 func hasLinks(opts *Options) bool {
@@ -32,16 +32,16 @@ func dialsOtherServers(opts *Options) bool {
 
 // resumeJetStreamRole decides from the state of the previous run whether this server serves streams, and starts
 // JetStream if it does. A server that was on standby stays on standby. If the role is undecided and this server dials
-// other servers, it returns wait = true, and the caller must call startJetStreamUnlessReplaced once the links are
+// other servers, it returns wait = true, and the caller must call startJetStreamUnlessStandby once the links are
 // started.
 func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	if s.jetstream.Load() == nil {
 		return false, nil
 	}
-	if err := s.findStoreDir(opts); err != nil {
+	if err := s.chooseStoreDir(opts); err != nil {
 		return false, err
 	}
-	e := s.jetstream.Load() // findStoreDir may have replaced the engine, and a reload may have removed it
+	e := s.jetstream.Load() // chooseStoreDir may have replaced the engine, and a reload may have removed it
 	if e == nil {
 		return false, nil
 	}
@@ -57,14 +57,14 @@ func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	return false, s.migrateAndStartJetStream(opts)
 }
 
-// startJetStreamUnlessReplaced waits for leaderDiscoveryTimeout and then starts JetStream, unless another server announces in the meantime that
+// startJetStreamUnlessStandby waits for standbyDiscoveryTimeout and then starts JetStream, unless another server announces in the meantime that
 // it serves streams.
-func (s *Server) startJetStreamUnlessReplaced(opts *Options) error {
+func (s *Server) startJetStreamUnlessStandby(opts *Options) error {
 	e := s.jetstream.Load()
 	if e == nil {
 		return nil // a reload has disabled JetStream while the server was starting
 	}
-	timer := time.NewTimer(leaderDiscoveryTimeout)
+	timer := time.NewTimer(standbyDiscoveryTimeout)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -83,7 +83,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	case <-s.stopping:
 		return
 	}
-	tick := time.NewTicker(leaderDiscoveryTimeout)
+	tick := time.NewTicker(standbyDiscoveryTimeout)
 	defer tick.Stop()
 	for quiet := 0; quiet < 2; {
 		select {

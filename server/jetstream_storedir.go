@@ -48,10 +48,10 @@ func (s *Server) JetStreamIsLeader() bool {
 	return node == nil || node.State().Leads
 }
 
-// streamsDir returns the store directory: the configured one, the one that findStoreDir created, or the default. A
+// effectiveStoreDir returns the store directory: the configured one, the one that chooseStoreDir created, or the default. A
 // program that restarts a server may set Options.StoreDir to JetStreamConfig().StoreDir, which is the "jetstream"
-// subdirectory; streamsDir detects this and returns the parent.
-func (s *Server) streamsDir(opts *Options) string {
+// subdirectory; effectiveStoreDir detects this and returns the parent.
+func (s *Server) effectiveStoreDir(opts *Options) string {
 	if dir := filepath.Clean(opts.StoreDir); opts.StoreDir != "" {
 		above := filepath.Dir(dir)
 		if filepath.Base(dir) == streamsDirName && exists(filepath.Join(above, lockFile)) && !exists(filepath.Join(dir, streamsDirName)) {
@@ -67,19 +67,19 @@ func (s *Server) streamsDir(opts *Options) string {
 	return conf.DefaultStoreDir()
 }
 
-// findStoreDir chooses a store directory if none is configured. It prefers the default directory, which may contain
+// chooseStoreDir chooses a store directory if none is configured. It prefers the default directory, which may contain
 // streams from an earlier run. If another server is using that directory, as happens when the tests of several packages
-// run at once, findStoreDir creates a temporary directory. The temporary directory is recorded in the caller's options,
+// run at once, chooseStoreDir creates a temporary directory. The temporary directory is recorded in the caller's options,
 // so that a server restarted with those options finds its streams. [E-3]
-func (s *Server) findStoreDir(opts *Options) error {
-	if opts.StoreDir != "" || isDirFree(s.streamsDir(opts)) {
+func (s *Server) chooseStoreDir(opts *Options) error {
+	if opts.StoreDir != "" || isDirFree(s.effectiveStoreDir(opts)) {
 		return nil
 	}
 	dir, err := os.MkdirTemp("", "nats-")
 	if err != nil {
 		return fmt.Errorf("jetstream store_dir: %w", err)
 	}
-	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.streamsDir(opts), dir)
+	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.effectiveStoreDir(opts), dir)
 	s.mu.Lock()
 	s.tempStoreDir = dir
 	s.callerOptions.StoreDir = dir
@@ -111,7 +111,7 @@ const (
 	reserveFile    = "reserve"
 )
 
-// removeEmptyStoreDir removes the temporary directory that findStoreDir created, if it contains no streams.
+// removeEmptyStoreDir removes the temporary directory that chooseStoreDir created, if it contains no streams.
 func (s *Server) removeEmptyStoreDir() {
 	s.mu.Lock()
 	dir := s.tempStoreDir

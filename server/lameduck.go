@@ -21,7 +21,7 @@ func (s *Server) LameDuckShutdown() {
 		return
 	}
 	s.state = stateLameDuck
-	listeners := s.listenersLocked()
+	listeners := s.clientListenersLocked()
 	s.mu.Unlock()
 	opts := s.getOpts()
 	s.log.Noticef("Entering lame duck mode, stop accepting new clients")

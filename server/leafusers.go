@@ -66,5 +66,5 @@ func (s *Server) rulesForLeaf(c *core.Conn, opts *Options, clients *auth.Rules) 
 	if own := s.leafRules(opts, clients); own != nil {
 		return own
 	}
-	return rulesFor(c, opts, clients)
+	return authRulesFor(c, opts, clients)
 }

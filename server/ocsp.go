@@ -37,10 +37,10 @@ const (
 // ShutdownError and a reload may wrap it. [V-11]
 var ErrCertificateRevoked = revocation.ErrRevoked
 
-// newRevocation creates the OCSP manager, and replaces the TLS configurations in opts with configurations that perform
+// newRevocationManager creates the OCSP manager, and replaces the TLS configurations in opts with configurations that perform
 // OCSP stapling and checks. Listeners and dialers take their TLS configurations from the options, so none of them can
 // bypass OCSP.
-func (s *Server) newRevocation(opts *Options) (*revocation.Manager, error) {
+func (s *Server) newRevocationManager(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
 		Log: s.log, Goroutines: s.goroutines, OnOwnCertRevoked: s.shutDownWithError,
 		OnInvalidCert: func(peer, cert *x509.Certificate, reason string) {
@@ -64,7 +64,7 @@ func (s *Server) startRevocation(*Options) error {
 }
 
 // prepareRevocation prepares OCSP for a reload: it replaces the TLS configurations in next and fetches their staples,
-// as newRevocation and startRevocation do at startup.
+// as newRevocationManager and startRevocation do at startup.
 func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 	plan, err := s.revocation.Prepare(next)
 	if err != nil {

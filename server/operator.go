@@ -26,8 +26,8 @@ type operatorMode struct {
 	trust             *operator.Trust
 	manager           *operator.Manager
 	service           *operator.Service // nil without a system account
-	url               *resolver.URL     // nil unless the resolver type is "url"
-	memory            resolverStore     // store of the memory resolver, or the embedding program's resolver
+	urlResolver       *resolver.URL     // nil unless the resolver type is "url"
+	memoryResolver    resolverStore     // store of the memory resolver, or the embedding program's resolver
 	preloadedAccounts []string          // ids of the accounts that were loaded from resolver_preload
 }
 
@@ -91,7 +91,7 @@ func newTrust(opts *Options) (*operator.Trust, error) {
 	if len(opts.Operators)+len(opts.TrustedKeys) > 0 {
 		return nil, errors.New("conflicting options for 'TrustedKeys' and 'TrustedOperators'")
 	}
-	return operator.TrustClaims(given, Version)
+	return operator.NewTrustFromClaims(given, Version)
 }
 
 // checkSentinel returns an error if default_sentinel is set to a JWT that no client could connect with. It must be an
@@ -156,7 +156,7 @@ func (s *Server) startOperators() error {
 		s.log.Noticef("%s", line)
 	}
 	if opts.AccountResolver != nil {
-		o.memory.setResolver(opts.AccountResolver)
+		o.memoryResolver.setResolver(opts.AccountResolver)
 	}
 	store, dir, err := s.openResolver(opts.Resolver, opts.ResolverTLS)
 	if err != nil {
@@ -237,7 +237,7 @@ func (s *Server) openResolver(r *conf.Resolver, tlsConfig *tls.Config) (store op
 			timeout = operator.DefaultFetchTimeout
 		}
 		u := resolver.NewURL(r.URL, timeout, tlsConfig)
-		s.operators.url = u
+		s.operators.urlResolver = u
 		return u, nil, u.CheckReachable()
 	case "full", "cache":
 		set := resolver.Settings{
@@ -263,7 +263,7 @@ func (s *Server) openResolver(r *conf.Resolver, tlsConfig *tls.Config) (store op
 		s.log.Noticef("Managing all jwt in exclusive directory %s", abs)
 		return dir, dir, nil
 	}
-	return &s.operators.memory, nil, nil
+	return &s.operators.memoryResolver, nil, nil
 }
 
 // preloader is implemented by stores that may already have a newer JWT than the one in the configuration. Preload
@@ -322,7 +322,7 @@ func (s *Server) reloadOperators(next *Options) {
 // connections. The system account is never removed.
 func (s *Server) dropAccounts(next *Options) {
 	o := s.operators
-	tokens, ok := o.memory.get().(*MemAccResolver)
+	tokens, ok := o.memoryResolver.get().(*MemAccResolver)
 	// A resolver provided by the embedding program manages its own contents.
 	if !ok {
 		return
@@ -347,8 +347,8 @@ func (s *Server) stopOperators() {
 	if o.service != nil {
 		o.service.Stop()
 	}
-	if o.url != nil {
-		o.url.Close()
+	if o.urlResolver != nil {
+		o.urlResolver.Close()
 	}
 }
 

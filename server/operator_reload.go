@@ -7,7 +7,7 @@ func (s *Server) reloadSentinelAndResolverTLS(next *Options) {
 		return
 	}
 	o.manager.SetSentinel(next.DefaultSentinel)
-	if o.manager.IsOpen() && o.url != nil {
-		o.url.SetTLS(next.ResolverTLS)
+	if o.manager.IsOpen() && o.urlResolver != nil {
+		o.urlResolver.SetTLS(next.ResolverTLS)
 	}
 }

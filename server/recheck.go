@@ -35,14 +35,14 @@ func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
 }
 
 var (
-	errStalePassword = errors.New("its user and password are no longer accepted")
-	errNoCertificate = errors.New("it has no certificate, and TLS is required now")
+	errPasswordNoLongerValid = errors.New("its user and password are no longer accepted")
+	errNoCertificate         = errors.New("it has no certificate, and TLS is required now")
 )
 
-// closeStaleConnections closes the connections that the reloaded options would reject: routes and gateways whose
+// closeUntrustedConns closes the connections that the reloaded options would reject: routes and gateways whose
 // password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in their
 // TLS handshake, or are about to send credentials, are skipped here; they call keepIfTrusted later. [C-18]
-func (s *Server) closeStaleConnections(old, next *Options) {
+func (s *Server) closeUntrustedConns(old, next *Options) {
 	routes, gateways := passwordCheck(next.Cluster.Users()), passwordCheck(next.Gateway.Users())
 	s.broker.Conns(func(c *core.Conn) bool {
 		var presented *link.Credentials // nil unless c is an incoming link that has sent CONNECT
@@ -55,10 +55,10 @@ func (s *Server) closeStaleConnections(old, next *Options) {
 		}
 		switch {
 		case presented != nil && !accepts(*presented):
-			s.closeStaleConn(c, errStalePassword)
+			s.closeUntrustedConn(c, errPasswordNoLongerValid)
 		case presented != nil || tlsState(c).HandshakeComplete:
 			if err := s.checkCertificate(c, old, next); err != nil {
-				s.closeStaleConn(c, err)
+				s.closeUntrustedConn(c, err)
 			}
 		}
 		return true
@@ -70,12 +70,12 @@ func (s *Server) closeStaleConnections(old, next *Options) {
 func (s *Server) keepIfTrusted(c *core.Conn) bool {
 	err := s.checkCertificate(c, nil, s.getOpts())
 	if err != nil {
-		s.closeStaleConn(c, err)
+		s.closeUntrustedConn(c, err)
 	}
 	return err == nil
 }
 
-func (s *Server) closeStaleConn(c *core.Conn, why error) {
+func (s *Server) closeUntrustedConn(c *core.Conn, why error) {
 	if _, closed := c.Closed(); !closed {
 		s.log.Warnf("%s - Closing the connection after the reload: %v", c, why)
 		c.Fail(protocol.ErrAuthorization)

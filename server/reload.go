@@ -99,7 +99,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	s.applyOptions(old, next, st)
 	export()
 	s.applyLinks(links)
-	s.closeStaleConnections(old, next)
+	s.closeUntrustedConns(old, next)
 	s.logUnusedOptions(next)
 	for _, line := range changes.Lines {
 		s.log.Noticef("%s", line)
@@ -148,7 +148,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	}
 	s.broker.Conns(func(c *core.Conn) bool {
 		if c.Kind().IsClient() && c.Grant() != nil {
-			recheck(c, rulesFor(c, old, before), rulesFor(c, next, st.rules))
+			recheck(c, authRulesFor(c, old, before), authRulesFor(c, next, st.rules))
 		}
 		return true
 	})

@@ -19,7 +19,7 @@ type MemAccResolver = resolver.Memory
 // type other than memory.
 func (s *Server) SetAccountResolver(r AccountResolver) {
 	if s.operators != nil {
-		s.operators.memory.setResolver(r)
+		s.operators.memoryResolver.setResolver(r)
 	}
 }
 

@@ -79,7 +79,7 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 		set.Name = opts.Gateway.Name
 	}
 	if set.Name == "" {
-		set.Name, set.DynamicName = rand.Text()[:clusterNameBytes], true
+		set.Name, set.DynamicName = rand.Text()[:randomClusterNameLen], true
 	}
 	if c.Permissions != nil {
 		var err error
@@ -103,8 +103,8 @@ func compileLinkPermissions(p *conf.SubjectPermission) (*access.Permissions, err
 	})
 }
 
-// clusterNameBytes is the length of the random cluster name that is generated if none is configured.
-const clusterNameBytes = 22
+// randomClusterNameLen is the length of the random cluster name that is generated if none is configured.
+const randomClusterNameLen = 22
 
 // clusterChanged is called when the cluster's servers change. It notifies the gateway and leafnode managers, and
 // sends clients the new list of servers to connect to.

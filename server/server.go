@@ -82,7 +82,7 @@ type Server struct {
 	logOutput       logOutput      // opened by ConfigureLogger, or nil
 	ownsLogger      bool           // the logger was set up by ConfigureLogger
 	logLevels       *logLevels     // set by SetLogger; nil if the levels in the options apply
-	tempStoreDir    string         // temporary store directory that findStoreDir created, if any
+	tempStoreDir    string         // temporary store directory that chooseStoreDir created, if any
 	startErr        error
 	reloadMu        sync.Mutex   // serializes reloads
 	optionsLoadedAt atomic.Int64 // when the current options were loaded, in Unix nanoseconds
@@ -240,7 +240,7 @@ func (s *Server) start() error {
 	}
 	s.leafnodes.Start()
 	if wait {
-		if err := s.startJetStreamUnlessReplaced(opts); err != nil {
+		if err := s.startJetStreamUnlessStandby(opts); err != nil {
 			return err
 		}
 	}

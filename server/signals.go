@@ -69,12 +69,12 @@ func (s *Server) handleSignal(sig os.Signal) {
 		// A process manager may send SIGTERM after SIGUSR2. Ignore it, so that lame duck mode can finish.
 		return
 	}
-	s.endProcess("shutdown", s.Shutdown)
+	s.stopAndExit("shutdown", s.Shutdown)
 }
 
-// endProcess calls the stop function on a new goroutine with the given name. It also arranges for the process to exit
+// stopAndExit calls the stop function on a new goroutine with the given name. It also arranges for the process to exit
 // once all servers that handle signals have stopped.
-func (s *Server) endProcess(name string, stop func()) {
+func (s *Server) stopAndExit(name string, stop func()) {
 	signalState.mu.Lock()
 	signalState.ending = true
 	signalState.mu.Unlock()

@@ -11,5 +11,5 @@ import (
 var moreSignals = map[os.Signal]func(*Server){
 	syscall.SIGHUP:  func(s *Server) { _ = s.Reload() }, // Reload logs its own error
 	syscall.SIGUSR1: (*Server).ReopenLogFile,
-	syscall.SIGUSR2: func(s *Server) { s.endProcess("lame duck", s.LameDuckShutdown) },
+	syscall.SIGUSR2: func(s *Server) { s.stopAndExit("lame duck", s.LameDuckShutdown) },
 }

@@ -33,7 +33,7 @@ func (s *Server) Shutdown() {
 		<-s.startDone
 	}
 	s.mu.Lock()
-	listeners := s.listenersLocked()
+	listeners := s.clientListenersLocked()
 	s.mu.Unlock()
 	s.closeListeners(listeners)
 	s.revocation.Stop()
@@ -73,8 +73,8 @@ func (s *Server) stopJetStream() {
 	}
 }
 
-// listenersLocked returns the open TCP and WebSocket listeners for clients. The caller must hold s.mu.
-func (s *Server) listenersLocked() (list []net.Listener) {
+// clientListenersLocked returns the open TCP and WebSocket listeners for clients. The caller must hold s.mu.
+func (s *Server) clientListenersLocked() (list []net.Listener) {
 	if s.clientListener != nil {
 		list = append(list, s.clientListener)
 	}

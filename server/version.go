@@ -2,8 +2,8 @@ package server
 
 import "runtime/debug"
 
-// module is midge's module path, as it appears in a program's build information.
-const module = "github.com/midge-nats/midge"
+// modulePath is midge's module path, as it appears in a program's build information.
+const modulePath = "github.com/midge-nats/midge"
 
 // build is midge's own version. The Makefile sets it through the linker:
 //
@@ -32,7 +32,7 @@ func Build() string {
 // control.
 func moduleVersion(info *debug.BuildInfo) string {
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
-		if m.Path == module && m.Version != "(devel)" {
+		if m.Path == modulePath && m.Version != "(devel)" {
 			return m.Version
 		}
 	}
@@ -42,7 +42,7 @@ func moduleVersion(info *debug.BuildInfo) string {
 // commit returns the abbreviated commit that midge was built from. It returns "" if the commit is unknown, or if
 // midge is embedded in another module's program.
 func commit(info *debug.BuildInfo) string {
-	if info.Main.Path != module {
+	if info.Main.Path != modulePath {
 		return ""
 	}
 	for _, s := range info.Settings {

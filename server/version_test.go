@@ -10,13 +10,13 @@ import (
 func TestBuild(t *testing.T) {
 	program := func(version, revision string) *debug.BuildInfo {
 		return &debug.BuildInfo{
-			Main:     debug.Module{Path: module, Version: version},
+			Main:     debug.Module{Path: modulePath, Version: version},
 			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: revision}},
 		}
 	}
 	embedding := &debug.BuildInfo{
 		Main:     debug.Module{Path: "example.org/app", Version: "v9.9.9"},
-		Deps:     []*debug.Module{{Path: "example.org/other", Version: "v3.0.0"}, {Path: module, Version: "v1.2.3"}},
+		Deps:     []*debug.Module{{Path: "example.org/other", Version: "v3.0.0"}, {Path: modulePath, Version: "v1.2.3"}},
 		Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "fedcba9876543210"}}, // of the app
 	}
 	for _, c := range []struct {

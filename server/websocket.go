@@ -35,7 +35,7 @@ type webSocketServer struct {
 	clients *client.Server
 	auth    *webSocketAuth
 
-	rules atomic.Pointer[websocket.AcceptOptions] // replaced on reload
+	acceptOptions atomic.Pointer[websocket.AcceptOptions] // replaced on reload
 
 	listener net.Listener // guarded by the server's mutex
 }
@@ -73,13 +73,13 @@ func (w *webSocketServer) apply(opts *Options) error {
 			r.Cookies = append(r.Cookies, name)
 		}
 	}
-	w.rules.Store(r)
+	w.acceptOptions.Store(r)
 	return nil
 }
 
 // webSocketSettings converts the options to the settings for WebSocket clients.
 func webSocketSettings(opts *Options, rules *auth.Rules) *client.Settings {
-	o, own := &opts.Websocket, webSocketRules(opts, rules)
+	o, own := &opts.Websocket, webSocketAuthRules(opts, rules)
 	set := clientSettings(opts, own)
 	// TLS is handled before the WebSocket handshake, not by the client protocol.
 	set.TLS, set.HandshakeFirst, set.AllowNonTLS = nil, false, false
@@ -88,9 +88,9 @@ func webSocketSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	return set
 }
 
-// webSocketRules returns the authentication rules for WebSocket clients. They are the same as for TCP clients, except
+// webSocketAuthRules returns the authentication rules for WebSocket clients. They are the same as for TCP clients, except
 // that the websocket block may define its own user or token, and its own no_auth_user.
-func webSocketRules(opts *Options, rules *auth.Rules) *auth.Rules {
+func webSocketAuthRules(opts *Options, rules *auth.Rules) *auth.Rules {
 	o, own := &opts.Websocket, *rules
 	own.MapTLS = o.TLSBlock != nil && o.TLSBlock.Map
 	switch {
@@ -125,7 +125,7 @@ type webSocketAuthConfig struct {
 
 func (a *webSocketAuth) apply(opts *Options, rules *auth.Rules) {
 	a.config.Store(&webSocketAuthConfig{
-		opts: &opts.Websocket, authenticator: auth.New(webSocketRules(opts, rules)), delegated: hasOperators(opts) || opts.AuthCallout != nil,
+		opts: &opts.Websocket, authenticator: auth.New(webSocketAuthRules(opts, rules)), delegated: hasOperators(opts) || opts.AuthCallout != nil,
 	})
 }
 
@@ -193,7 +193,7 @@ func (s *Server) serveWebSocket(nc net.Conn) {
 			s.closeSocket(nc)
 		}
 	})
-	wc, err := s.webSocket.rules.Load().Accept(nc)
+	wc, err := s.webSocket.acceptOptions.Load().Accept(nc)
 	close(shaken)
 	if err != nil {
 		s.log.Errorf("%s - websocket handshake error: %v", nc.RemoteAddr(), err)
@@ -298,11 +298,11 @@ func (s *Server) reloadWebSocket(next *Options, rules *auth.Rules) {
 	}
 }
 
-// rulesFor returns the authentication rules that apply to the client c: the WebSocket rules for a WebSocket client,
+// authRulesFor returns the authentication rules that apply to the client c: the WebSocket rules for a WebSocket client,
 // and otherwise the given rules.
-func rulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
+func authRulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
 	if netx.IsWebSocket(c.Transport()) {
-		return webSocketRules(opts, rules)
+		return webSocketAuthRules(opts, rules)
 	}
 	return rules
 }

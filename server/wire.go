@@ -23,7 +23,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	if err != nil {
 		return err
 	}
-	if s.revocation, err = s.newRevocation(opts); err != nil {
+	if s.revocation, err = s.newRevocationManager(opts); err != nil {
 		return err
 	}
 	s.auth = auth.New(setup.rules)
@@ -38,7 +38,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	}
 	s.monitor = monitor.New(monitor.Source{
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.loadedAt, ConfigDigest: s.configDigest,
-		Info: newInfoFunc(s.fillMonitoredInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
+		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.monitoredStreams,
 		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
 	})

@@ -151,7 +151,7 @@ func appendEgress(dst []byte, e *event, start time.Time) []byte {
 
 // appendConn appends the JSON members that identify the connection of an ingress or egress event.
 func appendConn(dst []byte, e *event) []byte {
-	dst = strconv.AppendInt(append(dst, `,"kind":`...), int64(e.conn), 10)
+	dst = strconv.AppendInt(append(dst, `,"kind":`...), int64(e.connKind), 10)
 	dst = strconv.AppendUint(append(dst, `,"cid":`...), e.cid, 10)
 	return appendOptional(dst, `,"name":`, e.name)
 }

@@ -52,7 +52,7 @@ var eventTypes = [...]EventType{
 // toEvent converts a recorded event to the exported Event type. start is the time of the message's ingress.
 func (e *event) toEvent(start time.Time) Event {
 	read := Event{
-		Type: eventTypes[e.typ], Time: start.Add(e.sinceIngress), Kind: e.conn, CID: e.cid, Name: e.name,
+		Type: eventTypes[e.typ], Time: start.Add(e.sinceIngress), Kind: e.connKind, CID: e.cid, Name: e.name,
 		Account: e.account, From: e.from, To: e.to, Hop: e.hop, Queue: e.queue, Error: e.errorText,
 	}
 	switch e.typ {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// cutReserve is the number of bytes that a truncated trace message reserves for the counts of omitted events and
+	// omittedCountsReserve is the number of bytes that a truncated trace message reserves for the counts of omitted events and
 	// headers.
-	cutReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
+	omittedCountsReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
 	// headerShare limits the headers that are not needed for tracing to 1/headerShare of a truncated trace message.
 	headerShare = 4
 )
@@ -27,7 +27,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	var headers int
 	cut.headers.block, headers = truncateHeader(r.headers.block, limit/headerShare)
 	scratch := cut.Append(nil, s, seq, now)
-	space := limit - cutReserve - len(scratch)
+	space := limit - omittedCountsReserve - len(scratch)
 
 	order := make([]int, len(r.events))
 	for i := range order {
@@ -70,11 +70,11 @@ const (
 // egress.
 func (r *Recorder) rank(i int) int {
 	e := &r.events[i]
-	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].conn.isLink() {
+	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].connKind.isLink() {
 		e = &r.events[i+1]
 	}
 	switch {
-	case e.typ == ingressEvent, e.typ == egressEvent && e.conn.isLink():
+	case e.typ == ingressEvent, e.typ == egressEvent && e.connKind.isLink():
 		return rankRequired
 	case e.typ == egressEvent && e.errorText != "":
 		return rankFailed

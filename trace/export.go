@@ -61,7 +61,7 @@ func (e *Export) Announcement() string {
 // fromLink must be false for a message from a client, so that its announcement and hop id are ignored. If adhoc is
 // true, a message without any trace context starts a new trace. [O-1] [O-5] [O-16]
 func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool) {
-	var c contextChoice
+	var c traceparentSelector
 	var announcement string
 	for p := (headerIterator[string]{h.block}); ; {
 		name, value, more := p.next()

@@ -119,7 +119,7 @@ func ParseLimited(body []byte, contentEncoding string, limit int) (*Message, err
 	if err != nil {
 		return nil, fmt.Errorf("trace message: %w", err)
 	}
-	events, err := checkValues(body, limit)
+	events, err := checkValueCounts(body, limit)
 	if err != nil {
 		return nil, fmt.Errorf("trace message: %w", err)
 	}

@@ -65,7 +65,7 @@ const (
 // its events in a single slice.
 type event struct {
 	typ          eventType
-	conn         Kind
+	connKind     Kind
 	cid          uint64
 	sinceIngress time.Duration // time since the ingress
 	stream       *JetStreamEvent
@@ -108,7 +108,7 @@ func NewRecorder(h Headers, in Ingress, msgSize int, now time.Time) *Recorder {
 	}
 	r.refs.Store(1)
 	r.events = append(r.events, event{
-		typ: ingressEvent, conn: in.Kind, cid: in.CID,
+		typ: ingressEvent, connKind: in.Kind, cid: in.CID,
 		name: in.Name, account: in.Account, subject: in.Subject,
 	})
 	return r
@@ -198,7 +198,7 @@ func (r *Recorder) Egress(e Egress) {
 		e.Account = ""
 	}
 	r.addEvent(event{
-		typ: egressEvent, conn: e.Kind, cid: e.CID, name: e.Name, hop: e.Hop,
+		typ: egressEvent, connKind: e.Kind, cid: e.CID, name: e.Name, hop: e.Hop,
 		account: e.Account, subject: e.Subscription, queue: e.Queue, errorText: e.Error,
 	})
 }

@@ -177,11 +177,11 @@ func TestReturnsAwaitEveryAnnouncedHop(t *testing.T) {
 func TestReturnsAreBounded(t *testing.T) {
 	r := NewReturns()
 	r.Expect("0")
-	for i := range maxReturns + 10 {
+	for i := range maxTrackedHops + 10 {
 		r.Expect(fmt.Sprint("1.", i))
 	}
-	if n := len(r.state); n != maxReturns {
-		t.Errorf("remembers %d ids, want %d", n, maxReturns)
+	if n := len(r.state); n != maxTrackedHops {
+		t.Errorf("remembers %d ids, want %d", n, maxTrackedHops)
 	}
 	if r.Seal() {
 		t.Error("complete although it lost count")

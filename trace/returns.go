@@ -2,9 +2,9 @@ package trace
 
 import "sync"
 
-// maxReturns is the maximum number of hop ids that one Returns tracks. If there are more, the response mapping is
+// maxTrackedHops is the maximum number of hop ids that one Returns tracks. If there are more, the response mapping is
 // removed only by its timer, as it is when a trace message never arrives.
-const maxReturns = 1 << 14
+const maxTrackedHops = 1 << 14
 
 // Returns tracks the trace messages that are expected back after a traced message has crossed into another account.
 // They reach the original account through a response mapping, like the responses to a service import. The mapping can
@@ -22,15 +22,15 @@ type Returns struct {
 	state       map[string]hopState // by hop id
 	outstanding int                 // number of expected trace messages that have not arrived
 	sealed      bool                // Seal was called
-	overflowed  bool                // more than maxReturns hop ids occurred, so tracking was abandoned
+	overflowed  bool                // more than maxTrackedHops hop ids occurred, so tracking was abandoned
 }
 
 // hopState is a set of flags that record what is known about one hop id.
 type hopState uint8
 
 const (
-	hopAnnounced hopState = 1 << iota // a trace message is expected for the hop id
-	hopSeen                           // the trace message has arrived
+	hopExpected hopState = 1 << iota // a trace message is expected for the hop id
+	hopArrived                       // the trace message has arrived
 )
 
 // NewReturns returns an unsealed Returns that expects no trace messages yet.
@@ -43,7 +43,7 @@ func NewReturns() *Returns {
 func (r *Returns) Expect(hop string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mark(hop, hopAnnounced)
+	r.mark(hop, hopExpected)
 }
 
 // Seal records that this server will forward no more copies. It returns true if no trace message is outstanding, in
@@ -69,11 +69,11 @@ func (r *Returns) Returned(body []byte) bool {
 	if hop == "" {
 		return false
 	}
-	r.mark(hop, hopSeen)
+	r.mark(hop, hopArrived)
 	for i := range m.Events {
 		e := &m.Events[i]
 		if e.Type == EgressType && e.Hop != "" && e.Error == "" {
-			r.mark(e.Hop, hopAnnounced)
+			r.mark(e.Hop, hopExpected)
 		}
 	}
 	return r.complete()
@@ -84,16 +84,16 @@ func (r *Returns) complete() bool { return r.sealed && r.outstanding == 0 && !r.
 // mark sets a flag in the state of a hop id, and updates the number of outstanding trace messages.
 func (r *Returns) mark(hop string, as hopState) {
 	was, known := r.state[hop]
-	if !known && len(r.state) >= maxReturns {
+	if !known && len(r.state) >= maxTrackedHops {
 		r.overflowed = true
 		return
 	}
 	now := was | as
 	r.state[hop] = now
 	switch {
-	case was != hopAnnounced && now == hopAnnounced:
+	case was != hopExpected && now == hopExpected:
 		r.outstanding++
-	case was == hopAnnounced && now != hopAnnounced:
+	case was == hopExpected && now != hopExpected:
 		r.outstanding--
 	}
 }

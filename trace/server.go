@@ -38,7 +38,7 @@ func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
 	dst = append(dst, s.jsonPrefix...)
 	dst = strconv.AppendUint(dst, seq, 10)
 	dst = append(dst, `,"time":"`...)
-	dst = appendTime(dst, now.UTC(), &lastUTC)
+	dst = appendTime(dst, now.UTC(), &lastUTCSecond)
 	return append(dst, `"}`...)
 }
 

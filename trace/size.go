@@ -18,9 +18,9 @@ const preallocateThreshold = 64
 
 var errTooManyValues = errors.New("more events or values than a server writes")
 
-// checkValues returns an error if the JSON in text has more events or values than a genuine trace message of limit
+// checkValueCounts returns an error if the JSON in text has more events or values than a genuine trace message of limit
 // bytes could have. Otherwise it returns an upper bound on the number of events.
-func checkValues(text []byte, limit int) (events int, err error) {
+func checkValueCounts(text []byte, limit int) (events int, err error) {
 	depth, values := 0, 0
 	for i := 0; i < len(text); i++ {
 		switch text[i] {

@@ -49,7 +49,7 @@ func FuzzCheckValues(f *testing.F) {
 	f.Add([]byte(`{"events":[{"type":"in","name":"\\\",]"},null,{}]}`))
 	f.Add([]byte(`]]"\`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		events, err := checkValues(text, maxMessageBytes)
+		events, err := checkValueCounts(text, maxMessageBytes)
 		var m Message
 		if err == nil && json.Unmarshal(text, &m) == nil && len(m.Events) > events {
 			t.Errorf("counted %d of %d events", events, len(m.Events))

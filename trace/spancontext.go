@@ -75,17 +75,17 @@ func lowerHexDigit(c byte) (byte, bool) {
 	return 0, false
 }
 
-// contextChoice picks one trace context if a message has several traceparent headers. It picks the first valid context
+// traceparentSelector picks one trace context if a message has several traceparent headers. It picks the first valid context
 // that is sampled, or else the first valid context. Ties between header names that differ in case are broken by byte
 // order, so that the result does not depend on the order in which the names are visited. [O-14]
-type contextChoice struct {
+type traceparentSelector struct {
 	context SpanContext
 	name    string
 	found   bool
 }
 
 // offer considers one header, and keeps its context if it is a valid traceparent that ranks above the current choice.
-func (c *contextChoice) offer(name, value string) {
+func (c *traceparentSelector) offer(name, value string) {
 	if len(name) != len(TraceparentHeader) || !strings.EqualFold(name, TraceparentHeader) {
 		return
 	}
@@ -96,13 +96,13 @@ func (c *contextChoice) offer(name, value string) {
 	better := offered.Sampled() && !c.context.Sampled() ||
 		offered.Sampled() == c.context.Sampled() && name < c.name
 	if !c.found || better {
-		*c = contextChoice{context: offered, name: name, found: true}
+		*c = traceparentSelector{context: offered, name: name, found: true}
 	}
 }
 
 // Context returns the trace context of the message, if it has one. [O-14]
 func (r *Request) Context() (SpanContext, bool) {
-	var c contextChoice
+	var c traceparentSelector
 	for name, values := range r.Header {
 		for _, v := range values {
 			c.offer(name, v)

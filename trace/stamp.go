@@ -15,13 +15,13 @@ type formattedSecond struct {
 	zone     string // -07:00, or Z
 }
 
-// The most recently formatted seconds: lastLocal for event timestamps, and lastUTC for the time in the server block.
-var lastLocal, lastUTC atomic.Pointer[formattedSecond]
+// The most recently formatted seconds: lastLocalSecond for event timestamps, and lastUTCSecond for the time in the server block.
+var lastLocalSecond, lastUTCSecond atomic.Pointer[formattedSecond]
 
 // appendEventTime appends a local time in the format of encoding/json, followed by the closing quote of the JSON
 // string.
 func appendEventTime(dst []byte, t time.Time) []byte {
-	return append(appendTime(dst, t, &lastLocal), '"')
+	return append(appendTime(dst, t, &lastLocalSecond), '"')
 }
 
 // appendTime appends a time in RFC 3339, without the trailing zeros of its

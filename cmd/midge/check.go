@@ -88,8 +88,8 @@ func (p *program) check(file string) error {
 		}
 	}
 	fmt.Fprint(p.stderr, e.text.String())
-	if e.numFindings > 0 {
-		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.numFindings, "problem"))
+	if e.numErrorsAndWarnings > 0 {
+		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.numErrorsAndWarnings, "problem"))
 		return exitError(1)
 	}
 	fmt.Fprintf(p.stdout, "%s: valid (%s)\n", file, report.Digest)
@@ -98,16 +98,16 @@ func (p *program) check(file string) error {
 
 // problemFormatter formats the problems of a configuration file, each with the source line that caused it.
 type problemFormatter struct {
-	file        string // file name to show for problems that have no position
-	text        strings.Builder
-	numFindings int                 // number of errors and warnings
-	lines       map[string][]string // cached lines of configuration files, by file name
+	file                 string // file name to show for problems that have no position
+	text                 strings.Builder
+	numErrorsAndWarnings int                 // number of errors and warnings
+	lines                map[string][]string // cached lines of configuration files, by file name
 }
 
 // addProblem formats one problem: its message, the source line with the position underlined, and a hint.
 func (e *problemFormatter) addProblem(severity string, problem conf.Problem) {
 	if severity != "note" {
-		e.numFindings++
+		e.numErrorsAndWarnings++
 	}
 	at := e.file + ": "
 	switch {

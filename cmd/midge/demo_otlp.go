@@ -19,7 +19,7 @@ import (
 // demoSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
 type demoSpan struct {
 	sender  *otlp.Sender
-	warning *firstWarning
+	warning *firstWarningLog
 	trace   trace.TraceID
 	id      trace.SpanID
 }
@@ -33,7 +33,7 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	if err != nil {
 		return nil, remedy.With(err, "--otlp takes the address of a collector, such as http://127.0.0.1:4318")
 	}
-	trouble := new(firstWarning)
+	trouble := new(firstWarningLog)
 	return &demoSpan{
 		sender:  otlp.NewSender(settings, otlp.Options{Version: server.Build(), Log: trouble}),
 		warning: trouble, trace: trace.NewTraceID(), id: trace.NewSpanID(),
@@ -72,15 +72,15 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	return nil
 }
 
-// firstWarning is a logger that keeps the first warning and discards everything else.
-type firstWarning string
+// firstWarningLog is a logger that keeps the first warning and discards everything else.
+type firstWarningLog string
 
 // Warnf implements [otlp.Log].
-func (w *firstWarning) Warnf(format string, v ...any) {
+func (w *firstWarningLog) Warnf(format string, v ...any) {
 	if *w == "" {
-		*w = firstWarning(fmt.Sprintf(format, v...))
+		*w = firstWarningLog(fmt.Sprintf(format, v...))
 	}
 }
 
 // Noticef implements [otlp.Log].
-func (w *firstWarning) Noticef(string, ...any) {}
+func (w *firstWarningLog) Noticef(string, ...any) {}

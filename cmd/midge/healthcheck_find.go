@@ -44,7 +44,7 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	if err != nil {
 		return nil, fmt.Errorf("command line of the server: %w", err)
 	}
-	if err := p.completeFlags(values); err != nil {
+	if err := p.addEnvAndImageFlags(values); err != nil {
 		return nil, err
 	}
 	opts := &conf.Options{}
@@ -56,7 +56,7 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 			return nil, err
 		}
 	}
-	values.overrideValues(opts)
+	values.overrideSimpleOptions(opts)
 	opts.SetDefaults()
 	return opts, nil
 }

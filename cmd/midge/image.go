@@ -12,42 +12,42 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
-// imageFilesVariable names an environment variable that is set in midge's container image. The variable lists the paths
+// imageConfigsEnvVar names an environment variable that is set in midge's container image. The variable lists the paths
 // at which the official NATS images read their configuration file, separated as in PATH.
-const imageFilesVariable = "MIDGE_IMAGE_CONFIGS"
+const imageConfigsEnvVar = "MIDGE_IMAGE_CONFIGS"
 
 // imageHTTPPort is the monitoring port of a container that is started without arguments and without a mounted
 // configuration file.
 const imageHTTPPort = "8222"
 
-// imageDefaults is the content of the default configuration files in the container image. The files exist so that
+// imageDefaultConfig is the content of the default configuration files in the container image. The files exist so that
 // arguments such as -c nats-server.conf work. If one of them has different content, the user must have mounted a file
 // over it.
-const imageDefaults = "# Mount your own configuration in the place of this file.\nhttp_port: " + imageHTTPPort + "\n"
+const imageDefaultConfig = "# Mount your own configuration in the place of this file.\nhttp_port: " + imageHTTPPort + "\n"
 
 // trimImageProgramName removes a leading "nats-server" argument when midge runs in its container image. Container
 // commands written for the nats:alpine image begin with that program name.
 func (p *program) trimImageProgramName(args []string) []string {
-	if p.getenv(imageFilesVariable) != "" && len(args) > 0 && filepath.Base(args[0]) == "nats-server" {
+	if p.getenv(imageConfigsEnvVar) != "" && len(args) > 0 && filepath.Base(args[0]) == "nats-server" {
 		return args[1:]
 	}
 	return args
 }
 
-// completeFlags adds to the command-line flags in values the flags that are set by environment variables. In the
+// addEnvAndImageFlags adds to the command-line flags in values the flags that are set by environment variables. In the
 // container image it also adds the defaults of the image.
-func (p *program) completeFlags(values flagValues) error {
+func (p *program) addEnvAndImageFlags(values flagValues) error {
 	bare := len(values) == 0
 	if err := values.addEnvironment(p.getenv); err != nil {
 		return remedy.With(err, "correct or unset the variable")
 	}
-	files := filepath.SplitList(p.getenv(imageFilesVariable))
+	files := filepath.SplitList(p.getenv(imageConfigsEnvVar))
 	if len(files) == 0 {
 		return nil
 	}
 	// Use a mounted configuration file unless --config names a different one. The file is used even if other flags are
 	// given, so that adding a flag such as -js does not start the server without the passwords in the file.
-	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaults)) {
+	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaultConfig)) {
 		file, err := mountedConfigFile(files)
 		if err != nil {
 			return err
@@ -69,7 +69,7 @@ func (p *program) completeFlags(values flagValues) error {
 func mountedConfigFile(files []string) (string, error) {
 	mounted := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		_, err := os.Lstat(file)
-		return errors.Is(err, fs.ErrNotExist) || hasContent(file, []byte(imageDefaults))
+		return errors.Is(err, fs.ErrNotExist) || hasContent(file, []byte(imageDefaultConfig))
 	})
 	if len(mounted) == 0 {
 		return "", nil

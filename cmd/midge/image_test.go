@@ -17,13 +17,13 @@ func TestImageConfiguration(t *testing.T) {
 		name, first, second, args, env string
 		want                           flagValues // nil for an error
 	}{
-		{"nothing mounted", imageDefaults, imageDefaults, "", "", flagValues{"http_port": "8222"}},
-		{"nothing mounted, flags", imageDefaults, imageDefaults, "nats-server -js", "", flagValues{"jetstream": "true"}},
-		{"nothing mounted, default named", imageDefaults, imageDefaults, "-c first", "", flagValues{"config": "first"}},
-		{"first", own, imageDefaults, "", "", flagValues{"config": "first"}},
-		{"second", imageDefaults, own, "/nats-server", "", flagValues{"config": "second"}},
-		{"flags", imageDefaults, own, "-js", "", flagValues{"config": "second", "jetstream": "true"}},
-		{"default named", imageDefaults, own, "-c first", "", flagValues{"config": "second"}},
+		{"nothing mounted", imageDefaultConfig, imageDefaultConfig, "", "", flagValues{"http_port": "8222"}},
+		{"nothing mounted, flags", imageDefaultConfig, imageDefaultConfig, "nats-server -js", "", flagValues{"jetstream": "true"}},
+		{"nothing mounted, default named", imageDefaultConfig, imageDefaultConfig, "-c first", "", flagValues{"config": "first"}},
+		{"first", own, imageDefaultConfig, "", "", flagValues{"config": "first"}},
+		{"second", imageDefaultConfig, own, "/nats-server", "", flagValues{"config": "second"}},
+		{"flags", imageDefaultConfig, own, "-js", "", flagValues{"config": "second", "jetstream": "true"}},
+		{"default named", imageDefaultConfig, own, "-c first", "", flagValues{"config": "second"}},
 		{"another named", own, own, "-c other", "", flagValues{"config": "other"}},
 		{"environment", own, own, "", "other", flagValues{"config": "other", "http_port": "8222"}},
 		{"both alike", own, own, "", "", flagValues{"config": "first"}},
@@ -38,12 +38,12 @@ func TestImageConfiguration(t *testing.T) {
 				}
 			}
 			files := strings.Join([]string{"first", "missing", "second"}, string(os.PathListSeparator))
-			p := newTestProgram(map[string]string{imageFilesVariable: files, "MIDGE_CONFIG": c.env})
+			p := newTestProgram(map[string]string{imageConfigsEnvVar: files, "MIDGE_CONFIG": c.env})
 			values, words, err := parseServerArgs(p.trimImageProgramName(strings.Fields(c.args)))
 			if err != nil || len(words) > 0 {
 				t.Fatal(words, err)
 			}
-			if err := p.completeFlags(values); (err != nil) != (c.want == nil) || err == nil && !maps.Equal(values, c.want) {
+			if err := p.addEnvAndImageFlags(values); (err != nil) != (c.want == nil) || err == nil && !maps.Equal(values, c.want) {
 				t.Errorf("%v, %v; want %v", values, err, c.want)
 			}
 		})
@@ -60,7 +60,7 @@ func TestImageDefaults(t *testing.T) {
 	var found []string
 	archive := tar.NewReader(f)
 	for h, err := archive.Next(); err == nil; h, err = archive.Next() {
-		if text, _ := io.ReadAll(archive); string(text) == imageDefaults {
+		if text, _ := io.ReadAll(archive); string(text) == imageDefaultConfig {
 			found = append(found, h.Name)
 		}
 	}

@@ -11,9 +11,9 @@ const (
 	notifyStopping = "STOPPING=1"
 )
 
-// notifyReloading returns the notification that announces the start of a reload; READY=1 announces its end. systemd
+// reloadingNotification returns the notification that announces the start of a reload; READY=1 announces its end. systemd
 // requires the start time, in microseconds of CLOCK_MONOTONIC, to distinguish one reload from another.
-func notifyReloading(monotonicMicros int64) string {
+func reloadingNotification(monotonicMicros int64) string {
 	return fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", monotonicMicros)
 }
 

@@ -15,8 +15,8 @@ import (
 // override applies the flags on top of the options from the configuration file. It runs at startup and at every
 // reload. [C-10]
 func (v flagValues) override(o *conf.Options) error {
-	v.overrideValues(o)
-	v.overrideLevels(o)
+	v.overrideSimpleOptions(o)
+	v.overrideLogLevels(o)
 	if err := v.overrideCluster(o); err != nil {
 		return err
 	}
@@ -27,8 +27,8 @@ func (v flagValues) override(o *conf.Options) error {
 // were acknowledged since the last sync, as with nats-server's default. [J-62]
 const devSyncInterval = 2 * time.Minute
 
-// overrideValues applies the flags that set one option each.
-func (v flagValues) overrideValues(o *conf.Options) {
+// overrideSimpleOptions applies the flags that set one option each.
+func (v flagValues) overrideSimpleOptions(o *conf.Options) {
 	for name, to := range map[string]*string{
 		"addr": &o.Host, "name": &o.ServerName, "pid": &o.PidFile, "client_advertise": &o.ClientAdvertise,
 		"ports_file_dir": &o.PortsFileDir, "log": &o.LogFile, "remote_syslog": &o.RemoteSyslog, "store_dir": &o.StoreDir,
@@ -66,8 +66,8 @@ func (v flagValues) overrideValues(o *conf.Options) {
 	}
 }
 
-// overrideLevels applies -VV, -DV and -DVV, each of which sets several logging options at once.
-func (v flagValues) overrideLevels(o *conf.Options) {
+// overrideLogLevels applies -VV, -DV and -DVV, each of which sets several logging options at once.
+func (v flagValues) overrideLogLevels(o *conf.Options) {
 	if b, ok := v.boolean("VV"); ok {
 		o.Trace, o.TraceVerbose = b, b
 	}

@@ -30,7 +30,7 @@ func TestEnvironmentReference(t *testing.T) {
 	p := newTestProgram(nil)
 	p.getenv = record
 	p.rootCommand()
-	if err := p.completeFlags(flagValues{}); err != nil {
+	if err := p.addEnvAndImageFlags(flagValues{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := otlp.Resolve(&conf.OTLP{}, record); err != nil {

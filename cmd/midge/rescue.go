@@ -219,7 +219,7 @@ func (f *rescueFlags) selectStuckGroups(groups []*stuckGroup, streams []string) 
 			continue
 		}
 		found[stream] = true
-		if why := g.assessRescue(); why == "" {
+		if why := g.whyNoRescue(); why == "" {
 			stuck = append(stuck, g)
 		} else if len(streams) > 0 {
 			return nil, remedy.With(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
@@ -247,9 +247,9 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 	return n
 }
 
-// assessRescue returns the reason why the group needs no rescue, or "" if it needs one. It also sorts the surviving
+// whyNoRescue returns the reason why the group needs no rescue, or "" if it needs one. It also sorts the surviving
 // replicas, most up-to-date first, and records the missing servers of a group that needs a rescue.
-func (g *stuckGroup) assessRescue() (why string) {
+func (g *stuckGroup) whyNoRescue() (why string) {
 	slices.SortFunc(g.survivors, func(a, b survivor) int {
 		whole := func(c survivor) int {
 			if c.CatchingUp {

@@ -39,7 +39,7 @@ func (p *program) runServer(args []string) int {
 		}
 		return 0
 	}
-	if err := p.completeFlags(values); err != nil {
+	if err := p.addEnvAndImageFlags(values); err != nil {
 		return p.fail(err)
 	}
 	if values.isTrue("t") {

@@ -175,7 +175,7 @@ func (p *program) checkStore(dir string, o file.Options) error {
 		return p.checkNATSServerStream(root, ref, o)
 	}
 	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
-	meta := checkMeta(dir)
+	meta := checkMetadataFiles(dir)
 	for _, m := range meta {
 		fmt.Fprintf(p.stdout, "  %s\n", m)
 	}
@@ -207,8 +207,8 @@ func streamDirOf(dir string) string {
 	return dir
 }
 
-// checkMeta checks the configuration files of a stream and its consumers, and returns a description of each problem.
-func checkMeta(dir string) []string {
+// checkMetadataFiles checks the configuration files of a stream and its consumers, and returns a description of each problem.
+func checkMetadataFiles(dir string) []string {
 	var bad []string
 	stream := streamDirOf(dir)
 	if stream == dir {

@@ -196,7 +196,7 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 	if err != nil {
 		return nil, err
 	}
-	if addConfigs(text, streams) {
+	if addStreamConfigs(text, streams) {
 		return nil, nil
 	}
 	o, _, err := conf.Load(name)
@@ -212,14 +212,14 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 	return o, nil
 }
 
-// addConfigs adds the stream configurations in the JSON text to the streams map, keyed by stream name. The text may be
-// a configuration, an object with a configuration in its "config" field, or an array of either. addConfigs returns
+// addStreamConfigs adds the stream configurations in the JSON text to the streams map, keyed by stream name. The text may be
+// a configuration, an object with a configuration in its "config" field, or an array of either. addStreamConfigs returns
 // false for any other text.
-func addConfigs(text []byte, streams map[string][]byte) bool {
+func addStreamConfigs(text []byte, streams map[string][]byte) bool {
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) == nil {
 		for _, one := range list {
-			if !addConfigs(one, streams) {
+			if !addStreamConfigs(one, streams) {
 				return false
 			}
 		}
@@ -233,7 +233,7 @@ func addConfigs(text []byte, streams map[string][]byte) bool {
 	case json.Unmarshal(text, &one) != nil:
 		return false
 	case len(one.Config) > 0:
-		return addConfigs(one.Config, streams)
+		return addStreamConfigs(one.Config, streams)
 	case one.Name == "":
 		return false
 	}

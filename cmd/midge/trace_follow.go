@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// pageEvent converts a stream event to the type that the HTML and SVG output of a trace uses.
-func pageEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
+// toPageStreamEvent converts a stream event to the type that the HTML and SVG output of a trace uses.
+func toPageStreamEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
 	return tracepage.StreamEvent{
 		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
 	}

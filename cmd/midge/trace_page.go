@@ -77,7 +77,7 @@ func (f *pageFlags) write(r tracer.Request, s *tracer.Message, explanation *expl
 		ReturnTimes: s.RoundTrips, NumUnlinked: len(s.Collector.Unlinked()), Explanation: explanation, Build: server.Build(),
 	}
 	for i := range s.Events {
-		report.StreamEvents = append(report.StreamEvents, pageEvent(&s.Events[i]))
+		report.StreamEvents = append(report.StreamEvents, toPageStreamEvent(&s.Events[i]))
 	}
 	for _, out := range []struct {
 		name  string

@@ -79,12 +79,12 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 	return r.print(p.stdout, topic)
 }
 
-// routeServer holds the statistics for one server at one position in the tree of message paths.
-type routeServer struct {
+// routeServerStats holds the statistics for one server at one position in the tree of message paths.
+type routeServerStats struct {
 	name, ingressKind string
 	numSent           int             // messages sent to this server, whether or not their traces arrived
 	roundTrips        []time.Duration // round-trip times of the traces that arrived
-	children          []*routeServer
+	children          []*routeServerStats
 }
 
 // memberCounts counts the messages received by each member of a queue group.
@@ -93,7 +93,7 @@ type memberCounts map[string]int
 // routeReport aggregates the paths of many messages.
 type routeReport struct {
 	numMessages int
-	root        routeServer             // dummy root; its children are the servers that received messages from the publisher
+	root        routeServerStats        // dummy root; its children are the servers that received messages from the publisher
 	groups      map[string]memberCounts // deliveries to queue groups, keyed by queue name and subscription subject
 }
 
@@ -108,12 +108,12 @@ func (r *routeReport) add(s *tracer.Message) {
 }
 
 // visit adds the trace node n and its descendants to the statistics, below the given parent.
-func (r *routeReport) visit(parent *routeServer, n *link.Node, s *tracer.Message) {
+func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Message) {
 	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
-	i := slices.IndexFunc(parent.children, func(other *routeServer) bool { return other.name == name && other.ingressKind == by })
+	i := slices.IndexFunc(parent.children, func(other *routeServerStats) bool { return other.name == name && other.ingressKind == by })
 	if i < 0 {
 		i = len(parent.children)
-		parent.children = append(parent.children, &routeServer{name: name, ingressKind: by})
+		parent.children = append(parent.children, &routeServerStats{name: name, ingressKind: by})
 	}
 	here := parent.children[i]
 	here.numSent++
@@ -173,7 +173,7 @@ func (r *routeReport) print(w io.Writer, topic string) error {
 }
 
 // print writes a table row for s and, recursively, for the servers that s forwarded messages to.
-func (s *routeServer) print(w io.Writer, depth int) {
+func (s *routeServerStats) print(w io.Writer, depth int) {
 	median, worst := "*", "*"
 	if len(s.roundTrips) > 0 {
 		slices.Sort(s.roundTrips)

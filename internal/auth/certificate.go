@@ -19,7 +19,7 @@ func certificateNames(cert *x509.Certificate) []string {
 // none. User names are often copied from the output of other programs, so the comparison allows attributes to be in a
 // different order, or to have alternative names such as E for EMAILADDRESS.
 func (r *Rules) userByDN(cert *x509.Certificate) *User {
-	subject := subjectParts(cert)
+	subject := subjectAttributes(cert)
 	if len(subject) == 0 {
 		return nil
 	}

@@ -45,8 +45,8 @@ type subjectAttribute struct {
 // set.
 type subjectAttributeSET []subjectAttribute
 
-// subjectParts returns the attributes of a certificate's subject as sorted strings of the form "OID=value".
-func subjectParts(cert *x509.Certificate) []string {
+// subjectAttributes returns the attributes of a certificate's subject as sorted strings of the form "OID=value".
+func subjectAttributes(cert *x509.Certificate) []string {
 	var sets []subjectAttributeSET
 	if rest, err := asn1.Unmarshal(cert.RawSubject, &sets); err != nil || len(rest) > 0 {
 		return nil
@@ -73,7 +73,7 @@ func attributeText(encoded []byte) string {
 	return "#" + hex.EncodeToString(encoded)
 }
 
-// parseDN parses a configured distinguished name and returns its attributes in the same form as [subjectParts], or
+// parseDN parses a configured distinguished name and returns its attributes in the same form as [subjectAttributes], or
 // nil if name is not a distinguished name. Attributes are separated by commas, semicolons or plus signs.
 // Alternatively each attribute begins with a slash, as in older versions of OpenSSL.
 func parseDN(name string) []string {

@@ -11,18 +11,18 @@ import (
 // the list of closed connections.
 const maxClosedConnSubs = 20
 
-// closedList is a ring buffer of the most recently closed connections. [M-4]
-type closedList struct {
+// closedConnRing is a ring buffer of the most recently closed connections. [M-4]
+type closedConnRing struct {
 	mu    sync.Mutex
 	ring  []*connEntry // once the ring is full, ring[next] is the oldest entry
 	next  int          // index in ring to overwrite next
 	total uint64       // number of connections added, including those no longer in ring
 }
 
-func newClosedList() *closedList { return new(closedList) }
+func newClosedConnRing() *closedConnRing { return new(closedConnRing) }
 
 // add records a closed connection. If the list already has maxLen entries, the oldest entry is overwritten.
-func (l *closedList) add(c *connEntry, reason protocol.CloseReason, maxLen int) {
+func (l *closedConnRing) add(c *connEntry, reason protocol.CloseReason, maxLen int) {
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()
 	l.mu.Lock()
@@ -40,7 +40,7 @@ func (l *closedList) add(c *connEntry, reason protocol.CloseReason, maxLen int) 
 }
 
 // all returns a copy of every entry, so that the caller can clear the fields that a request did not ask for.
-func (l *closedList) all() []*connEntry {
+func (l *closedConnRing) all() []*connEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := make([]*connEntry, len(l.ring))

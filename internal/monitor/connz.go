@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// defaultLimit is the maximum number of entries that /connz and /subsz list if the request sets no limit.
-const defaultLimit = 1024
+// defaultPageLimit is the maximum number of entries that /connz and /subsz list if the request sets no limit.
+const defaultPageLimit = 1024
 
 // ConnzOptions are the parameters of /connz. The JSON keys are used when the page is requested through the system
 // account instead of over HTTP. [M-3]
@@ -59,7 +59,7 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 		return nil, errors.New("filter by subject only valid with account filtering")
 	}
 	if o.Limit <= 0 {
-		o.Limit = defaultLimit
+		o.Limit = defaultPageLimit
 	}
 	o.Offset = max(o.Offset, 0)
 	now := time.Now().UTC()

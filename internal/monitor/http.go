@@ -162,8 +162,8 @@ func (q *queryParser) text(name string) string {
 	return ""
 }
 
-// fail records err as the error from parsing the named parameter, unless err is nil or an error is already recorded.
-func (q *queryParser) fail(kind, name string, err error) {
+// recordError records err as the error from parsing the named parameter, unless err is nil or an error is already recorded.
+func (q *queryParser) recordError(kind, name string, err error) {
 	if err != nil && q.err == nil {
 		q.err = fmt.Errorf("Error decoding %s for '%s': %w", kind, name, err)
 	}
@@ -175,7 +175,7 @@ func (q *queryParser) bool(name string) bool {
 		return false
 	}
 	v, err := strconv.ParseBool(s)
-	q.fail("boolean", name, err)
+	q.recordError("boolean", name, err)
 	return v
 }
 
@@ -185,7 +185,7 @@ func (q *queryParser) int(name string) int {
 		return 0
 	}
 	v, err := strconv.Atoi(s)
-	q.fail("int", name, err)
+	q.recordError("int", name, err)
 	return v
 }
 
@@ -195,7 +195,7 @@ func (q *queryParser) uint64(name string) uint64 {
 		return 0
 	}
 	v, err := strconv.ParseUint(s, 10, 64)
-	q.fail("uint64", name, err)
+	q.recordError("uint64", name, err)
 	return v
 }
 

@@ -63,7 +63,7 @@ type Source struct {
 // connections.
 type Monitor struct {
 	Source
-	closedConns    *closedList
+	closedConns    *closedConnRing
 	totalClients   atomic.Uint64 // client connections accepted since startup
 	cpu            cpuMeter
 	mu             sync.Mutex // guards the fields below
@@ -92,7 +92,7 @@ func New(src Source) *Monitor {
 	if src.Cluster == nil {
 		src.Cluster = func() *ClusterState { return nil }
 	}
-	return &Monitor{Source: src, closedConns: newClosedList(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
+	return &Monitor{Source: src, closedConns: newClosedConnRing(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
 }
 
 // Opened implements core.Events. It does nothing, because connections are counted when they are accepted.

@@ -46,7 +46,7 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 		return nil, fmt.Errorf("invalid test subject, must be valid publish subject: %s", o.Test)
 	}
 	if o.Limit <= 0 {
-		o.Limit = defaultLimit
+		o.Limit = defaultPageLimit
 	}
 	o.Offset = max(o.Offset, 0)
 	z := &Subsz{ID: m.Info().ServerID, Now: time.Now().UTC(), SublistStats: new(SublistStats), Offset: o.Offset, Limit: o.Limit}

@@ -35,7 +35,7 @@ const (
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
 	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaits, checkFlowControlAckPolicy,
-	checkBackOff, checkPush, checkPull, checkConsumerLimits, checkDirect, checkFilters, checkStartPosition, checkSampling, checkConsumerNameAndMetadata, checkPriority,
+	checkBackOffAndDescription, checkPush, checkPull, checkConsumerLimits, checkDirect, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriority,
 }
 
 // Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-31]
@@ -225,12 +225,12 @@ func checkFlowControlAckPolicy(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-func checkBackOff(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+func checkBackOffAndDescription(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.MaxDeliver != -1 && len(c.BackOff) > c.MaxDeliver {
 		return ErrConsumerMaxDeliverBackoff
 	}
-	if len(c.Description) > maxDescription {
-		return ErrConsumerDescriptionTooLong.With(maxDescription)
+	if len(c.Description) > maxDescriptionLen {
+		return ErrConsumerDescriptionTooLong.With(maxDescriptionLen)
 	}
 	return nil
 }
@@ -380,7 +380,7 @@ func (c *ConsumerConfig) Sampling() (int, error) {
 	return strconv.Atoi(text)
 }
 
-func checkSampling(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+func checkSamplingAndFlowControl(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if n, err := c.Sampling(); err != nil || n < 0 {
 		return ErrConsumerInvalidSampling.With(fmt.Sprint(err))
 	}
@@ -394,7 +394,7 @@ func checkConsumerNameAndMetadata(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.Durable != "" && c.Name != "" && c.Durable != c.Name {
 		return ErrConsumerCreateDurableAndNameMismatch
 	}
-	if metadataSize(c.Metadata) > maxMetadata {
+	if metadataSize(c.Metadata) > maxMetadataBytes {
 		return ErrConsumerMetadataLength.With("128KB")
 	}
 	return nil

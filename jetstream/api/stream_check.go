@@ -13,10 +13,10 @@ import (
 
 // The maximum sizes of names, descriptions and metadata, in bytes, and the maximum replica count.
 const (
-	maxNameLen     = 255
-	maxDescription = 4096
-	maxMetadata    = 128 << 10
-	MaxReplicas    = 5
+	maxNameLen        = 255
+	maxDescriptionLen = 4096
+	maxMetadataBytes  = 128 << 10
+	MaxReplicas       = 5
 )
 
 // StreamEnv holds the server and account settings that are needed to validate a stream configuration.
@@ -73,10 +73,10 @@ func checkStreamBasics(c *StreamConfig, _ *StreamEnv) *Error {
 		return errInvalid(`stream name is required and can not contain '.', '*', '>', '\', '/'`)
 	case len(c.Name) > maxNameLen:
 		return errInvalid("stream name is too long, maximum allowed is %d", maxNameLen)
-	case len(c.Description) > maxDescription:
-		return errInvalid("stream description is too long, maximum allowed is %d", maxDescription)
-	case metadataSize(c.Metadata) > maxMetadata:
-		return errInvalid("stream metadata exceeds maximum size of %d bytes", maxMetadata)
+	case len(c.Description) > maxDescriptionLen:
+		return errInvalid("stream description is too long, maximum allowed is %d", maxDescriptionLen)
+	case metadataSize(c.Metadata) > maxMetadataBytes:
+		return errInvalid("stream metadata exceeds maximum size of %d bytes", maxMetadataBytes)
 	case c.FirstSeq > MaxSeq:
 		return errInvalid("stream first sequence is too large, maximum allowed is %d", uint64(MaxSeq))
 	}

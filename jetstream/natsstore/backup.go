@@ -62,7 +62,7 @@ const (
 // stream's directory, neither encrypted nor compressed. The returned notes describe any damage that was found.
 func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	b := tarReader{v: v, archive: tar.NewReader(r)}
-	b.stream.msgs = msgsDir
+	b.stream.blocksDir = msgsDir
 	for {
 		h, err := b.archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -74,7 +74,7 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 		if h.Typeflag != tar.TypeReg || isSparse(h) {
 			return nil, fmt.Errorf("%w: %.255q is no plain file", ErrBackup, h.Name)
 		}
-		b.size = h.Size
+		b.fileSize = h.Size
 		if err := b.handleFile(path.Clean(h.Name)); err != nil {
 			return nil, err
 		}
@@ -100,8 +100,8 @@ func isSparse(h *tar.Header) bool {
 type tarReader struct {
 	v          *BackupVisitor
 	archive    *tar.Reader
-	size       int64  // size of the current file
-	piece      []byte // buffer for the current part of a block; reused for all blocks
+	fileSize   int64  // fileSize of the current file
+	blockBuf   []byte // buffer for the current part of a block; reused for all blocks
 	stream     Stream // has no directory; only used to parse blocks and collect notes
 	blockIndex *index // nats-server 2.9 block index for the next block, or nil
 
@@ -126,13 +126,13 @@ func (b *tarReader) readContent(name string, firstByte byte, maxBytes int64, res
 	if head[0] != firstByte {
 		return nil, fmt.Errorf("%w: %.300q does not begin like such a file", ErrBackup, name)
 	}
-	if b.size > maxBytes {
+	if b.fileSize > maxBytes {
 		return nil, fmt.Errorf("%w: %.300q has more than %d bytes", ErrBackup, name, maxBytes)
 	}
-	if err := reserve(int(b.size)); err != nil {
+	if err := reserve(int(b.fileSize)); err != nil {
 		return nil, err
 	}
-	data := make([]byte, b.size)
+	data := make([]byte, b.fileSize)
 	data[0] = firstByte
 	if _, err := io.ReadFull(b.archive, data[1:]); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBackup, err)
@@ -151,7 +151,7 @@ func (b *tarReader) reserveIndex(bytes int) error {
 // memory is reserved again.
 func (b *tarReader) release() error {
 	b.v.Memory.Release()
-	return b.v.Memory.ReserveBuffer(cap(b.piece))
+	return b.v.Memory.ReserveBuffer(cap(b.blockBuf))
 }
 
 func (b *tarReader) handleFile(name string) error {
@@ -204,7 +204,7 @@ func (b *tarReader) readBlockFile(file string) error {
 		// Ignore other index files, which are not needed.
 		return nil
 	}
-	if b.size > maxBlockBytes {
+	if b.fileSize > maxBlockBytes {
 		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
 	}
 	if suffix == "idx" {
@@ -240,27 +240,27 @@ const pieceBytes = 17 << 20
 
 // eachPiece reads the current block and passes it to visit in pieces, which are split at record boundaries.
 func (b *tarReader) eachPiece(visit func([]byte) error) error {
-	b.piece = b.piece[:0]
-	for left, want := int(b.size), pieceBytes; ; {
-		have, n := len(b.piece), min(left, want-len(b.piece))
-		if err := b.v.Memory.ReserveBuffer(max(have+n-cap(b.piece), 0)); err != nil {
+	b.blockBuf = b.blockBuf[:0]
+	for left, want := int(b.fileSize), pieceBytes; ; {
+		have, n := len(b.blockBuf), min(left, want-len(b.blockBuf))
+		if err := b.v.Memory.ReserveBuffer(max(have+n-cap(b.blockBuf), 0)); err != nil {
 			return err
 		}
-		b.piece = slices.Grow(b.piece, n)[:have+n]
-		if _, err := io.ReadFull(b.archive, b.piece[have:]); err != nil {
+		b.blockBuf = slices.Grow(b.blockBuf, n)[:have+n]
+		if _, err := io.ReadFull(b.archive, b.blockBuf[have:]); err != nil {
 			return fmt.Errorf("%w: %w", ErrBackup, err)
 		}
 		if left -= n; left == 0 {
-			return visit(b.piece)
+			return visit(b.blockBuf)
 		}
-		if have == 0 && isCompressed(b.piece) {
+		if have == 0 && isCompressed(b.blockBuf) {
 			return fmt.Errorf("%w: a compressed block is %w", ErrBackup, errTooLarge)
 		}
-		whole, next := findCompleteRecordsEnd(b.piece)
-		if err := visit(b.piece[:whole]); err != nil {
+		whole, next := findCompleteRecordsEnd(b.blockBuf)
+		if err := visit(b.blockBuf[:whole]); err != nil {
 			return err
 		}
-		b.piece, want = append(b.piece[:0], b.piece[whole:]...), max(next, pieceBytes)
+		b.blockBuf, want = append(b.blockBuf[:0], b.blockBuf[whole:]...), max(next, pieceBytes)
 	}
 }
 
@@ -288,7 +288,7 @@ func findCompleteRecordsEnd(b []byte) (end, nextLen int) {
 // readIndex parses index.db and passes the result to the visitor. The file is streamed rather than loaded, because its
 // list of subjects can be large and is not needed.
 func (b *tarReader) readIndex() error {
-	sum := trailingSum{hash: newChecksum(b.stream.Name)}
+	sum := trailingChecksumVerifier{hash: newChecksum(b.stream.Name)}
 	r := io.TeeReader(b.archive, &sum)
 	x, err := parseIndex(bufio.NewReader(r), b.reserveIndex)
 	if b.reserveErr != nil {
@@ -322,7 +322,7 @@ func (b *tarReader) readIndex() error {
 func (b *tarReader) readConsumerFile(name string) (err error) {
 	if b.currentConsumer == nil {
 		// Free the block buffer: all blocks precede the consumers in the archive.
-		b.piece = nil
+		b.blockBuf = nil
 		// Clone the name, so that it does not keep the whole path in memory.
 		b.currentConsumer = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))}
 	}

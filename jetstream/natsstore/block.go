@@ -47,7 +47,7 @@ func readFile(dir fs.FS, name string, limit int64) ([]byte, error) {
 // decompressBlock decompresses a decrypted block, or returns it unchanged if it is not compressed. The second result is
 // true if a part of the block could not be decompressed.
 func decompressBlock(b []byte) (plain []byte, damaged bool) {
-	if len(b) < len(compressedMagic)+2+sumBytes || string(b[:len(compressedMagic)]) != compressedMagic {
+	if len(b) < len(compressedMagic)+2+checksumBytes || string(b[:len(compressedMagic)]) != compressedMagic {
 		return b, false
 	}
 	if b[len(compressedMagic)] != s2Algorithm {
@@ -55,10 +55,10 @@ func decompressBlock(b []byte) (plain []byte, damaged bool) {
 	}
 	rest := b[len(compressedMagic)+1:]
 	_, n := binary.Uvarint(rest)
-	if n <= 0 || len(rest)-n < sumBytes {
+	if n <= 0 || len(rest)-n < checksumBytes {
 		return nil, true
 	}
-	end := len(rest) - sumBytes
+	end := len(rest) - checksumBytes
 	plain, damaged = decompressChunks(rest[min(n, end):end])
 	return append(plain, rest[end:]...), damaged
 }
@@ -111,8 +111,8 @@ func decompressChunks(b []byte) (plain []byte, damaged bool) {
 		}
 		// Double the capacity explicitly. append grows large slices in small steps, and would copy the data a dozen
 		// times.
-		if need := len(plain) + len(data) + sumBytes; need > cap(plain) {
-			plain = append(make([]byte, 0, min(2*need, maxDecompressedBytes+sumBytes)), plain...)
+		if need := len(plain) + len(data) + checksumBytes; need > cap(plain) {
+			plain = append(make([]byte, 0, min(2*need, maxDecompressedBytes+checksumBytes)), plain...)
 		}
 		plain = append(plain, data...)
 	}
@@ -177,7 +177,7 @@ func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error 
 	return nil
 }
 
-// endsWith reports whether a block ends with the checksum that an index has recorded.
-func endsWith(block, sum []byte) bool {
-	return len(block) >= sumBytes && bytes.Equal(block[len(block)-sumBytes:], sum)
+// endsWithChecksum reports whether a block ends with the checksum that an index has recorded.
+func endsWithChecksum(block, sum []byte) bool {
+	return len(block) >= checksumBytes && bytes.Equal(block[len(block)-checksumBytes:], sum)
 }

@@ -93,7 +93,7 @@ func FuzzStreamLog(f *testing.F) {
 	f.Add([]byte("*\x01\x01\x20\x01\x01\x00\x00"), []byte(message), []byte(samples.BatchWork(1, true, message)))
 	f.Add([]byte(`{"messages":1,"last_seq":4,"clfs":2}`), []byte("\x0f"+`{"First":5,"Num":2}`), []byte("\x05"+`{"last_seq":6,"request":{"keep":1}}`))
 	f.Fuzz(func(t *testing.T, snapshot, first, second []byte) {
-		r := &logReader{Stored: Stored{Last: 1, Duplicates: time.Minute}, lastRecords: []store.Record{{Seq: 1, Time: 11}}, ids: map[string]int64{}}
+		r := &logReader{Stored: Stored{Last: 1, Duplicates: time.Minute}, lastRecords: []store.Record{{Seq: 1, Time: 11}}, msgIDTimes: map[string]int64{}}
 		r.initFromSnapshot(snapshot)
 		for _, entry := range [][]byte{first, second} {
 			if len(entry) > 0 && r.readEntry(entry) != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errState      = errors.New("consumer state is malformed")
-	errEmptyState = errors.New("consumer state is empty: the server ended while it wrote it")
+	errMalformedState = errors.New("consumer state is malformed")
+	errEmptyState     = errors.New("consumer state is empty: the server ended while it wrote it")
 )
 
 // PendingBytes is the approximate memory that a consumer's state needs for one pending or redelivered message.
@@ -31,7 +31,7 @@ const PendingBytes = 48
 // messages have no consumer sequence.
 func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 	if len(b) < 2 || b[0] != setMagic || b[1] < 1 || b[1] > 2 {
-		return nil, errState
+		return nil, errMalformedState
 	}
 	old := b[1] == 1
 	v := store.Varints{Rest: b[2:]}
@@ -70,7 +70,7 @@ func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 		redelivered[seq] = v.Uint()
 	}
 	if v.Bad {
-		return nil, errState
+		return nil, errMalformedState
 	}
 	return NewState(delivered, floor, list, redelivered), nil
 }
@@ -103,8 +103,8 @@ func NewState(delivered, floor store.SeqPair, pending []store.Pending, redeliver
 	return s
 }
 
-// sumHex returns the checksum of data in the hexadecimal form in which nats-server writes it to meta.sum.
-func sumHex(name string, data []byte) string {
+// checksumHex returns the checksum of data in the hexadecimal form in which nats-server writes it to meta.sum.
+func checksumHex(name string, data []byte) string {
 	h := newChecksum(name)
 	_, _ = h.Write(data) // a hash never fails
 	return fmt.Sprintf("%x", binary.LittleEndian.AppendUint64(nil, h.Sum64()))

@@ -17,7 +17,7 @@ import (
 func compress(t testing.TB, block []byte) []byte {
 	var packed bytes.Buffer
 	w := s2.NewWriter(&packed, s2.WriterBlockSize(4<<10))
-	end := len(block) - sumBytes
+	end := len(block) - checksumBytes
 	if _, err := w.Write(block[:end]); err != nil {
 		t.Fatal(err)
 	}

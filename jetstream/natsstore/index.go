@@ -29,8 +29,8 @@ type index struct {
 	lastTime              int64
 	blocks                []seqRange
 	deleted               seqSet
-	lastBlock             uint64         // number of the last block
-	lastSum               [sumBytes]byte // checksum of the last record
+	lastBlock             uint64              // number of the last block
+	lastSum               [checksumBytes]byte // checksum of the last record
 }
 
 // seqRange is the range of live sequences of a block.
@@ -43,7 +43,7 @@ const (
 	maxIndexOrStateBytes = 1 << 30
 )
 
-var errIndex = errors.New("index is malformed")
+var errMalformedIndex = errors.New("index is malformed")
 
 // covers reports whether the record m is no newer than the index, by sequence and by time. Only then can the index
 // tell whether the message is live. A nil index covers nothing.
@@ -63,10 +63,10 @@ func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 	// An encrypted index cannot be streamed: it can only be decrypted as a whole.
 	if s != nil {
 		b, err := readFile(dir, file, maxIndexOrStateBytes)
-		if err != nil || len(b) < sumBytes || !encryptedIndexHasValidChecksum(b, stream) {
+		if err != nil || len(b) < checksumBytes || !encryptedIndexHasValidChecksum(b, stream) {
 			return nil
 		}
-		if b, err = s.decryptFile(b[:len(b)-sumBytes]); err != nil {
+		if b, err = s.decryptFile(b[:len(b)-checksumBytes]); err != nil {
 			return nil
 		}
 		plain = bytes.NewReader(b)
@@ -99,29 +99,29 @@ func encryptedIndexHasValidChecksum(b []byte, stream string) bool {
 
 // hasValidChecksum reports whether the last 8 bytes of r are the checksum of all preceding bytes.
 func hasValidChecksum(r io.Reader, stream string) bool {
-	sum := trailingSum{hash: newChecksum(stream)}
+	sum := trailingChecksumVerifier{hash: newChecksum(stream)}
 	_, err := io.Copy(&sum, r)
 	return err == nil && sum.isValid()
 }
 
-// trailingSum is an io.Writer that verifies data which ends in its own checksum. It hashes all bytes except the last
+// trailingChecksumVerifier is an io.Writer that verifies data which ends in its own checksum. It hashes all bytes except the last
 // 8, which it keeps in tail.
-type trailingSum struct {
+type trailingChecksumVerifier struct {
 	hash hash.Hash64
 	tail []byte
 }
 
-func (t *trailingSum) Write(b []byte) (int, error) {
+func (t *trailingChecksumVerifier) Write(b []byte) (int, error) {
 	t.tail = append(t.tail, b...)
-	if n := len(t.tail) - sumBytes; n > 0 {
+	if n := len(t.tail) - checksumBytes; n > 0 {
 		_, _ = t.hash.Write(t.tail[:n]) // a hash never fails
 		t.tail = append(t.tail[:0], t.tail[n:]...)
 	}
 	return len(b), nil
 }
 
-func (t *trailingSum) isValid() bool {
-	return len(t.tail) == sumBytes && t.hash.Sum64() == binary.LittleEndian.Uint64(t.tail)
+func (t *trailingChecksumVerifier) isValid() bool {
+	return len(t.tail) == checksumBytes && t.hash.Sum64() == binary.LittleEndian.Uint64(t.tail)
 }
 
 // indexDecoder reads the varints of an index. It remembers the first error, after which all reads return 0.
@@ -183,7 +183,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	n.readFull(head[:])
 	version := head[1]
 	if n.err != nil || head[0] != indexMagic || version < 1 || version > indexVersion {
-		return nil, errIndex
+		return nil, errMalformedIndex
 	}
 	x := new(index)
 	x.messages = n.uint()
@@ -195,7 +195,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	for subjects := n.uint(); subjects > 0 && n.err == nil; subjects-- {
 		length := n.uint()
 		if length > 1<<16 {
-			return nil, errIndex
+			return nil, errMalformedIndex
 		}
 		if n.err == nil {
 			_, n.err = n.Discard(int(length))
@@ -223,7 +223,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 		// Record only blocks that are not empty.
 		if s.last >= s.first && n.err == nil {
 			if k := len(x.blocks); k > 0 && x.blocks[k-1].last >= s.first {
-				return nil, errIndex
+				return nil, errMalformedIndex
 			}
 			x.blocks, n.err = append(x.blocks, s), reserve(16)
 		}
@@ -231,7 +231,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 	x.lastBlock = n.uint()
 	n.readFull(x.lastSum[:])
 	if n.err != nil {
-		return nil, errIndex
+		return nil, errMalformedIndex
 	}
 	return x, nil
 }
@@ -247,7 +247,7 @@ func (n *indexDecoder) readSeqSet(dst *seqSet) {
 		words = 64
 	}
 	if n.err == nil && head[0] != setMagic {
-		n.err = errIndex
+		n.err = errMalformedIndex
 	}
 	node := make([]byte, 8+8*words+2)
 	for nodes := binary.LittleEndian.Uint32(head[2:]); nodes > 0 && n.err == nil; nodes-- {
@@ -279,7 +279,7 @@ func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 	var head [2]byte
 	n.readFull(head[:])
 	if n.err != nil || head[0] != setMagic || head[1] < 1 || head[1] > 2 {
-		return nil, errIndex
+		return nil, errMalformedIndex
 	}
 	x := new(index)
 	x.messages = n.uint()
@@ -291,12 +291,12 @@ func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 	deleted := n.uint()
 	n.readFull(x.lastSum[:])
 	if n.err != nil {
-		return nil, errIndex
+		return nil, errMalformedIndex
 	}
 	if head[1] == 2 && deleted > 0 {
 		n.readSeqSet(&x.deleted)
 		if n.err != nil {
-			return nil, errIndex
+			return nil, errMalformedIndex
 		}
 	}
 	for ; head[1] == 1 && deleted > 0; deleted-- {

@@ -62,13 +62,13 @@ const (
 
 var (
 	errLogTailTooLarge = errors.New("the log has more after the newest message than any server leaves")
-	errOrder           = errors.New("the logged messages after the newest one are out of order")
+	errLogOutOfOrder   = errors.New("the logged messages after the newest one are out of order")
 )
 
 // ReadLog reads a stream's Raft log and returns the changes that the stream's blocks lack. If it returns an error,
 // the Log still holds the changes that precede the failing entry.
 func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
-	r := &logReader{Stored: stored, ids: make(map[string]int64)}
+	r := &logReader{Stored: stored, msgIDTimes: make(map[string]int64)}
 	a := c.Streams[s.Ref]
 	if a == nil || a.group == "" {
 		return &r.log, nil
@@ -109,8 +109,8 @@ type logReader struct {
 	// numRejected counts the messages so far that were logged but then rejected. A message's stream sequence is its
 	// loggedMessage.number minus numRejected.
 	numRejected uint64
-	// ids maps a Nats-Msg-Id to the time of its message, for messages that the leader did not check for duplicates.
-	ids map[string]int64
+	// msgIDTimes maps a Nats-Msg-Id to the time of its message, for messages that the leader did not check for duplicates.
+	msgIDTimes map[string]int64
 
 	batch      []loggedMessage // messages of an atomic batch whose commit has not been read yet
 	batchBytes int             // size of batch in bytes
@@ -198,7 +198,7 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	}
 	batch := r.batch
 	if r.batch, r.batchBytes = nil, 0; uint64(len(batch)) != place {
-		return fmt.Errorf("%w: a batch of %d messages has %d", errEntry, place, len(batch))
+		return fmt.Errorf("%w: a batch of %d messages has %d", errMalformedEntry, place, len(batch))
 	}
 	for i := range batch {
 		if err := r.readMessage(&batch[i]); err != nil {
@@ -236,7 +236,7 @@ func (r *logReader) matchLastRecord(m *loggedMessage) bool {
 // readMessage adds a logged message to the changes, unless the stream's blocks already contain it.
 func (r *logReader) readMessage(m *loggedMessage) error {
 	if m.number <= r.numRejected {
-		return errOrder
+		return errLogOutOfOrder
 	}
 	seq, repeated := m.number-r.numRejected, r.isDuplicate(m)
 	switch {
@@ -244,7 +244,7 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 		r.reset()
 		return nil
 	case seq <= r.last:
-		return errOrder
+		return errLogOutOfOrder
 	case seq > r.last+1:
 		r.addMissing(seq - r.last - 1)
 	}
@@ -268,10 +268,10 @@ func (r *logReader) isDuplicate(m *loggedMessage) bool {
 	if m.checked || r.Mirror || len(id) == 0 {
 		return false
 	}
-	if at, ok := r.ids[string(id)]; ok && m.Time-at < int64(r.Duplicates) {
+	if at, ok := r.msgIDTimes[string(id)]; ok && m.Time-at < int64(r.Duplicates) {
 		return true
 	}
-	r.ids[string(id)] = m.Time
+	r.msgIDTimes[string(id)] = m.Time
 	return false
 }
 

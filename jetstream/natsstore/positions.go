@@ -13,9 +13,9 @@ import (
 // Operation codes of the entries in a consumer's Raft log, with the data that follows each code. The codes that are
 // not listed concern pending pull requests.
 const (
-	deliverMessage = 7  // uvarint consumer sequence, stream sequence, deliveries; varint time
-	ackMessage     = 8  // uvarint consumer sequence, stream sequence
-	startAt        = 10 // stream sequence, 8 bytes
+	deliverMessage   = 7  // uvarint consumer sequence, stream sequence, deliveries; varint time
+	ackMessage       = 8  // uvarint consumer sequence, stream sequence
+	setStartSequence = 10 // stream sequence, 8 bytes
 )
 
 // Advance brings the states in s.Consumers up to date by replaying the consumers' Raft logs on this server. This is
@@ -32,14 +32,14 @@ func (c *Cluster) Advance(s *Stream) {
 			continue
 		}
 		x.Created = listed.Created
-		if err := c.advance(x, listed.group); err != nil {
+		if err := c.replayConsumerLog(x, listed.group); err != nil {
 			s.Notes = append(s.Notes, fmt.Sprintf("consumer %q may deliver messages again, since its Raft log cannot be read to its end: %v", x.Name, err))
 		}
 	}
 }
 
-// advance updates the state of the consumer x by replaying the log of the named Raft group.
-func (c *Cluster) advance(x *Consumer, group string) error {
+// replayConsumerLog updates the state of the consumer x by replaying the log of the named Raft group.
+func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
 	g, err := openGroup(c.groups, group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // the consumer is not replicated
@@ -87,7 +87,7 @@ type consumerReplay struct {
 func (p *consumerReplay) apply(entry []byte) {
 	v := store.Varints{Rest: entry[1:]}
 	switch entry[0] {
-	case startAt:
+	case setStartSequence:
 		if len(v.Rest) < 8 || p.Delivered != (store.SeqPair{}) {
 			return
 		}

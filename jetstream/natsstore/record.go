@@ -22,8 +22,8 @@ import (
 // and payload.
 const (
 	recordHeaderBytes = 22
-	sumBytes          = 8
-	minRecordBytes    = recordHeaderBytes + sumBytes
+	checksumBytes     = 8
+	minRecordBytes    = recordHeaderBytes + checksumBytes
 	maxRecordBytes    = 32 << 20
 
 	headerBit    = 1 << 31 // in length: the message has a header
@@ -53,10 +53,10 @@ func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashedBytes i
 	n := int(length &^ headerBit)
 	subject := int(binary.LittleEndian.Uint16(b[20:]))
 	body := recordHeaderBytes + subject
-	if n < minRecordBytes || n > maxRecordBytes || n > len(b) || body+sumBytes > n {
+	if n < minRecordBytes || n > maxRecordBytes || n > len(b) || body+checksumBytes > n {
 		return m, 0, 0
 	}
-	rest := b[body : n-sumBytes]
+	rest := b[body : n-checksumBytes]
 	if length&headerBit != 0 {
 		if len(rest) < 4 || uint64(binary.LittleEndian.Uint32(rest)) > uint64(len(rest)-4) {
 			return m, 0, 0
@@ -69,7 +69,7 @@ func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashedBytes i
 	for _, part := range [][]byte{b[4:20], m.Subject, m.Header, m.Payload} {
 		_, _ = sum.Write(part) // a hash never fails
 	}
-	if sum.Sum64() != binary.LittleEndian.Uint64(b[n-sumBytes:]) {
+	if sum.Sum64() != binary.LittleEndian.Uint64(b[n-checksumBytes:]) {
 		return store.Record{}, 0, n
 	}
 	m.Seq, m.Time = binary.LittleEndian.Uint64(b[4:]), int64(binary.LittleEndian.Uint64(b[12:]))

@@ -44,12 +44,12 @@ func (s *Stream) readSources() {
 	}
 }
 
-var errSources = errors.New("positions of sources are malformed")
+var errMalformedSources = errors.New("positions of sources are malformed")
 
 func parseSources(b []byte) (list []Source, until uint64, err error) {
 	const head = 1 + 8 + 8
 	if len(b) < head || b[0] != sourcesVersion {
-		return nil, 0, errSources
+		return nil, 0, errMalformedSources
 	}
 	number, v := binary.LittleEndian.Uint64(b[1:]), store.Varints{Rest: b[head:]}
 	for range number {
@@ -57,7 +57,7 @@ func parseSources(b []byte) (list []Source, until uint64, err error) {
 		// Skip the origin's identity, which the message headers contain too.
 		v.Bytes(v.Count(1))
 		if v.Bad {
-			return nil, 0, errSources
+			return nil, 0, errMalformedSources
 		}
 		list = append(list, source)
 	}

@@ -51,7 +51,7 @@ type Stream struct {
 	Notes []string
 
 	dir           fs.FS
-	msgs          string // the subdirectory with the blocks: msgsDir or newMsgsDir
+	blocksDir     string // the subdirectory with the blocks: msgsDir or newMsgsDir
 	keys          Keys
 	decrypter     *decrypter
 	blocks        []uint64 // the numbers of the message blocks
@@ -95,7 +95,7 @@ func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 
 // openDir opens a directory that has the layout of a stream. Raft logs and staged atomic batches use that layout too.
 func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
-	s := &Stream{Ref: ref, dir: dir, msgs: msgsDir, keys: keys}
+	s := &Stream{Ref: ref, dir: dir, blocksDir: msgsDir, keys: keys}
 	key, err := readFile(dir, metaKey, maxMetaBytes)
 	if err == nil {
 		if s.decrypter, err = openKeyFile(key, keys, ref.Account, ref.Name); err != nil {
@@ -109,7 +109,7 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 		return nil, s.ConfigErr
 	}
 	if s.blocks, err = blockNumbers(dir, newMsgsDir); err == nil && len(s.blocks) > 0 {
-		s.msgs = newMsgsDir
+		s.blocksDir = newMsgsDir
 	} else if s.blocks, err = blockNumbers(dir, msgsDir); err != nil {
 		return nil, err
 	}
@@ -120,14 +120,14 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 		}
 		s.Bytes += info.Size()
 	}
-	s.index = readIndex(dir, path.Join(s.msgs, indexFile), ref.Name, s.decrypter)
+	s.index = readIndex(dir, path.Join(s.blocksDir, indexFile), ref.Name, s.decrypter)
 	s.indexUpToDate, err = s.isIndexUpToDate(s.index)
 	return s, err
 }
 
 // blockFilePath returns the path of one of a block's files, selected by its suffix, such as ".blk" or ".idx".
 func (s *Stream) blockFilePath(block uint64, suffix string) string {
-	return path.Join(s.msgs, strconv.FormatUint(block, 10)+suffix)
+	return path.Join(s.blocksDir, strconv.FormatUint(block, 10)+suffix)
 }
 
 // readMeta reads, verifies and decrypts the configuration of a stream or consumer. If the checksum file is missing,
@@ -138,7 +138,7 @@ func readMeta(dir fs.FS, subdir string, s *decrypter, name string) (config []byt
 		return nil, created, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	sum, err := readFile(dir, path.Join(subdir, metaSum), maxMetaBytes)
-	if err == nil && strings.TrimSpace(string(sum)) != sumHex(name, b) {
+	if err == nil && strings.TrimSpace(string(sum)) != checksumHex(name, b) {
 		return nil, created, fmt.Errorf("%w: %s does not match its checksum", ErrConfig, metaFile)
 	}
 	if b, err = s.decryptFile(b); err != nil {
@@ -167,7 +167,7 @@ func (s *Stream) isIndexUpToDate(x *index) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return endsWith(b, x.lastSum[:]), nil
+	return endsWithChecksum(b, x.lastSum[:]), nil
 }
 
 // readBlock reads and decrypts a block.

@@ -20,7 +20,7 @@ const (
 	commitBatch     = 17 // as for stageMessage; used for the last message of the batch
 )
 
-var errEntry = errors.New("an entry is malformed")
+var errMalformedEntry = errors.New("an entry is malformed")
 
 // loggedMessage is a message in a stream's log.
 type loggedMessage struct {
@@ -45,10 +45,10 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 			return m, err
 		}
 	default:
-		return m, errEntry
+		return m, errMalformedEntry
 	}
 	if len(b) < 16 {
-		return m, errEntry
+		return m, errMalformedEntry
 	}
 	m.number, m.Time = binary.LittleEndian.Uint64(b)+1, int64(binary.LittleEndian.Uint64(b[8:]))
 	f := fieldReader{rest: b[16:]}
@@ -66,7 +66,7 @@ func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
 	f.next(2)
 	place, n := binary.Uvarint(f.rest)
 	if f.err != nil || n <= 0 {
-		return m, 0, errEntry
+		return m, 0, errMalformedEntry
 	}
 	m, err = parseMessage(f.rest[n:])
 	return m, place, err
@@ -82,12 +82,12 @@ type fieldReader struct {
 func (f *fieldReader) next(lengthBytes int) (field []byte) {
 	var length [8]byte
 	if copy(length[:lengthBytes], f.rest) < lengthBytes {
-		f.err = errEntry
+		f.err = errMalformedEntry
 		return nil
 	}
 	n, rest := binary.LittleEndian.Uint64(length[:]), f.rest[lengthBytes:]
 	if n > uint64(len(rest)) {
-		f.err = errEntry
+		f.err = errMalformedEntry
 		return nil
 	}
 	field, f.rest = rest[:n:n], rest[n:]
@@ -138,7 +138,7 @@ func parseSnapshot(b []byte) (s streamSnapshot, err error) {
 	v := store.Varints{Rest: b[2:]}
 	s.Messages, _, _, s.Last, s.Refused = v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
 	if v.Bad {
-		return streamSnapshot{}, errEntry
+		return streamSnapshot{}, errMalformedEntry
 	}
 	return s, nil
 }

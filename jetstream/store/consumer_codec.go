@@ -30,7 +30,7 @@ const (
 	ConsumerReset
 )
 
-var errConsumerCodec = errors.New("consumer state is malformed")
+var errMalformedConsumerState = errors.New("consumer state is malformed")
 
 // AppendDeliver applies a delivery and appends its encoding.
 func (s *ConsumerState) AppendDeliver(b []byte, d Delivery, noAck bool) []byte {
@@ -117,7 +117,7 @@ func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 	// Each entry takes at least two bytes, so a count above the remaining length is invalid. Checking this first
 	// keeps a malicious count from causing a large allocation.
 	if v.Bad || pending > uint64(len(v.Rest)) || redelivered > uint64(len(v.Rest)) {
-		return b, errConsumerCodec
+		return b, errMalformedConsumerState
 	}
 	var last Pending
 	n.pending = make([]Pending, 0, pending)
@@ -126,7 +126,7 @@ func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 		last.ConsumerSeq += uint64(v.Int())
 		last.Time += v.Int()
 		if k := len(n.pending); v.Bad || last.ConsumerSeq == 0 || k > 0 && n.pending[k-1].StreamSeq >= last.StreamSeq {
-			return b, errConsumerCodec
+			return b, errMalformedConsumerState
 		}
 		n.pending = append(n.pending, last)
 	}
@@ -140,7 +140,7 @@ func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 		n.Redelivered[seq] = v.Uint()
 	}
 	if v.Bad || uint64(len(n.Redelivered)) != redelivered {
-		return b, errConsumerCodec
+		return b, errMalformedConsumerState
 	}
 	*s = n
 	return v.Rest, nil
@@ -174,10 +174,10 @@ func (s *ConsumerState) Replay(b []byte) error {
 			}
 			v.Rest = rest
 		default:
-			return errConsumerCodec
+			return errMalformedConsumerState
 		}
 		if v.Bad {
-			return errConsumerCodec
+			return errMalformedConsumerState
 		}
 	}
 	return nil

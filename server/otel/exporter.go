@@ -32,9 +32,9 @@ type Exporter struct {
 	dropSignal chan struct{} // signals that a message was dropped from the export
 	stopping   chan struct{}
 
-	state         atomic.Pointer[state]    // nil while exporting is disabled
-	limiters      sync.Map                 // account name -> *accountLimiters
-	messageCounts [numResults]atomic.Int64 // number of messages with each result
+	state         atomic.Pointer[activeConfig] // nil while exporting is disabled
+	limiters      sync.Map                     // account name -> *accountLimiters
+	messageCounts [numResults]atomic.Int64     // number of messages with each result
 
 	unacked unackedDeliveries // unacknowledged deliveries; owned by the run goroutine
 
@@ -44,19 +44,19 @@ type Exporter struct {
 	closed bool
 }
 
-// state is the exporter's current configuration.
-type state struct {
+// activeConfig is the exporter's current configuration.
+type activeConfig struct {
 	settings      *otlp.Settings
 	systemAccount string // name of the system account
 	sender        *otlp.Sender
 	maker         *spans.Maker // owned by the run goroutine
 }
 
-// result classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
-type result int
+// exportResult classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
+type exportResult int
 
 const (
-	exported result = iota
+	exported exportResult = iota
 	overLimit
 	queueFull
 	numResults
@@ -106,7 +106,7 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	if err != nil {
 		host = "" // omits the host attribute
 	}
-	x.state.Store(&state{settings: settings, systemAccount: system, sender: x.sender, maker: &spans.Maker{
+	x.state.Store(&activeConfig{settings: settings, systemAccount: system, sender: x.sender, maker: &spans.Maker{
 		Version: server.Build(), Service: settings.Service, Attributes: settings.Attributes, Host: host,
 		RedactSubjects: settings.RedactSubjects, RedactNames: settings.RedactNames,
 	}})
@@ -140,7 +140,7 @@ func (x *Exporter) Admit(account string, announced bool) bool {
 }
 
 // exportsAccount reports whether messages of an account are exported at all.
-func (s *state) exportsAccount(account string) bool {
+func (s *activeConfig) exportsAccount(account string) bool {
 	if len(s.settings.Accounts) == 0 {
 		return account != s.systemAccount
 	}
@@ -148,7 +148,7 @@ func (s *state) exportsAccount(account string) bool {
 }
 
 // countDrop counts a message that is dropped from the export, and wakes the run goroutine to log a warning.
-func (x *Exporter) countDrop(why result) {
+func (x *Exporter) countDrop(why exportResult) {
 	x.messageCounts[why].Add(1)
 	select {
 	case x.dropSignal <- struct{}{}:
@@ -235,7 +235,7 @@ func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 }
 
 // exportMessage builds the spans for one traced message and queues them in the sender.
-func (x *Exporter) exportMessage(s *state, w *inboxItem) {
+func (x *Exporter) exportMessage(s *activeConfig, w *inboxItem) {
 	m := w.recorder.Message(w.server)
 	made, err := s.maker.Spans(m, s.spanIDs(w.recorder.Export(), m))
 	if err != nil {
@@ -253,7 +253,7 @@ func (x *Exporter) exportMessage(s *state, w *inboxItem) {
 // next servers. If the collector option is set, an external exporter builds the spans of the upstream servers, and
 // computes their ids from the trace messages. The parent id is then computed in the same way, for the nearest upstream
 // server. [O-17]
-func (s *state) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
+func (s *activeConfig) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
 	ids := spans.IDs{Span: e.Span, Parent: e.Parent, Stream: func(event int) trace.SpanID {
 		n := 0
 		for i := range m.Events[:event] {

@@ -49,12 +49,12 @@ func (d *unackedDeliveries) remove(key deliveryKey) (deliveryInfo, bool) {
 
 // settlements maps each kind of acknowledgement to the outcome that is recorded in the delivery's span.
 var settlements = map[trace.LifeType]spans.Settlement{
-	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Naked, trace.LifeTerm: spans.Termed,
+	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Nacked, trace.LifeTerm: spans.Terminated,
 }
 
 // exportLifecycleEvent builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until the consumer
 // sends an ack, nak or term, or until the message is redelivered. [otel.md 10]
-func (x *Exporter) exportLifecycleEvent(s *state, server *trace.Server, l *trace.Life) {
+func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l *trace.Life) {
 	key := deliveryKey{l.Account, l.Stream, l.Consumer, l.Seq}
 	before, open := x.unacked.remove(key)
 	settled, settles := settlements[l.Type]
@@ -80,7 +80,7 @@ func (x *Exporter) exportLifecycleEvent(s *state, server *trace.Server, l *trace
 	x.addSpan(s, server, l, l.Time, settled)
 }
 
-func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settlement) {
+func (x *Exporter) addSpan(s *activeConfig, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settlement) {
 	info := server.Info()
 	if !s.sender.AddForAccount(l.Account, s.maker.LifecycleSpan(&info, l, began, settled), nil) {
 		x.countDrop(queueFull)

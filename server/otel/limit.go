@@ -19,7 +19,7 @@ type accountLimiters struct{ local, announced otlp.RateLimiter }
 
 // withinLimit reports whether the account's rate limit allows one more message to be exported, and counts the message
 // if so. Each account has its own limiters, so it cannot exhaust the limit of another account. [O-36]
-func (x *Exporter) withinLimit(s *state, account string, announced bool) bool {
+func (x *Exporter) withinLimit(s *activeConfig, account string, announced bool) bool {
 	found, ok := x.limiters.Load(account)
 	if !ok {
 		found, _ = x.limiters.LoadOrStore(account, new(accountLimiters))

@@ -13,7 +13,7 @@ type dropPeriod struct {
 	lastCounts  [numResults]int64 // counts at the last check
 }
 
-func (x *Exporter) counts() (list [numResults]int64) {
+func (x *Exporter) loadMessageCounts() (list [numResults]int64) {
 	for i := range list {
 		list[i] = x.messageCounts[i].Load()
 	}
@@ -24,7 +24,7 @@ func (t *dropPeriod) begin(x *Exporter) {
 	if t.nextCheck != nil {
 		return
 	}
-	now := x.counts()
+	now := x.loadMessageCounts()
 	if now[overLimit] > t.lastCounts[overLimit] {
 		x.log.Warnf(`Some traced messages are not exported: an account has more of them in a second than "limit" in "otlp" allows`)
 	} else {
@@ -37,7 +37,7 @@ func (t *dropPeriod) begin(x *Exporter) {
 // endIfQuiet ends the period of drops if no message was dropped since the last check. Otherwise it schedules another
 // check.
 func (t *dropPeriod) endIfQuiet(x *Exporter) {
-	now := x.counts()
+	now := x.loadMessageCounts()
 	quiet := now[overLimit] == t.lastCounts[overLimit] && now[queueFull] == t.lastCounts[queueFull]
 	t.lastCounts = now
 	if !quiet {

@@ -183,7 +183,7 @@ func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 		client.Send(t, `CONNECT {"user":"sys","pass":"sys","verbose":false}|`)
 		before, sent := deniedPublishes(t, srv), 0
 		for j := range s.servers {
-			to := core.ReplicationPrefix + token.ShortName(fmt.Sprint("N", j+1), 16) + ".CALL"
+			to := core.ReplicationPrefix + token.HashName(fmt.Sprint("N", j+1), 16) + ".CALL"
 			client.Send(t, fmt.Sprintf("PUB %s %d|%s|", to, len(purge), purge))
 			if got := client.ExpectAlive(t); len(got) != 1 || !strings.Contains(got[0], "Permissions Violation for Publish") {
 				t.Errorf("the client is told %q", got)

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// mermaidArrows maps each kind of connection to its Mermaid arrow. Failed egresses use failedEdge instead, a dotted line that
+// mermaidArrows maps each kind of connection to its Mermaid arrow. Failed egresses use failedEdgeFormat instead, a dotted line that
 // ends in a cross.
 var mermaidArrows = map[trace.Kind]string{
 	trace.Client:  "-->",
@@ -19,7 +19,7 @@ var mermaidArrows = map[trace.Kind]string{
 	trace.Leaf:    "-.->",
 }
 
-const failedEdge = "-. %s .-x"
+const failedEdgeFormat = "-. %s .-x"
 
 // Mermaid writes the tree to w as a left-to-right Mermaid flowchart. Servers are drawn as boxes, clients as stadium
 // shapes and streams as cylinders. Each link between servers shows its kind, hop id and travel time. The only
@@ -115,7 +115,7 @@ func (c *chart) writeLink(from, to, arrow, text, failure string) {
 	case trace.DeliveredUntraced:
 		c.writeEdge(from, to, arrow, "too large to trace")
 	default:
-		fmt.Fprintf(c, "    %s "+failedEdge+" %s\n", from, `"`+escapeLabel(failure)+`"`, to)
+		fmt.Fprintf(c, "    %s "+failedEdgeFormat+" %s\n", from, `"`+escapeLabel(failure)+`"`, to)
 	}
 }
 

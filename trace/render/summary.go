@@ -12,15 +12,15 @@ import (
 
 // treeTotals holds the totals over the whole tree, for the summary.
 type treeTotals struct {
-	egress      map[trace.Kind]int // number of successful egresses, by kind of connection
-	other       int                // egresses to connections of an unexpected kind
-	errors      int
-	streams     []string // streams that received the message, formatted like "T" on "S1"
-	missing     []string // names of the servers whose trace message did not arrive
-	truncations []string // notes on events and headers omitted from truncated trace messages
-	links       []linkTiming
-	skewed      bool          // a time was negative, so the servers' clocks differ
-	last        time.Duration // time from the first ingress to the last event
+	egress        map[trace.Kind]int // number of successful egresses, by kind of connection
+	otherEgresses int                // egresses to connections of an unexpected kind
+	errors        int
+	streams       []string // streams that received the message, formatted like "T" on "S1"
+	missing       []string // names of the servers whose trace message did not arrive
+	truncations   []string // notes on events and headers omitted from truncated trace messages
+	links         []linkTiming
+	skewed        bool          // a time was negative, so the servers' clocks differ
+	elapsed       time.Duration // time from the first ingress to the last event
 }
 
 // linkTiming is one server-to-server link that the message traveled over, formatted for display.
@@ -54,7 +54,7 @@ func computeTotals(root *link.Node) treeTotals {
 
 func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 	if d, ok := n.Since(e); ok {
-		t.last = max(t.last, d)
+		t.elapsed = max(t.elapsed, d)
 		t.skewed = t.skewed || d < 0
 	}
 	switch {
@@ -63,8 +63,8 @@ func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 		t.errors++
 	case e.Type == trace.JetStreamType:
 		t.streams = append(t.streams, strconv.Quote(e.Stream)+" on "+server)
-	case kindStyles[e.Kind].word == "":
-		t.other++
+	case kindStyles[e.Kind].label == "":
+		t.otherEgresses++
 	default:
 		t.egress[e.Kind]++
 	}
@@ -125,7 +125,7 @@ func (p *textWriter) writeTimings(t *treeTotals) {
 		pad := strings.Repeat(" ", width-utf8.RuneCountInString(l.label))
 		p.WriteString("  " + l.label + pad + "  " + l.travelTime + "\n")
 	}
-	p.WriteString("\nFrom the first ingress to the last event: " + formatDuration(t.last) + "\n")
+	p.WriteString("\nFrom the first ingress to the last event: " + formatDuration(t.elapsed) + "\n")
 }
 
 // formatEgressCounts formats the egress counts per kind of connection, such as "2 clients, 1 router".
@@ -133,11 +133,11 @@ func (t *treeTotals) formatEgressCounts() string {
 	var list []string
 	for _, k := range []trace.Kind{trace.Client, trace.Route, trace.Gateway, trace.Leaf} {
 		if n := t.egress[k]; n > 0 {
-			list = append(list, plural(n, strings.ToLower(kindStyles[k].word), kindStyles[k].plural))
+			list = append(list, plural(n, strings.ToLower(kindStyles[k].label), kindStyles[k].plural))
 		}
 	}
-	if t.other > 0 {
-		list = append(list, plural(t.other, "other connection", "other connections"))
+	if t.otherEgresses > 0 {
+		list = append(list, plural(t.otherEgresses, "other connection", "other connections"))
 	}
 	if n := len(t.streams); n > 0 {
 		list = append(list, plural(n, "stream", "streams"))

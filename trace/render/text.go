@@ -30,10 +30,10 @@ const Legend = "Legend: Client: --C Router: --> Gateway: ==> Leafnode: ~~> JetSt
 
 // kindStyle describes how one kind of connection is displayed.
 type kindStyle struct {
-	word   string // printed before the connection's name
-	id     string // printed before the connection's id
-	arrow  string
-	plural string // used in the egress count
+	label   string // printed before the connection's name
+	idLabel string // printed before the connection's id
+	arrow   string
+	plural  string // used in the egress count
 }
 
 var kindStyles = map[trace.Kind]kindStyle{
@@ -87,7 +87,7 @@ func (p *textWriter) writeNode(n *link.Node, depth int) {
 
 func (p *textWriter) writeIngress(n *link.Node, depth int) {
 	in, srv, l := n.Message.Ingress(), &n.Message.Server, styleOf(n.Message.Ingress().Kind)
-	p.startLine(n, in, depth, "", l.word)
+	p.startLine(n, in, depth, "", l.label)
 	p.writeName(in.Name)
 	if !n.Missing {
 		p.writeConnID(l, in.CID)
@@ -157,7 +157,7 @@ func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
 	if e.Error != "" {
 		mark = "--X"
 	}
-	p.startLine(n, e, depth, mark, l.word)
+	p.startLine(n, e, depth, mark, l.label)
 	p.writeName(e.Name)
 	child := n.Child(e)
 	if e.CID != 0 || child == nil {
@@ -220,7 +220,7 @@ func (p *textWriter) writeName(s string) {
 }
 
 func (p *textWriter) writeConnID(l kindStyle, cid uint64) {
-	p.WriteString(" " + l.id + ":" + strconv.FormatUint(cid, 10))
+	p.WriteString(" " + l.idLabel + ":" + strconv.FormatUint(cid, 10))
 }
 
 // writeField writes name:"value", unless the value is empty.

@@ -45,9 +45,9 @@ func (p *parser) checkLineEnd() {
 	}
 }
 
-// skipSurplusBrackets skips unmatched closing braces if nothing else remains of the file, and reports whether it
+// skipSurplusBraces skips unmatched closing braces if nothing else remains of the file, and reports whether it
 // skipped any. Such braces are tolerated because people who copy a block often copy one brace too many.
-func (p *parser) skipSurplusBrackets() bool {
+func (p *parser) skipSurplusBraces() bool {
 	before := *p
 	for p.skipSpace(); p.peek() == '}'; p.skipSpace() {
 		p.surplusBraces = append(p.surplusBraces, p.pos())

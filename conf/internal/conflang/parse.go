@@ -82,7 +82,7 @@ func (p *parser) parse() (t *Tree, err error) {
 		p.offset++
 		p.parseEntries(t, '}')
 		p.skipSpace()
-		if p.offset < len(p.text) && !p.skipSurplusBrackets() {
+		if p.offset < len(p.text) && !p.skipSurplusBraces() {
 			p.fail("Expected the end of the file behind the outermost map, but got '%c' instead.", p.peekRune())
 		}
 		t.SurplusBraces = p.surplusBraces
@@ -191,7 +191,7 @@ func (p *parser) parseEntries(t *Tree, end byte) {
 		case p.peek() == ',' || p.peek() == ';':
 			p.offset++
 			continue
-		case end == 0 && p.skipSurplusBrackets():
+		case end == 0 && p.skipSurplusBraces():
 			return
 		}
 		p.parseEntry(t)
@@ -205,7 +205,7 @@ func (p *parser) checkTerminator(end byte) {
 	p.skipBlanks()
 	switch c := p.peek(); {
 	case p.offset == len(p.text), c == '\n', c == ',', c == ';', end != 0 && c == end, p.skipComment():
-	case end == 0 && p.skipSurplusBrackets():
+	case end == 0 && p.skipSurplusBraces():
 	case end == 0:
 		p.fail("Expected a top-level value to end with a new line, comment or EOF, but got '%c' instead.", p.peekRune())
 	default:

@@ -33,14 +33,14 @@ type Config struct {
 // Requester sends requests to authorization services. It is safe for concurrent use.
 type Requester struct {
 	Config
-	loadSigner func() (*signer, error)
-	xkey       string // public key of CurveKey
-	inbox      string // prefix of reply subjects
-	context    context.Context
-	cancel     context.CancelFunc
+	loadSigner  func() (*signer, error)
+	xkey        string // public key of CurveKey
+	inboxPrefix string // prefix of reply subjects
+	context     context.Context
+	cancel      context.CancelFunc
 
 	mu              sync.Mutex // guards the fields below
-	inboxes         map[*core.Account]*core.Subscription
+	inboxSubs       map[*core.Account]*core.Subscription
 	pendingRequests map[string]chan []byte // channels of pending requests, by reply subject
 }
 
@@ -53,8 +53,8 @@ type signer struct {
 // NewRequester returns a Requester with the given configuration.
 func NewRequester(c Config) (*Requester, error) {
 	k := &Requester{
-		Config: c, inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		inboxes: make(map[*core.Account]*core.Subscription), pendingRequests: make(map[string]chan []byte),
+		Config: c, inboxPrefix: "$SYS._INBOX." + rand.Text()[:8] + ".",
+		inboxSubs: make(map[*core.Account]*core.Subscription), pendingRequests: make(map[string]chan []byte),
 	}
 	var err error
 	if k.xkey, err = c.CurveKey.PublicKey(); err != nil {
@@ -80,10 +80,10 @@ func (k *Requester) Stop() {
 	k.cancel()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for acc, sub := range k.inboxes {
+	for acc, sub := range k.inboxSubs {
 		acc.RemoveHandler(sub)
 	}
-	clear(k.inboxes)
+	clear(k.inboxSubs)
 }
 
 // Target describes the authorization service that a request is sent to.
@@ -179,7 +179,7 @@ func (k *Requester) exchange(acc *core.Account, header, payload []byte) ([]byte,
 	if err := k.subscribeToReplies(acc); err != nil {
 		return nil, err
 	}
-	reply := k.inbox + rand.Text()[:8]
+	reply := k.inboxPrefix + rand.Text()[:8]
 	ch := make(chan []byte, 1)
 	k.mu.Lock()
 	k.pendingRequests[reply] = ch
@@ -211,17 +211,17 @@ func (k *Requester) exchange(acc *core.Account, header, payload []byte) ([]byte,
 func (k *Requester) subscribeToReplies(acc *core.Account) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.inboxes[acc] != nil {
+	if k.inboxSubs[acc] != nil {
 		return nil
 	}
 	if k.context.Err() != nil {
 		return k.context.Err()
 	}
-	sub, err := acc.Handle(k.inbox+"*", "", k.handleReply)
+	sub, err := acc.Handle(k.inboxPrefix+"*", "", k.handleReply)
 	if err != nil {
 		return err
 	}
-	k.inboxes[acc] = sub
+	k.inboxSubs[acc] = sub
 	return nil
 }
 

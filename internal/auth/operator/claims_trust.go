@@ -6,8 +6,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// TrustClaims is like NewTrust, but takes operator claims that the caller has already decoded.
-func TrustClaims(operators []*jwt.OperatorClaims, version string) (*Trust, error) {
+// NewTrustFromClaims is like NewTrust, but takes operator claims that the caller has already decoded.
+func NewTrustFromClaims(operators []*jwt.OperatorClaims, version string) (*Trust, error) {
 	t := &Trust{keys: make(map[string]bool), strictKeys: make(map[string]bool)}
 	for _, c := range operators {
 		vr := jwt.CreateValidationResults()

@@ -55,15 +55,15 @@ type ServiceConfig struct {
 	GatewayName string
 }
 
-// maxJobs is the maximum number of queued requests. Requests that arrive while the queue is full get no response.
-const maxJobs = 4096
+// maxQueuedRequests is the maximum number of queued requests. Requests that arrive while the queue is full get no response.
+const maxQueuedRequests = 4096
 
 // NewService returns a Service with the given configuration.
 func NewService(c ServiceConfig) *Service {
 	return &Service{
 		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.SyncInterval, refusesPushes: c.RefusePushes, gatewayName: c.GatewayName,
 		inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		jobs:  queue.New[func(p *core.Publisher)](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
+		jobs:  queue.New[func(p *core.Publisher)](maxQueuedRequests), stop: make(chan struct{}), done: make(chan struct{}),
 		pendingLookups: make(map[string]chan string),
 	}
 }
@@ -76,13 +76,13 @@ type claimsRequest struct {
 
 // The prefixes of the subjects that name an account.
 const (
-	accountPrefix    = "$SYS.REQ.ACCOUNT."
-	oldAccountPrefix = "$SYS.ACCOUNT."
+	accountPrefix       = "$SYS.REQ.ACCOUNT."
+	legacyAccountPrefix = "$SYS.ACCOUNT."
 )
 
 // Start subscribes to the subjects of the service.
 func (s *Service) Start() error {
-	for _, subject := range []string{accountPrefix + "*.CLAIMS.UPDATE", oldAccountPrefix + "*.CLAIMS.UPDATE", "$SYS.REQ.CLAIMS.UPDATE"} {
+	for _, subject := range []string{accountPrefix + "*.CLAIMS.UPDATE", legacyAccountPrefix + "*.CLAIMS.UPDATE", "$SYS.REQ.CLAIMS.UPDATE"} {
 		if err := s.subscribe(subject, "", s.handleUpdate); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher
 // accountFromSubject returns the token of a request subject that identifies an account, or "" if the subject has no
 // such token.
 func accountFromSubject(subject string) string {
-	for _, prefix := range []string{accountPrefix, oldAccountPrefix} {
+	for _, prefix := range []string{accountPrefix, legacyAccountPrefix} {
 		if rest, ok := strings.CutPrefix(subject, prefix); ok {
 			id, _, _ := strings.Cut(rest, ".")
 			return id

@@ -85,7 +85,7 @@ func readOperator(text string) (c *jwt.OperatorClaims, err error) {
 }
 
 func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
-	if err := assertVersion(c, version); err != nil {
+	if err := checkMinServerVersion(c, version); err != nil {
 		return err
 	}
 	if c.SystemAccount != "" {
@@ -110,9 +110,9 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 	return nil
 }
 
-// assertVersion returns an error if the given server version is older than the minimum that the operator's claims
+// checkMinServerVersion returns an error if the given server version is older than the minimum that the operator's claims
 // require.
-func assertVersion(c *jwt.OperatorClaims, version string) error {
+func checkMinServerVersion(c *jwt.OperatorClaims, version string) error {
 	var want [3]int
 	var err error
 	if want[0], want[1], want[2], err = jwt.ParseServerVersion(c.AssertServerVersion); err != nil {

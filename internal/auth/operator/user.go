@@ -67,7 +67,7 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 		return nil, errExpired
 	case limits.BearerToken && a.claims.Limits.DisallowBearer:
 		return nil, errors.New("account does not allow bearer tokens")
-	case !typeAllowed(limits.AllowedConnectionTypes, c):
+	case !connTypeAllowed(limits.AllowedConnectionTypes, c):
 		return nil, errors.New("connection type not allowed")
 	case a.revoked(u.Claims):
 		return nil, errRevoked
@@ -167,9 +167,9 @@ func hasNoRules(r access.Rules) bool {
 	return len(r.PublishAllow)+len(r.PublishDeny)+len(r.SubscribeAllow)+len(r.SubscribeDeny) == 0 && r.Responses == nil
 }
 
-// typeAllowed reports whether the connection's type, such as WEBSOCKET, is in the list. An empty list allows every
+// connTypeAllowed reports whether the connection's type, such as WEBSOCKET, is in the list. An empty list allows every
 // type.
-func typeAllowed(types jwt.StringList, c *core.Conn) bool {
+func connTypeAllowed(types jwt.StringList, c *core.Conn) bool {
 	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
 		return strings.EqualFold(t, auth.ConnectionType(c))
 	})

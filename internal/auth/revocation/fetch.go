@@ -63,8 +63,8 @@ type query struct {
 	timeout time.Duration // total for all responders
 }
 
-// outcome is the result of a request: a verified response or an error.
-type outcome struct {
+// fetchResult is the result of a request: a verified response or an error.
+type fetchResult struct {
 	response *response
 	err      error
 }
@@ -81,7 +81,7 @@ func (m *Manager) fetch(q query) (*response, error) {
 	defer requests.Wait()
 	ctx, cancel := context.WithTimeout(m.ctx, q.timeout)
 	defer cancel()
-	outcomes := make(chan outcome, len(q.urls))
+	outcomes := make(chan fetchResult, len(q.urls))
 	for started, failed := 0, 0; failed < len(q.urls); {
 		var shareUsed <-chan time.Time
 		if started < len(q.urls) {
@@ -108,26 +108,26 @@ func (m *Manager) fetch(q query) (*response, error) {
 
 // queryResponder sends a request to one responder and verifies the response. It tries GET first, which HTTP caches can
 // serve, and falls back to POST if the responder does not understand the GET request. [RFC 6960 A.1]
-func (m *Manager) queryResponder(ctx context.Context, responder string, request []byte, c certWithIssuer) outcome {
+func (m *Manager) queryResponder(ctx context.Context, responder string, request []byte, c certWithIssuer) fetchResult {
 	encoded := url.QueryEscape(base64.StdEncoding.EncodeToString(request))
-	status, body, err := m.exchange(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)
+	status, body, err := m.doHTTPRequest(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)
 	if status/100 == 4 && status != http.StatusTooManyRequests || status == http.StatusNotImplemented ||
 		bytes.Equal(body, ocsp.MalformedRequestErrorResponse) {
-		_, body, err = m.exchange(ctx, http.MethodPost, responder, request)
+		_, body, err = m.doHTTPRequest(ctx, http.MethodPost, responder, request)
 	}
 	if err != nil {
-		return outcome{err: fmt.Errorf("%w: %w", errUnreachable, err)}
+		return fetchResult{err: fmt.Errorf("%w: %w", errUnreachable, err)}
 	}
 	if len(body) > maxResponseBytes {
-		return outcome{err: fmt.Errorf("the OCSP response is larger than %d bytes", maxResponseBytes)}
+		return fetchResult{err: fmt.Errorf("the OCSP response is larger than %d bytes", maxResponseBytes)}
 	}
 	r, err := c.verify(body)
-	return outcome{r, err}
+	return fetchResult{r, err}
 }
 
-// exchange makes one HTTP request. It reads at most maxResponseBytes+1 bytes of the body, so that the caller can
+// doHTTPRequest makes one HTTP request. It reads at most maxResponseBytes+1 bytes of the body, so that the caller can
 // detect a response that is too large.
-func (m *Manager) exchange(ctx context.Context, method, target string, request []byte) (status int, body []byte, err error) {
+func (m *Manager) doHTTPRequest(ctx context.Context, method, target string, request []byte) (status int, body []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(request))
 	if err != nil {
 		return 0, nil, withoutURL(err)

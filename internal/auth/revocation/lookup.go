@@ -26,7 +26,7 @@ type flightKey struct {
 // flight is an OCSP request in progress, which one or more handshakes wait for.
 type flight struct {
 	done    chan struct{} // closed when outcome is set
-	outcome outcome
+	outcome fetchResult
 	isRetry bool // the previous request timed out
 }
 
@@ -62,20 +62,20 @@ func (m *Manager) lookUp(q query, w validityWindow) *lookup {
 }
 
 // refresh requests a certificate's status from the responders and caches the response.
-func (m *Manager) refresh(q query, w validityWindow) outcome {
+func (m *Manager) refresh(q query, w validityWindow) fetchResult {
 	known := m.peerCache.get(q.certWithIssuer)
 	// Another request may have completed since the caller checked the cache.
 	if known.isFresh(w) {
-		return outcome{response: known}
+		return fetchResult{response: known}
 	}
 	r, err := m.fetch(q)
 	if err != nil {
-		return outcome{err: err}
+		return fetchResult{err: err}
 	}
 	if r = chooseResponse(known, r); r.isCurrent(w) || r.revoked() {
 		m.peerCache.put(q.cert, r)
 	}
-	return outcome{response: r}
+	return fetchResult{response: r}
 }
 
 // finishFlight records that an OCSP request has ended and whether it timed out, and wakes the handshakes that are

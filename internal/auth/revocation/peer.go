@@ -21,10 +21,10 @@ var (
 
 // The reasons that are reported in events about invalid certificates. The texts match those of nats-server.
 const (
-	reasonFetch  = "Failed OCSP response fetch"
-	reasonParse  = "Failed OCSP response parse"
-	reasonWindow = "OCSP response not in effectivity window"
-	reasonStatus = "Invalid OCSP response status: "
+	reasonFetchFailed = "Failed OCSP response fetch"
+	reasonParseFailed = "Failed OCSP response parse"
+	reasonNotCurrent  = "OCSP response not in effectivity window"
+	reasonStatus      = "Invalid OCSP response status: "
 )
 
 // peerPolicy is the ocsp_peer option of one tls block. [V-1]
@@ -116,7 +116,7 @@ func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
 		// A request that was canceled by a shutdown does not show that the responder is unreachable, so
 		// AllowWhenCAUnreachable does not apply to it.
 		if !p.AllowWhenCAUnreachable || m.ctx.Err() != nil {
-			return reasonFetch
+			return reasonFetchFailed
 		}
 		if r = m.peerCache.get(l.certWithIssuer); !r.revoked() {
 			log.Warnf("Failed to obtain OCSP CA response for [%s] but AllowWhenCAUnreachable set; no cached revocation so allowing", name)
@@ -124,10 +124,10 @@ func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
 		}
 	case err != nil:
 		log.Errorf("Could not parse OCSP CA response for [%s]: %v", name, err)
-		return reasonParse
+		return reasonParseFailed
 	case !r.isCurrent(p.window):
 		log.Warnf("New OCSP CA response obtained for [%s] but not current", name)
-		return reasonWindow
+		return reasonNotCurrent
 	case r.status == ocsp.Good, r.status == ocsp.Unknown && p.UnknownIsGood:
 		return ""
 	}

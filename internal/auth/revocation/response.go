@@ -62,9 +62,9 @@ func (c certWithIssuer) verify(raw []byte) (*response, error) {
 	return r, nil
 }
 
-// responseIDs holds the fields of the ASN.1 structure ResponseData that are needed to identify the certificates in a
+// responseCertIDs holds the fields of the ASN.1 structure ResponseData that are needed to identify the certificates in a
 // response. [RFC 6960 4.2.1]
-type responseIDs struct {
+type responseCertIDs struct {
 	Version    int `asn1:"optional,default:0,explicit,tag:0"`
 	Responder  asn1.RawValue
 	ProducedAt asn1.RawValue
@@ -88,7 +88,7 @@ func (c certWithIssuer) checkIssuerHashes(parsed *ocsp.Response) error {
 	if err != nil {
 		return err
 	}
-	var data responseIDs
+	var data responseCertIDs
 	if _, err := asn1.Unmarshal(parsed.TBSResponseData, &data); err != nil {
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// pipeBytes is the buffer size of each direction of a pipe.
-const pipeBytes = 64 << 10
+// pipeBufferBytes is the buffer size of each direction of a pipe.
+const pipeBufferBytes = 64 << 10
 
 // Pipe returns the two ends of an in-memory connection. Unlike net.Pipe it is buffered, as sockets are, so one end
 // can send an error message and close while the other end is still writing.
@@ -133,7 +133,7 @@ func (s *pipeBuffer) write(b []byte) (written int, err error) {
 		case s.writeDeadline.passed():
 			return written, os.ErrDeadlineExceeded
 		}
-		if n := min(len(b), pipeBytes-len(s.buf)); n > 0 {
+		if n := min(len(b), pipeBufferBytes-len(s.buf)); n > 0 {
 			s.buf, b = append(s.buf, b[:n]...), b[n:]
 			written += n
 			s.changed.Broadcast()

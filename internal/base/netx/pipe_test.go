@@ -38,7 +38,7 @@ func TestPipeSaysGoodbye(t *testing.T) {
 func TestPipeWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := Pipe()
-		text := strings.Repeat("x", 3*pipeBytes)
+		text := strings.Repeat("x", 3*pipeBufferBytes)
 		done := make(chan error, 1)
 		go func() {
 			_, err := io.WriteString(a, text)

@@ -39,7 +39,7 @@ func New[T any](limit int) *Queue[T] {
 func (q *Queue[T]) Push(v T) bool { return q.add(v, true) }
 
 // PushQuietly is like Push, but does not wake the consumer. The caller must afterwards either take the values itself
-// with PopQuiet, or call Signal.
+// with PopUnlessSignalled, or call Signal.
 func (q *Queue[T]) PushQuietly(v T) bool { return q.add(v, false) }
 
 func (q *Queue[T]) add(v T, signal bool) bool {
@@ -95,9 +95,9 @@ func (q *Queue[T]) popLocked(into []T) []T {
 	return items
 }
 
-// PopQuiet is like PopAll, for a caller that has used PushQuietly. If the consumer has already been signalled,
-// PopQuiet leaves the values to the consumer and returns false.
-func (q *Queue[T]) PopQuiet(into []T) (items []T, ok bool) {
+// PopUnlessSignalled is like PopAll, for a caller that has used PushQuietly. If the consumer has already been signalled,
+// PopUnlessSignalled leaves the values to the consumer and returns false.
+func (q *Queue[T]) PopUnlessSignalled(into []T) (items []T, ok bool) {
 	clear(into)
 	q.mu.Lock()
 	defer q.mu.Unlock()

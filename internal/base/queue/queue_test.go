@@ -65,7 +65,7 @@ func TestLeftValuesAreTakenWithoutASignal(t *testing.T) {
 	}
 	q.PushQuietly(1)
 	q.PushQuietly(2)
-	if got, ok := q.PopQuiet(nil); !ok || !slices.Equal(got, []int{1, 2}) || signalled() {
+	if got, ok := q.PopUnlessSignalled(nil); !ok || !slices.Equal(got, []int{1, 2}) || signalled() {
 		t.Errorf("popped %v, %v", got, ok)
 	}
 	if q.Signal(); signalled() {
@@ -75,7 +75,7 @@ func TestLeftValuesAreTakenWithoutASignal(t *testing.T) {
 	if q.Signal(); !signalled() {
 		t.Error("not signalled for a value that was left")
 	}
-	if got, ok := q.PopQuiet(nil); ok {
+	if got, ok := q.PopUnlessSignalled(nil); ok {
 		t.Errorf("took %v from a consumer that was told", got)
 	}
 	q.Push(4)

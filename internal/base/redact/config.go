@@ -31,9 +31,9 @@ func IsVariableName(word string) bool {
 }
 
 var (
-	// keyPattern matches a configuration key and the separator between the key and its value.
-	keyPattern      = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`([\w.$-]+)["']?(?:[ \t]*[:=]\s*|[ \t\x{a0}]*)`) })
-	variablePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([\w-]+)`) })
+	// configKeyPattern matches a configuration key and the separator between the key and its value.
+	configKeyPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`([\w.$-]+)["']?(?:[ \t]*[:=]\s*|[ \t\x{a0}]*)`) })
+	variablePattern  = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([\w-]+)`) })
 )
 
 // Config returns the text of a configuration with each byte of its secrets replaced by an asterisk, so that line and
@@ -54,7 +54,7 @@ func Config(text string, secretKeys ...string) string {
 	}
 	// A variable is defined before it is used, so one backward pass finds every variable that a secret refers to,
 	// even through other variables.
-	for _, m := range slices.Backward(secretCandidates(text)) {
+	for _, m := range slices.Backward(findKeyCandidates(text)) {
 		key := text[m.key:m.keyEnd]
 		secret := IsSecretName(key) || names[key]
 		if !secret && key != "users" {
@@ -73,7 +73,7 @@ func Config(text string, secretKeys ...string) string {
 		}
 	}
 	stars := func(secret string) string { return strings.Repeat("*", len(secret)-1) + "@" }
-	for _, p := range append(slices.Clone(keyPatterns()), queryPattern()) {
+	for _, p := range append(slices.Clone(credentialPatterns()), urlQueryPattern()) {
 		for _, m := range p.FindAllStringSubmatchIndex(text, -1) {
 			mask(m[3], m[1])
 		}
@@ -87,8 +87,8 @@ var configURLPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(://(?:[^\s":@]*:)?|["'][^\s"':@/]+:)[^"\n]+@`)
 })
 
-// queryPattern matches the query string of a URL.
-var queryPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(://[^\s"?]*\?)[^\s"]+`) })
+// urlQueryPattern matches the query string of a URL.
+var urlQueryPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(://[^\s"?]*\?)[^\s"]+`) })
 
 // keyCandidate locates a possible key and its value, as byte offsets into the configuration text. The search for the
 // end of the value stops at limit.
@@ -98,10 +98,10 @@ type keyCandidate struct{ key, keyEnd, value, limit int }
 // take quadratic time.
 const maxValueBytes = 16 << 10
 
-// secretCandidates returns the position of each word in the text that is followed by a value, and so may be a
+// findKeyCandidates returns the position of each word in the text that is followed by a value, and so may be a
 // configuration key.
-func secretCandidates(text string) (list []keyCandidate) {
-	for _, m := range keyPattern().FindAllStringSubmatchIndex(text, -1) {
+func findKeyCandidates(text string) (list []keyCandidate) {
+	for _, m := range configKeyPattern().FindAllStringSubmatchIndex(text, -1) {
 		if !strings.ContainsAny(text[m[2]:m[3]], "$.") && m[1] < len(text) && !strings.ContainsRune(",;}]\n", rune(text[m[1]])) {
 			list = append(list, keyCandidate{m[2], m[3], m[1], min(m[1]+maxValueBytes, len(text))})
 		}

@@ -18,8 +18,8 @@ const (
 // The patterns are compiled on first use, so that they do not slow down the server's startup. In each pattern, the
 // first group matches the text before the secret, which is kept.
 var (
-	// keyPatterns match PEM private keys, JWTs and nkey seeds.
-	keyPatterns = sync.OnceValue(func() []*regexp.Regexp {
+	// credentialPatterns match PEM private keys, JWTs and nkey seeds.
+	credentialPatterns = sync.OnceValue(func() []*regexp.Regexp {
 		return []*regexp.Regexp{
 			regexp.MustCompile(`(?s)()-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*-----|$)`),
 			regexp.MustCompile(`()eyJ[\w-]{8,}\.[\w.-]+`),             // a JWT
@@ -36,7 +36,7 @@ var (
 
 // Keys returns the text with JWTs, nkey seeds and PEM-encoded private keys replaced by Placeholder.
 func Keys(text string) string {
-	for _, p := range keyPatterns() {
+	for _, p := range credentialPatterns() {
 		text = p.ReplaceAllString(text, "${1}"+Placeholder)
 	}
 	return text

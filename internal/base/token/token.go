@@ -16,8 +16,8 @@ const (
 	digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	// Len is the length of a token in a subject.
 	Len = 6
-	// halfRange is the number of values that three digits, half of a token, can represent.
-	halfRange = 62 * 62 * 62
+	// halfTokenRange is the number of values that three digits, half of a token, can represent.
+	halfTokenRange = 62 * 62 * 62
 )
 
 // digitValues maps each digit to its value plus one, so that 0 marks a byte that is not a digit.
@@ -31,7 +31,7 @@ var digitValues = func() (v [256]uint8) {
 // New returns a token whose low bits hold the given index into a table. The table's size must be a power of two. The
 // token's other bits are random, and the token is never 0.
 func New(index, size int) Token {
-	of := uint64(halfRange*halfRange)>>bits.TrailingZeros64(uint64(size)) - 1
+	of := uint64(halfTokenRange*halfTokenRange)>>bits.TrailingZeros64(uint64(size)) - 1
 	random, _ := bits.Mul64(rand.Uint64(), of)
 	return Token(uint64(index) + uint64(size)*(random+1))
 }
@@ -58,13 +58,13 @@ func Parse(b []byte) (t Token) {
 // overlap their divisions; within a half, each digit depends on the division for the previous one.
 func (t Token) Append(dst []byte) []byte {
 	const n = uint32(len(digits))
-	a, b := uint32(t/halfRange), uint32(t%halfRange)
+	a, b := uint32(t/halfTokenRange), uint32(t%halfTokenRange)
 	return append(dst, digits[a/n/n%n], digits[a/n%n], digits[a%n], digits[b/n/n%n], digits[b/n%n], digits[b%n])
 }
 
-// ShortName returns the hash that identifies a server or cluster name in subjects. The hash consists of letters and
+// HashName returns the hash that identifies a server or cluster name in subjects. The hash consists of letters and
 // digits and has the given length, which must be at most 32. [route.md 16] [G-25]
-func ShortName(name string, length int) string {
+func HashName(name string, length int) string {
 	sum := sha256.Sum256([]byte(name))
 	for i, c := range sum {
 		sum[i] = digits[int(c)%len(digits)]

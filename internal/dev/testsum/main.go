@@ -21,9 +21,9 @@ import (
 
 const module = "github.com/midge-nats/midge/"
 
-// deferredText appears in the skip message that test/harness logs when make test skips a test that needs an external
+// deferredSkipText appears in the skip message that test/harness logs when make test skips a test that needs an external
 // program.
-const deferredText = "left to another target"
+const deferredSkipText = "left to another target"
 
 // event is one line of go test -json.
 type event struct {
@@ -172,11 +172,11 @@ func (s *summary) endTest(e event, key string) {
 		o = failed
 		s.failedPackages[e.Package] = true
 		s.showFailure(key)
-	case e.Action == "skip" && strings.Contains(strings.Join(s.output[key], ""), deferredText):
+	case e.Action == "skip" && strings.Contains(strings.Join(s.output[key], ""), deferredSkipText):
 		o = deferred
 	case e.Action == "skip":
 		o = skipped
-		s.printf("skip %s\n%s", key, strings.Join(ownLines(s.output[key]), ""))
+		s.printf("skip %s\n%s", key, strings.Join(linesLoggedByTest(s.output[key]), ""))
 	}
 	if o >= passed {
 		s.numTestsRun[e.Package]++
@@ -221,14 +221,14 @@ const longOutputLines, maxRepeatedLines = 20, 8
 func (s *summary) showFailure(key string) {
 	output := s.output[key]
 	s.printf("FAILED %s\n%s", key, strings.Join(output, ""))
-	if own := ownLines(output); len(output) > longOutputLines && len(own) > 0 {
+	if own := linesLoggedByTest(output); len(output) > longOutputLines && len(own) > 0 {
 		s.printf("the test said:\n%s", strings.Join(own[max(len(own)-maxRepeatedLines, 0):], ""))
 	}
 }
 
 var testLinePattern = regexp.MustCompile(`^\s+\w+_test\.go:\d+: `)
 
-// ownLines returns the lines of output that were logged from a _test.go file, as opposed to server logs.
-func ownLines(output []string) []string {
+// linesLoggedByTest returns the lines of output that were logged from a _test.go file, as opposed to server logs.
+func linesLoggedByTest(output []string) []string {
 	return slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !testLinePattern.MatchString(line) })
 }

@@ -49,7 +49,7 @@ func findTests(dir string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		addUsers(users, file)
+		addReferrers(users, file)
 	}
 	reached := make(map[string]bool)
 	var visit func(name string)
@@ -67,9 +67,9 @@ func findTests(dir string) ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
 }
 
-// addUsers records which names the declarations in file refer to. The users argument maps each name to the declarations
+// addReferrers records which names the declarations in file refer to. The users argument maps each name to the declarations
 // that refer to it. Methods are recorded as ".name", and exported names of test/harness as "harness.Name".
-func addUsers(users map[string][]string, file *ast.File) {
+func addReferrers(users map[string][]string, file *ast.File) {
 	add := func(user string, body ast.Node) {
 		for _, name := range referencedNames(body) {
 			users[name] = append(users[name], user)

@@ -186,7 +186,7 @@ func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*
 	k.result.Subjects = append(k.result.Subjects, subj)
 	for _, im := range acc.Imports {
 		if im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
-			k.crossImport(acc, im, subj, importChain)
+			k.followServiceImport(acc, im, subj, importChain)
 		}
 	}
 	w := k.model
@@ -234,8 +234,8 @@ func importedSubject(im *conf.Import, subj string) string {
 	return subj
 }
 
-// crossImport follows a request through a service import.
-func (k *deliveryWalk) crossImport(acc *conf.Account, im *conf.Import, subj string, importChain []*conf.Import) {
+// followServiceImport follows a request through a service import.
+func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, subj string, importChain []*conf.Import) {
 	from := k.model.accounts[im.Account]
 	if from == nil || slices.Contains(importChain, im) || len(importChain) >= maxImportChain {
 		return

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// varzLabels lists the string fields of /varz that become metrics. Each is a gauge that is always 1 and has the string
+// varzStringKeys lists the string fields of /varz that become metrics. Each is a gauge that is always 1 and has the string
 // in its "value" label.
-var varzLabels = []string{"server_id", "server_name", "version", "midge_version", "domain"}
+var varzStringKeys = []string{"server_id", "server_name", "version", "midge_version", "domain"}
 
 // varzSkippedKeys lists the keys of /varz that do not become metrics because they are not measurements: free-form text
 // from the configuration, and the ports and timeouts of links. http_req_stats is skipped here because emitVarz emits it
@@ -44,7 +44,7 @@ func (s *sink) emitStruct(prefix string, o reflect.Value) {
 		case reflect.Struct:
 			s.emitStruct(prefix+key+"_", v)
 		case reflect.String:
-			if slices.Contains(varzLabels, key) {
+			if slices.Contains(varzStringKeys, key) {
 				s.gauge(prefix+key, 1, label{"value", v.String()})
 			}
 		case reflect.Bool:

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// connsInterval is how often a server publishes each account's connection count, even if the count has not changed.
+// connCountsInterval is how often a server publishes each account's connection count, even if the count has not changed.
 // [M-8]
-const connsInterval = 30 * time.Second
+const connCountsInterval = 30 * time.Second
 
 // remoteConnTracker tracks how many connections an account has on other servers. It does so for accounts with a
 // connection limit, because the limit applies to the sum over all servers. Every server publishes its own counts. This
@@ -79,7 +79,7 @@ func (s *System) subscribeRemoteConns() {
 			continue
 		}
 		e.sub = sub
-		s.keepSubscription(s.account, sub)
+		s.trackSubscription(s.account, sub)
 		s.jobs.Push(func(p *core.Publisher) { s.requestConnCounts(p, acc) })
 	}
 }

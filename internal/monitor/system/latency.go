@@ -31,8 +31,8 @@ type ServiceLatency struct {
 	Total       time.Duration   `json:"total"`
 }
 
-// latencyTexts maps the status of a request that got no response to its description in the latency event.
-var latencyTexts = map[core.LatencyStatus]string{
+// latencyStatusTexts maps the status of a request that got no response to its description in the latency event.
+var latencyStatusTexts = map[core.LatencyStatus]string{
 	core.LatencyNoReply:        "Bad Request",
 	core.LatencyRequesterGone:  "Request Timeout",
 	core.LatencyNoResponders:   "Service Unavailable",
@@ -41,7 +41,7 @@ var latencyTexts = map[core.LatencyStatus]string{
 
 // ShortName returns a short form of the server's name. It is a token of the subjects on which other servers send
 // responses and latency reports to this server.
-func (s *System) ShortName() string { return token.ShortName(s.broker.Server().Name, 8) }
+func (s *System) ShortName() string { return token.HashName(s.broker.Server().Name, 8) }
 
 // remoteLatencyPrefix begins the subject on which the responder's server sends its half of a latency measurement to the
 // server that measures the request. The rest of the subject is the measuring server's ShortName.
@@ -106,7 +106,7 @@ func (s *System) subscribeRemoteLatency() error {
 	if err != nil {
 		return err
 	}
-	s.keepSubscription(s.account, sub)
+	s.trackSubscription(s.account, sub)
 	return nil
 }
 
@@ -189,7 +189,7 @@ func mergeRemote(l *ServiceLatency, m *core.Measurement, remote *ServiceLatency)
 
 func (s *System) newLatency(m *core.Measurement, now time.Time) *ServiceLatency {
 	l := &ServiceLatency{
-		Type: typeLatency, ID: nuid.Next(), Timestamp: now, Status: int(m.Status), Description: latencyTexts[m.Status],
+		Type: typeLatency, ID: nuid.Next(), Timestamp: now, Status: int(m.Status), Description: latencyStatusTexts[m.Status],
 		Requestor: json.RawMessage(m.Requester), Start: m.Start.UTC(), Service: m.ServiceTime, Total: m.Total,
 	}
 	for _, f := range m.Header {

@@ -131,13 +131,13 @@ func (s *System) WatchServers() error {
 		if err != nil {
 			return err
 		}
-		s.keepSubscription(s.account, sub)
+		s.trackSubscription(s.account, sub)
 	}
 	sub, err := s.account.Handle(s.connsInbox(), "", s.handleConnCounts)
 	if err != nil {
 		return err
 	}
-	s.keepSubscription(s.account, sub)
+	s.trackSubscription(s.account, sub)
 	s.subscribeRemoteConns()
 	return nil
 }

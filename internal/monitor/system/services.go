@@ -53,7 +53,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a h
 	if err != nil {
 		return fmt.Errorf("system service %q: %w", subject, err)
 	}
-	s.keepSubscription(acc, sub)
+	s.trackSubscription(acc, sub)
 	return nil
 }
 

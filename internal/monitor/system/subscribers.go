@@ -19,9 +19,9 @@ const (
 	serverSubscribersSubject = "$SYS.REQ.ACCOUNT.NSUBS" // payload: JSON with account, subject and queue
 )
 
-// countTimeout is how long this server waits for other servers to report their subscriber counts. A server without
+// subscriberCountTimeout is how long this server waits for other servers to report their subscriber counts. A server without
 // subscribers might not respond at all.
-const countTimeout = 500 * time.Millisecond
+const subscriberCountTimeout = 500 * time.Millisecond
 
 // subscriberQuery selects the subscribers to count: an account, a subject and optionally a queue group.
 type subscriberQuery struct {
@@ -87,7 +87,7 @@ func (s *System) serveSubscriberCounts() error {
 		if err != nil {
 			return fmt.Errorf("system service %q: %w", subject, err)
 		}
-		s.keepSubscription(s.account, sub)
+		s.trackSubscription(s.account, sub)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbo
 	}
 	which := s.subscriberCounts.register(inbox, c)
 	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), []byte(which), nil, payload)
-	time.AfterFunc(countTimeout, func() {
+	time.AfterFunc(subscriberCountTimeout, func() {
 		s.jobs.Push(func(p *core.Publisher) {
 			if c := s.subscriberCounts.remove(which); c != nil {
 				s.sendCount(p, c.reply, c.subscribers)

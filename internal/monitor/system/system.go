@@ -115,7 +115,7 @@ func (s *System) loop() {
 	wait := firstStatszDelay
 	statsz := time.NewTimer(wait)
 	defer statsz.Stop()
-	conns := time.NewTicker(connsInterval)
+	conns := time.NewTicker(connCountsInterval)
 	defer conns.Stop()
 	var batch []job
 	for stopping := false; !stopping; {
@@ -165,7 +165,7 @@ func (s *System) sendEvent(p *core.Publisher, acc *core.Account, subject string,
 // send publishes body as JSON on a subject that a user may have chosen, such as a reply subject. The accept argument is
 // the receiver's Accept-Encoding value, which selects the compression.
 func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept string, header []byte, body any) {
-	s.sendJSON(p, core.IntentOutput, acc, subject, accept, header, body)
+	s.sendJSON(p, core.IntentUserSubject, acc, subject, accept, header, body)
 }
 
 func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Account, subject, accept string, header []byte, body any) {
@@ -191,8 +191,8 @@ func (s *System) serverBlock() json.RawMessage {
 
 func (s *System) serverBlockEvent() any { return s.serverBlock() }
 
-// keepSubscription records a subscription that Stop removes.
-func (s *System) keepSubscription(acc *core.Account, sub *core.Subscription) {
+// trackSubscription records a subscription that Stop removes.
+func (s *System) trackSubscription(acc *core.Account, sub *core.Subscription) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subs = append(s.subs, accountSubscription{acc, sub})

@@ -11,9 +11,9 @@ import (
 // Limits on the work and memory that traced messages can cost the exporter. They apply in addition to the configured
 // rate limit. [O-41]
 const (
-	// serversPerMessage is how many trace messages one published message may cause, on
+	// maxServersPerMessage is how many trace messages one published message may cause, on
 	// average over a second.
-	serversPerMessage = 100
+	maxServersPerMessage = 100
 
 	// maxDecisions is the maximum number of admission decisions in one generation. Decisions are kept in two maps, a
 	// current and an older generation, so that old decisions can be dropped all at once.
@@ -64,7 +64,7 @@ func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 		admitted = hasSpace && a.originRate.Allow(a.limit, now)
 		a.decisions[id] = admitted
 	} else if admitted {
-		admitted = a.downstreamRate.Allow(a.limit*serversPerMessage, now)
+		admitted = a.downstreamRate.Allow(a.limit*maxServersPerMessage, now)
 	}
 	if !admitted {
 		a.countRefusal(now)

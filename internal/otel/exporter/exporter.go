@@ -70,7 +70,7 @@ type Exporter struct {
 	bufferedBytes int
 	unsent        []unsentSpans // spans that did not fit into the sender's queue
 	unsentBytes   int
-	register      spans.Registry
+	registry      spans.Registry
 	maker         spans.Maker
 	admission     admission
 }
@@ -98,7 +98,7 @@ func New(s *otlp.Settings, o Options) *Exporter {
 	x := &Exporter{
 		settings: s, opts: o, closing: make(chan struct{}),
 		sender:    otlp.NewSender(&own, otlp.Options{Version: o.Version, Log: o.Log, RetryForever: o.RetryForever, Transport: o.Transport}),
-		register:  spans.Registry{Shared: o.Shared},
+		registry:  spans.Registry{Shared: o.Shared},
 		admission: admission{limit: s.Limit, log: o.Log},
 		maker: spans.Maker{
 			Version: o.Version, Service: s.Service, Attributes: s.Attributes,
@@ -220,7 +220,7 @@ func (x *Exporter) export(list []bufferedMessage) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
-		ids, ok := x.register.AssignIDsAt(h.message, &h.place, h.arrivedAt)
+		ids, ok := x.registry.AssignIDsAt(h.message, &h.place, h.arrivedAt)
 		if !ok {
 			x.skipMessage(h.message, h.done, "it came twice")
 			continue

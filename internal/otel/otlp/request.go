@@ -28,7 +28,7 @@ const (
 // a new target. Only the sender's goroutine uses it.
 type target struct {
 	settings   *Settings
-	userAgent  string // midge's version, for the User-Agent header
+	version    string // midge's version, for the User-Agent header
 	transport  http.RoundTripper
 	secrets    secrets
 	gzipWriter *gzip.Writer // reused, because a gzip.Writer is far larger than a request
@@ -92,7 +92,7 @@ func (t *target) setHeaders(req *http.Request) {
 		req.Header.Set(name, value)
 	}
 	req.Header.Set("Content-Type", "application/x-protobuf")
-	req.Header.Set("User-Agent", "midge-otlp-go/"+t.userAgent)
+	req.Header.Set("User-Agent", "midge-otlp-go/"+t.version)
 	if t.settings.Compression == conf.OTLPGzip {
 		req.Header.Set("Content-Encoding", "gzip")
 	}

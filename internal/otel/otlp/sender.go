@@ -65,7 +65,7 @@ func NewSender(s *Settings, o Options) *Sender {
 
 // Configure replaces the settings. Spans that are already queued are sent to the new address. [O-13]
 func (s *Sender) Configure(next *Settings) {
-	t := &target{settings: next, userAgent: s.opts.Version, transport: s.opts.Transport, secrets: newSecrets(next)}
+	t := &target{settings: next, version: s.opts.Version, transport: s.opts.Transport, secrets: newSecrets(next)}
 	if t.transport == nil {
 		t.transport = newTransport(next.TLS)
 	}

@@ -20,11 +20,11 @@ type Settlement string
 // The ways in which a delivery can end. Unsettled is for deliveries that need no acknowledgement, and for events that
 // are not deliveries.
 const (
-	Unsettled Settlement = ""
-	Acked     Settlement = "ack"
-	Naked     Settlement = "nak"
-	Termed    Settlement = "term"
-	TimedOut  Settlement = "timeout"
+	Unsettled  Settlement = ""
+	Acked      Settlement = "ack"
+	Nacked     Settlement = "nak"
+	Terminated Settlement = "term"
+	TimedOut   Settlement = "timeout"
 )
 
 // LifecycleSpan builds the span for an event in the life of a stored message. The span of a delivery lasts from when the

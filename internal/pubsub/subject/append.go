@@ -25,11 +25,11 @@ func (t *Transform) Append(dst, subject []byte) []byte {
 		}
 		dst = t.steps[i].append(dst, subject)
 	}
-	if t.tail >= 0 {
+	if t.fullWildcardIndex >= 0 {
 		if len(t.steps) > 0 {
 			dst = append(dst, Separator)
 		}
-		dst = append(dst, subject[tokenStart(subject, t.tail):]...)
+		dst = append(dst, subject[tokenStart(subject, t.fullWildcardIndex):]...)
 	}
 	return dst
 }
@@ -47,7 +47,7 @@ func (s *step) append(dst, subject []byte) []byte {
 		}
 		return strconv.AppendInt(dst, int64(rand.IntN(s.number)), 10)
 	}
-	start := tokenStart(subject, s.token)
+	start := tokenStart(subject, s.tokenIndex)
 	token := subject[start:tokenEnd(subject, start)]
 	n, size := s.number, len(token)
 	switch s.function {

@@ -26,8 +26,8 @@ const (
 // step is the compiled form of one token of a transform's destination.
 type step struct {
 	function mappingFunction
-	// token is the zero-based position of the input token to which the function is applied.
-	token int
+	// tokenIndex is the zero-based position of the input token to which the function is applied.
+	tokenIndex int
 	// number is the function's numeric argument: a number of buckets, a length in bytes or a byte offset.
 	number int
 	// text is the token to output for a literal step, or the delimiter for the split function.
@@ -69,7 +69,7 @@ func (t *Transform) compile(forImport bool) error {
 	// such a function become literal tokens.
 	tokens := slices.Collect(Tokens(t.destination))
 	full := tokens[len(tokens)-1] == ">"
-	if full != (t.tail >= 0) {
+	if full != (t.fullWildcardIndex >= 0) {
 		// Only one of source and destination ends with ">", which is an error. Like nats-server, report an invalid
 		// destination token first if there is one.
 		for _, token := range tokens {
@@ -104,7 +104,7 @@ func (t *Transform) parseToken(token string, forImport bool) (step, error) {
 			return s, nil // `$x` is an ordinary token
 		}
 		s = step{function: wildcard}
-		s.token, err = t.wildcardPosition(index, token)
+		s.tokenIndex, err = t.wildcardPosition(index, token)
 		return s, err
 	}
 	call, opened := strings.CutPrefix(token, "{{")
@@ -181,9 +181,9 @@ func (t *Transform) parseArguments(token string, f mappingFunction, args []strin
 			s.keys = append(s.keys, key)
 		}
 	case wildcard, split:
-		s.token, err = t.wildcardPosition(numbers[0], token)
+		s.tokenIndex, err = t.wildcardPosition(numbers[0], token)
 	default:
-		s.token, err = t.wildcardPosition(numbers[0], token)
+		s.tokenIndex, err = t.wildcardPosition(numbers[0], token)
 		s.number = numbers[1]
 	}
 	return s, err

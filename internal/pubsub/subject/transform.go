@@ -16,9 +16,9 @@ type Transform struct {
 	// steps has one element for each token of destination, except a final `>`. A step produces one output token, but
 	// the split and slice functions may produce several.
 	steps []step
-	// tail is the position of the final `>` token of source, or -1 if there is none. The tokens that it matches are
+	// fullWildcardIndex is the position of the final `>` token of source, or -1 if there is none. The tokens that it matches are
 	// appended after the output of the last step.
-	tail int
+	fullWildcardIndex int
 }
 
 // NewTransform compiles the mapping from src to dest. An empty src means `>`, and dest need not use all the wildcards
@@ -52,7 +52,7 @@ func NewImportTransform(src, dest string) (*Transform, error) {
 	used := make(map[int]bool, len(t.wildcards))
 	for i := range t.steps {
 		if t.steps[i].function == wildcard {
-			used[t.steps[i].token] = true
+			used[t.steps[i].tokenIndex] = true
 		}
 	}
 	if len(used) < len(t.wildcards) {
@@ -87,14 +87,14 @@ func newTransform(src, dest string) (*Transform, error) {
 	if !Valid(src) {
 		return nil, ErrInvalidSubject
 	}
-	t := &Transform{source: src, destination: dest, tail: -1}
+	t := &Transform{source: src, destination: dest, fullWildcardIndex: -1}
 	position := 0
 	for token := range Tokens(src) {
 		switch token {
 		case "*":
 			t.wildcards = append(t.wildcards, position)
 		case ">":
-			t.tail = position
+			t.fullWildcardIndex = position
 		}
 		position++
 	}
@@ -122,7 +122,7 @@ func (t *Transform) Apply(subject string) (string, bool) {
 // Otherwise Inverse returns ErrNotInvertible. If the destination uses a wildcard more than once, the inverse reads
 // the first occurrence.
 func (t *Transform) Inverse() (*Transform, error) {
-	inverse := &Transform{tail: -1}
+	inverse := &Transform{fullWildcardIndex: -1}
 	var source, destination []string
 	// The map "used" translates the position of a wildcard in t.source to the number of the corresponding wildcard in
 	// the inverse, counting from 1.
@@ -135,8 +135,8 @@ func (t *Transform) Inverse() (*Transform, error) {
 		case wildcard:
 			source = append(source, "*")
 			inverse.wildcards = append(inverse.wildcards, position)
-			if used[s.token] == 0 {
-				used[s.token] = len(inverse.wildcards)
+			if used[s.tokenIndex] == 0 {
+				used[s.tokenIndex] = len(inverse.wildcards)
 			}
 		default:
 			return nil, ErrNotInvertible
@@ -151,9 +151,9 @@ func (t *Transform) Inverse() (*Transform, error) {
 		case "*":
 			n := used[position]
 			destination = append(destination, wildcardReference(n))
-			inverse.steps = append(inverse.steps, step{function: wildcard, token: inverse.wildcards[n-1]})
+			inverse.steps = append(inverse.steps, step{function: wildcard, tokenIndex: inverse.wildcards[n-1]})
 		case ">":
-			inverse.tail = len(source)
+			inverse.fullWildcardIndex = len(source)
 			source, destination = append(source, token), append(destination, token)
 		default:
 			destination = append(destination, token)

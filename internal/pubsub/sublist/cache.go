@@ -11,10 +11,10 @@ const (
 	// ways is the associativity of the cache: the number of slots that can hold a given subject. With an associativity
 	// of two, 10% of the active subjects did not stay cached, even in a table with four slots per subject.
 	ways = 4
-	// cacheFreeGrowthSlots is the number of slots up to which a Cache grows without evidence that growing improves the hit
+	// unconditionalGrowthSlots is the number of slots up to which a Cache grows without evidence that growing improves the hit
 	// rate. maxCacheSlots is the maximum number of slots.
-	cacheFreeGrowthSlots = 512
-	maxCacheSlots        = 8192
+	unconditionalGrowthSlots = 512
+	maxCacheSlots            = 8192
 	// maxCachedSubscriptions is an approximate limit on the total number of subscriptions in all results of a Cache. That is 8
 	// MiB of pointers if no two results share a slice.
 	maxCachedSubscriptions = 1 << 20
@@ -41,9 +41,9 @@ const (
 // the Cache admits only a few of them. That is cheaper, and it lets recurring subjects stay long enough to be hit,
 // even if they recur in a long cycle.
 type Cache[T comparable] struct {
-	list  *Sublist[T]
-	last  *slot[T]  // the most recently used element of slots
-	slots []slot[T] // the table; each set is a run of consecutive slots (see the constant ways)
+	sublist *Sublist[T]
+	last    *slot[T]  // the most recently used element of slots
+	slots   []slot[T] // the table; each set is a run of consecutive slots (see the constant ways)
 
 	// Statistics since the last call to resize, which uses them to decide whether to grow the table.
 	// A late hit is one in the older half of its set, which a table of half the size would have missed.
@@ -74,7 +74,7 @@ type matchCounts struct {
 // retain subj. A cache hit allocates nothing and takes no lock.
 func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 	m := c.last
-	if m == nil || c.list != s || string(m.subject) != string(subj) || m.version != s.version(m.hash) {
+	if m == nil || c.sublist != s || string(m.subject) != string(subj) || m.version != s.version(m.hash) {
 		return c.lookup(s, subj)
 	}
 	c.countMatch(1)
@@ -84,9 +84,9 @@ func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 // lookup is the slow path of Match. It searches the table when the most recently used slot has no current result for
 // subj.
 func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
-	if c.list != s {
+	if c.sublist != s {
 		c.Reset()
-		c.list, c.slots, c.flushStatsAt = s, make([]slot[T], ways), 1
+		c.sublist, c.slots, c.flushStatsAt = s, make([]slot[T], ways), 1
 	}
 	if len(subj) > maxCachedSubjectBytes {
 		return c.match(subj)
@@ -126,7 +126,7 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 // it usually does not store the result if that would evict an entry that is still valid.
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
-	if last := &set[ways-1]; last.result != nil && last.version == c.list.version(last.hash) {
+	if last := &set[ways-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
 		if c.sparseAdmission && rand.Uint32()%sparseAdmissionRate != 0 {
 			return r
 		}
@@ -148,7 +148,7 @@ func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) 
 // of a typical result.
 func (c *Cache[T]) resize(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
-	pays := !few && (len(c.slots) < cacheFreeGrowthSlots || c.lateHits*64 >= c.lookups)
+	pays := !few && (len(c.slots) < unconditionalGrowthSlots || c.lateHits*64 >= c.lookups)
 	if pays && len(c.slots) < maxCacheSlots && len(c.slots)*r.subscriptionCount() <= maxCachedSubscriptions {
 		c.grow()
 		c.sparseAdmission = false
@@ -185,7 +185,7 @@ func (c *Cache[T]) slotsFor(hash uint64) []slot[T] {
 
 // match queries the index and counts the match.
 func (c *Cache[T]) match(subj []byte) *Result[T] {
-	r := c.list.match(subj)
+	r := c.sublist.match(subj)
 	fanout := r.fanout()
 	c.pendingStats.fanout += fanout
 	c.pendingStats.maxFanout = max(c.pendingStats.maxFanout, fanout)
@@ -213,7 +213,7 @@ func (c *Cache[T]) CountRepeatedMatches(n uint64) {
 
 func (c *Cache[T]) flushStats() {
 	u := &c.pendingStats
-	c.list.counters.addMatches(u.matches, u.hits, u.fanout, u.maxFanout)
+	c.sublist.counters.addMatches(u.matches, u.hits, u.fanout, u.maxFanout)
 	*u = matchCounts{}
 	c.flushStatsAt = min(2*c.flushStatsAt, matchesPerStatsFlush)
 }
@@ -221,7 +221,7 @@ func (c *Cache[T]) flushStats() {
 // Reset clears the cache and adds any unreported statistics to the Sublist's counters. Reset a Cache that becomes
 // idle, so that it does not keep removed subscriptions in memory.
 func (c *Cache[T]) Reset() {
-	if c.list != nil && c.pendingStats.matches > 0 {
+	if c.sublist != nil && c.pendingStats.matches > 0 {
 		c.flushStats()
 	}
 	*c = Cache[T]{}

@@ -71,7 +71,7 @@ func TestCacheGrowsWhenItPays(t *testing.T) {
 		{3, 10, ways, 64, 0.9},
 		{300, 100, 256, 4096, 0.9},
 		{3000, 100, 2048, maxCacheSlots, 0.8},
-		{100_000, 3, cacheFreeGrowthSlots, cacheFreeGrowthSlots, 0},
+		{100_000, 3, unconditionalGrowthSlots, unconditionalGrowthSlots, 0},
 	} {
 		for _, random := range []bool{false, true} {
 			s := New[*int]()

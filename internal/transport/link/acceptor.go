@@ -40,8 +40,8 @@ func (a *Acceptor) Open() error {
 	return nil
 }
 
-// acceptPause is the wait after a failed accept.
-const acceptPause = 100 * time.Millisecond
+// acceptRetryDelay is the wait after a failed accept.
+const acceptRetryDelay = 100 * time.Millisecond
 
 // Serve accepts connections in the background, and calls serve for each of them on a new goroutine. The kind argument
 // names the type of link in goroutine names and log lines.
@@ -54,7 +54,7 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 				a.broker.Go(kind, func() { serve(nc) })
 				continue
 			}
-			if !a.Pause(acceptPause) {
+			if !a.Pause(acceptRetryDelay) {
 				return
 			}
 			a.broker.Log().Errorf("Accept %s: %v", kind, err)

@@ -82,7 +82,7 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 				}
 				return len(p), nil
 			}
-			l.frames.begin(p[done:])
+			l.frames.build(p[done:])
 		}
 		n, err := l.Conn.Write(l.frames.unwritten)
 		done += l.frames.countWritten(n)
@@ -104,7 +104,7 @@ func (l *Conn) TryWrite(p []byte) (done int, err error) {
 			if l.Level() != Uncompressed {
 				return done, nil
 			}
-			l.frames.begin(p[done:])
+			l.frames.build(p[done:])
 		}
 		n, err := l.tryWriter.TryWrite(l.frames.unwritten)
 		done += l.frames.countWritten(n)

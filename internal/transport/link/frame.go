@@ -33,8 +33,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// begin builds a new frame from the first maxBodyBytes bytes of p, or all of p if it is shorter.
-func (f *frameBuilder) begin(p []byte) {
+// build builds a new frame from the first maxBodyBytes bytes of p, or all of p if it is shorter.
+func (f *frameBuilder) build(p []byte) {
 	p = p[:min(len(p), maxBodyBytes)]
 	sum := crc32.Checksum(p, castagnoli)
 	b := append(f.frame[:0], streamIdentifier...)

@@ -22,7 +22,7 @@ func CredentialsOf(u *url.URL) Credentials {
 // CONNECT.
 type Login struct {
 	mu              sync.Mutex
-	sent            bool // a CONNECT has been sent
+	hasSent         bool // a CONNECT has been sent
 	sentCredentials Credentials
 }
 
@@ -37,8 +37,8 @@ func (l *Login) SendConnect(c *core.Conn, newConnect func() *protocol.LinkConnec
 	if !trust.KeepIfTrusted(c) {
 		return false
 	}
-	if next := (Credentials{h.User, h.Pass}); !l.sent || l.sentCredentials != next {
-		l.sent, l.sentCredentials = true, next
+	if next := (Credentials{h.User, h.Pass}); !l.hasSent || l.sentCredentials != next {
+		l.hasSent, l.sentCredentials = true, next
 		c.Send(h.Marshal())
 	}
 	return true

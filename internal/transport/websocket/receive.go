@@ -33,12 +33,12 @@ type receiver struct {
 	handleControl func(op ws.OpCode, payload []byte) error
 
 	// The current frame.
-	header       [ws.MaxHeaderSize]byte
-	unreadBytes  int64 // payload bytes not yet read
-	mask         [4]byte
-	masked       bool
-	pos          int // payload bytes already read; the offset for unmasking
-	isFinalFrame bool
+	header        [ws.MaxHeaderSize]byte
+	unreadBytes   int64 // payload bytes not yet read
+	mask          [4]byte
+	masked        bool
+	payloadOffset int // payload bytes already read; the offset for unmasking
+	isFinalFrame  bool
 
 	// The current message.
 	inMessage   bool
@@ -127,7 +127,7 @@ func (r *receiver) nextFrame() error {
 			return err
 		}
 		if !h.OpCode.IsControl() {
-			r.unreadBytes, r.mask, r.masked, r.pos, r.isFinalFrame = h.Length, h.Mask, h.Masked, 0, h.Fin
+			r.unreadBytes, r.mask, r.masked, r.payloadOffset, r.isFinalFrame = h.Length, h.Mask, h.Masked, 0, h.Fin
 			return nil
 		}
 		body := r.header[:0]
@@ -231,8 +231,8 @@ func (r *receiver) advanceToPayload() error {
 // unmask unmasks the payload bytes b in place, if the frame is masked, and advances the position in the frame.
 func (r *receiver) unmask(b []byte) {
 	if r.masked {
-		ws.Cipher(b, r.mask, r.pos)
+		ws.Cipher(b, r.mask, r.payloadOffset)
 	}
-	r.pos += len(b)
+	r.payloadOffset += len(b)
 	r.unreadBytes -= int64(len(b))
 }

@@ -37,7 +37,7 @@ func (r *router) routes(links []Link) [][]Point {
 			all = append(all, r.routeWithinLevel(l, trunks[trunk{l.From, l.Kind}]))
 			continue
 		}
-		all = append(all, r.route(l, r.port(l.To, arrived[l.To], arriving[l.To]), trunks[trunk{l.From, l.Kind}]))
+		all = append(all, r.route(l, r.entryPosition(l.To, arrived[l.To], arriving[l.To]), trunks[trunk{l.From, l.Kind}]))
 		arrived[l.To]++
 	}
 	return all
@@ -106,9 +106,9 @@ func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	return all
 }
 
-// port returns the position, across the direction of the links, at which the nth incoming link enters a box. The last
+// entryPosition returns the position, across the direction of the links, at which the nth incoming link enters a box. The last
 // parameter is the box's total number of incoming links.
-func (r *router) port(box, nth, total int) int {
+func (r *router) entryPosition(box, nth, total int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.TopToBottom {
 		return b.X + (nth+1)*b.Width/(total+1)

@@ -15,10 +15,10 @@ const maxListeners = 32
 // Intervals for polling the servers. The interval is short at first, so that the first view appears quickly. The second
 // view, which adds message rates, follows soon after. Large systems are polled less often.
 const (
-	firstInterval   = 200 * time.Millisecond
-	defaultInterval = 2 * time.Second
-	maxInterval     = 10 * time.Second
-	serversPerStep  = 50 // the interval grows by defaultInterval per this many servers
+	firstInterval          = 200 * time.Millisecond
+	defaultInterval        = 2 * time.Second
+	maxInterval            = 10 * time.Second
+	serversPerIntervalStep = 50 // the interval grows by defaultInterval per this many servers
 )
 
 var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)
@@ -124,7 +124,7 @@ func (l *pollLoop) run() {
 		in := l.inbox
 		l.inbox = inbox{}
 		l.mu.Unlock()
-		pace.addSizes(&in)
+		pace.addResponseSizes(&in)
 		v := known.update(&in, time.Now())
 		v.Traces = l.traces.view()
 		if err != nil {
@@ -133,7 +133,7 @@ func (l *pollLoop) run() {
 		l.publish(v)
 		wait = min(2*wait, defaultInterval)
 		if wait == defaultInterval {
-			wait = min(maxInterval, defaultInterval*time.Duration(1+len(known.servers)/serversPerStep))
+			wait = min(maxInterval, defaultInterval*time.Duration(1+len(known.servers)/serversPerIntervalStep))
 		}
 		timer.Reset(wait)
 	}

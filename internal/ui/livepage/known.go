@@ -89,8 +89,8 @@ func (k *systemState) addResponse(a response) {
 // updateRates stores the server's new statistics, and computes message rates from the difference to the previous
 // statistics.
 func (s *server) updateRates(f *serverStats, at time.Time) {
-	in, out := f.messages()
-	wasIn, wasOut := s.messages()
+	in, out := f.messageCounts()
+	wasIn, wasOut := s.messageCounts()
 	if seconds := at.Sub(s.lastHeard).Seconds(); s.hasStats && seconds > 0 && in >= wasIn && out >= wasOut {
 		s.inRate, s.outRate = float64(in-wasIn)/seconds, float64(out-wasOut)/seconds
 	}

@@ -48,7 +48,7 @@ func (v *View) linksOf(shown []*server) []LinkView {
 			}
 		}
 		for _, f := range s.leafz.Leafs {
-			if to, ok := l.leafnode(f.Name); ok {
+			if to, ok := l.leafnodeIndex(f.Name); ok {
 				l.addLink(i, to, kindLeafnode, f.RTT, 0)
 			}
 		}
@@ -63,8 +63,8 @@ func (v *View) linksOf(shown []*server) []LinkView {
 	return list
 }
 
-// leafnode returns the index of the server at the other end of a leafnode connection.
-func (l *linkBuilder) leafnode(name string) (int, bool) {
+// leafnodeIndex returns the index of the server at the other end of a leafnode connection.
+func (l *linkBuilder) leafnodeIndex(name string) (int, bool) {
 	if at, ok := l.byName[name]; ok {
 		return at, true
 	}

@@ -6,8 +6,8 @@ import "time"
 // the main cost of the live page, so endpoints with large responses are polled less often.
 const maxResponseRate = 128 << 10
 
-// expensiveInterval is the polling interval for the endpoints that are expensive for the servers to compute.
-const expensiveInterval = 3 * defaultInterval
+// expensiveEndpointInterval is the polling interval for the endpoints that are expensive for the servers to compute.
+const expensiveEndpointInterval = 3 * defaultInterval
 
 // pageRequest holds the request options and the polling state for one monitoring endpoint.
 type pageRequest struct {
@@ -25,9 +25,9 @@ func newPollSchedule() pollSchedule {
 	type options = map[string]any
 	return pollSchedule{
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
-		"CONNZ": {options: options{"sort": "pending", "limit": slowClientsPerServer}, minInterval: expensiveInterval},
+		"CONNZ": {options: options{"sort": "pending", "limit": slowClientsPerServer}, minInterval: expensiveEndpointInterval},
 		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
-		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, minInterval: expensiveInterval},
+		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, minInterval: expensiveEndpointInterval},
 	}
 }
 
@@ -48,8 +48,8 @@ func (p pollSchedule) takeDueRequests(now time.Time) map[string]any {
 	return pages
 }
 
-// addSizes adds the sizes of the responses in the inbox to the byte counts of their endpoints.
-func (p pollSchedule) addSizes(in *inbox) {
+// addResponseSizes adds the sizes of the responses in the inbox to the byte counts of their endpoints.
+func (p pollSchedule) addResponseSizes(in *inbox) {
 	for page, bytes := range in.sizes {
 		if q := p[page]; q != nil {
 			q.responseBytes += bytes

@@ -17,7 +17,7 @@ func TestLargePagesAreRequestedLessOften(t *testing.T) {
 			asked[page]++
 			in.add(page, make([]byte, sizes[page]))
 		}
-		p.addSizes(&in)
+		p.addResponseSizes(&in)
 		now = now.Add(defaultInterval)
 	}
 	for page, want := range map[string]int{

@@ -11,7 +11,7 @@ import (
 // dropped, and the page shows a note about them.
 const (
 	maxResponseBytes = 8 << 20
-	maxWaitingBytes  = 64 << 20
+	maxQueuedBytes   = 64 << 20
 )
 
 // inbox collects the responses from which the next view is built.
@@ -34,7 +34,7 @@ func (b *inbox) add(page string, text []byte) {
 		b.sizes = make(map[string]int)
 	}
 	b.sizes[page] += len(text)
-	if len(text) > maxResponseBytes || b.bytes+len(text) > maxWaitingBytes {
+	if len(text) > maxResponseBytes || b.bytes+len(text) > maxQueuedBytes {
 		b.numDropped++
 		return
 	}
@@ -64,9 +64,9 @@ type serverStats struct {
 	FromClients *traffic `json:"received_from_clients"`
 }
 
-// messages returns how many messages the server has received from clients and sent to clients. For older servers the
+// messageCounts returns how many messages the server has received from clients and sent to clients. For older servers the
 // numbers also include traffic between servers.
-func (f *serverStats) messages() (in, out int64) {
+func (f *serverStats) messageCounts() (in, out int64) {
 	if f.FromClients != nil && f.ToClients != nil {
 		return f.FromClients.Msgs, f.ToClients.Msgs
 	}

@@ -20,7 +20,7 @@ import (
 const (
 	maxTracedMessages = 200
 	maxTraceBytes     = 64 << 10 // applies both before and after decompression
-	maxWaitingTraces  = 1000
+	maxQueuedTraces   = 1000
 
 	// maxTraceMemory is the memory limit in bytes. It applies separately to the traces waiting to be decoded, to the
 	// decoded traces not yet matched to a message, and to the traced messages.
@@ -114,7 +114,7 @@ func traceparentOf(m *trace.Message) string {
 func (t *traceStore) receive(account string, body []byte, encoding string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.undecoded) < maxWaitingTraces && t.undecodedBytes+size <= maxTraceMemory {
+	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.undecoded) < maxQueuedTraces && t.undecodedBytes+size <= maxTraceMemory {
 		t.undecoded = append(t.undecoded, rawTrace{account, encoding, body})
 		t.undecodedBytes += size
 	}

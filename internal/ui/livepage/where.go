@@ -31,7 +31,7 @@ const (
 	maxFormBytes        = 64 << 10
 	formTimeout         = 5 * time.Second // time limit for reading the form
 	traceTimeout        = 10 * time.Second
-	refusalDelay        = time.Second // delay of the response after a failed login
+	failedLoginDelay    = time.Second // delay of the response after a failed login
 )
 
 // traceFormHandler is the HTTP handler for the form that traces a message as a given user.
@@ -58,11 +58,11 @@ func (f *traceFormHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() { release() }()
 	err := f.writeTrace(&page, w, r)
 	if errors.Is(err, ErrCredentials) {
-		// After a failed login, hold the slot for refusalDelay. A timer releases the slot, rather than the end of the
+		// After a failed login, hold the slot for failedLoginDelay. A timer releases the slot, rather than the end of the
 		// request, so that a client cannot guess passwords faster by disconnecting early.
 		release = func() {}
 		over := make(chan struct{})
-		time.AfterFunc(refusalDelay, func() { <-f.slots; close(over) })
+		time.AfterFunc(failedLoginDelay, func() { <-f.slots; close(over) })
 		select {
 		case <-over:
 		case <-r.Context().Done():

@@ -41,11 +41,11 @@ func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 			t.Fatalf("%d guesses were checked in %v, want %d at once", guesses, waited, maxConcurrentTraces)
 		}
 
-		<-time.After(refusalDelay)
+		<-time.After(failedLoginDelay)
 		synctest.Wait()
 		hangUp, start = func() {}, time.Now()
-		if body := ask(t.Context()); !strings.Contains(body, ErrCredentials.Error()) || time.Since(start) != refusalDelay {
-			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), body, refusalDelay)
+		if body := ask(t.Context()); !strings.Contains(body, ErrCredentials.Error()) || time.Since(start) != failedLoginDelay {
+			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), body, failedLoginDelay)
 		}
 	})
 }

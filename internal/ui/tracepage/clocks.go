@@ -16,9 +16,9 @@ type arrival struct {
 	sentAt time.Duration // when the previous server sent the message
 	at     time.Duration // when this server received the message
 
-	// isKnown is false if the server reported no arrival time or an impossible one. The message is then assumed to have
+	// timeKnown is false if the server reported no arrival time or an impossible one. The message is then assumed to have
 	// arrived at the moment it was sent.
-	isKnown bool
+	timeKnown bool
 }
 
 // clocks maps the timestamps of all servers onto one timeline. Differences between timestamps of the same server are
@@ -42,7 +42,7 @@ func readClocks(root *link.Node, returned map[string]time.Duration) *clocks {
 func (c *clocks) recordArrival(n *link.Node) {
 	var a arrival
 	if n.Parent == nil {
-		a.isKnown = !c.start.IsZero()
+		a.timeKnown = !c.start.IsZero()
 		c.arrivals[n] = a
 		return
 	}
@@ -52,7 +52,7 @@ func (c *clocks) recordArrival(n *link.Node) {
 		says := in.Sub(c.start)
 		back, came := c.returnTimes[n.Hop]
 		if says >= a.sentAt && says < maxDuration && (!came || says <= back) {
-			a.at, a.isKnown = says, true
+			a.at, a.timeKnown = says, true
 		} else {
 			c.skewedServers = append(c.skewedServers, n)
 		}

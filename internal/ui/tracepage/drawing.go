@@ -103,7 +103,7 @@ func (w *waterfall) draw(r *Report, space diagram.Space) *drawing {
 		a.addStep(s)
 	}
 	for i := range a.cards {
-		a.boxes[i].Height = a.layOut(&a.cards[i])
+		a.boxes[i].Height = a.layOutCard(&a.cards[i])
 	}
 	return a.placeAll(diagram.Place(a.boxes, a.links, space))
 }
@@ -123,7 +123,7 @@ func (a *drawingBuilder) drawVisit(i int) {
 	box, ok := a.findCard(id, name)
 	if !ok {
 		box = a.addCard(card{Class: "silent", Name: name, Target: fmt.Sprintf("s%d", i), id: id}, v.cluster)
-		if v.isKnown {
+		if v.timeKnown {
 			a.cards[box].Time = a.timeText(v, v.at)
 		}
 		a.byID[id], a.byName[name] = box, box
@@ -170,8 +170,8 @@ func (a *drawingBuilder) addStep(s step) {
 	}
 }
 
-// layOut truncates the texts of a card to fit its width, positions its lines, and returns the card's height.
-func (a *drawingBuilder) layOut(c *card) int {
+// layOutCard truncates the texts of a card to fit its width, positions its lines, and returns the card's height.
+func (a *drawingBuilder) layOutCard(c *card) int {
 	width := float64(a.space.BoxWidth - 2*cardPadding)
 	if c.Time != "" {
 		width -= float64(len([]rune(c.Time)))*fontSize*normalLetterWidth + cardPadding

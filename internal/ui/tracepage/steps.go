@@ -170,7 +170,7 @@ func (w *waterfall) addArrival(i int) {
 // timeText formats the time of an event during visit v. If the server's clock is wrong, the time is shown relative to
 // the arrival at that server. For the arrival itself, only an upper bound is then shown.
 func (w *waterfall) timeText(v *visit, at time.Duration) string {
-	if v.isKnown {
+	if v.timeKnown {
 		return formatDuration(at)
 	}
 	if v.node == nil || v.node.Missing || v.node.Message.Ingress().Time.IsZero() {
@@ -208,7 +208,7 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 		s.Icon, s.Label, s.Phrase = "stream", e.Stream, w.storedPhrase(e)
 		s.noInterest, s.undecided = e.NoInterest, e.StoredSubject == ""
 	default:
-		w.addReceiver(&s, e)
+		w.describeDelivery(&s, e)
 	}
 	return s
 }
@@ -228,8 +228,8 @@ func (w *waterfall) storedPhrase(e *trace.Event) []word {
 	return makePhrase("stored in stream", e.Stream, "as", e.StoredSubject)
 }
 
-// addReceiver fills in s with the description of a delivery to a client.
-func (w *waterfall) addReceiver(s *step, e *trace.Event) {
+// describeDelivery fills in s with the description of a delivery to a client.
+func (w *waterfall) describeDelivery(s *step, e *trace.Event) {
 	name := e.Name
 	if name == "" {
 		name = fmt.Sprintf("%v %d", e.Kind, e.CID)

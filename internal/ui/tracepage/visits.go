@@ -76,5 +76,5 @@ func (v *visit) sentNoTrace() bool { return v.fault == nil && (v.node == nil || 
 // transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
 // computing that time.
 func (v *visit) transitTime() (time.Duration, bool) {
-	return v.at - v.sentAt, v.via != nil && v.isKnown
+	return v.at - v.sentAt, v.via != nil && v.timeKnown
 }

@@ -29,9 +29,9 @@ const (
 	// decompressorBytes is the memory that the S2 reader needs for one block in both compressed and decompressed form.
 	decompressorBytes = 8 << 20
 
-	// consumerBytes is the fixed overhead of a consumer, in addition to its configuration and state. The same estimate
+	// consumerOverheadBytes is the fixed overhead of a consumer, in addition to its configuration and state. The same estimate
 	// serves for its memory and for its file headers in a tar archive.
-	consumerBytes = 4 << 10
+	consumerOverheadBytes = 4 << 10
 
 	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
 	pendingTextBytes = 96
@@ -94,9 +94,9 @@ func (b *budget) accountForConsumer(config []byte, state *store.ConsumerState) e
 	if state != nil {
 		entries = int64(state.NumPending() + len(state.Redelivered))
 	}
-	b.decompressedBytes -= consumerBytes + int64(len(config)) + entries*pendingTextBytes
+	b.decompressedBytes -= consumerOverheadBytes + int64(len(config)) + entries*pendingTextBytes
 	b.entryMemory = memoryUsage{}
-	b.retainedMemory.total += int64(consumerBytes+configMemory(config)) + entries*natsstore.PendingBytes
+	b.retainedMemory.total += int64(consumerOverheadBytes+configMemory(config)) + entries*natsstore.PendingBytes
 	// Two entries per message are exempt from the limit, because each message may be both pending and redelivered.
 	b.retainedMemory.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
 	return b.addUsage(0, 0)

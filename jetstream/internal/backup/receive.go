@@ -143,7 +143,7 @@ func (rc *Receiver) nextChunk() (chunk, error) {
 // chunks. The Position argument is that of the restored stream, or zero if no stream was restored.
 func (rc *Receiver) Respond(at core.Position, body []byte) {
 	for reply := rc.lastReply; len(reply) > 0; reply = rc.nextReply() {
-		rc.Publisher.PublishAck(core.IntentOutput, at, rc.account, reply, nil, body)
+		rc.Publisher.PublishAck(core.IntentUserSubject, at, rc.account, reply, nil, body)
 	}
 }
 

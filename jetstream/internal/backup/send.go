@@ -13,21 +13,21 @@ import (
 
 // Chunk sizes, window sizes and timeouts for sending an archive.
 const (
-	defaultChunkBytes  = 128 << 10
-	minChunkBytes      = 1 << 10
-	maxChunkBytes      = 1 << 20
-	defaultWindowBytes = 8 << 20
-	maxWindowBytes     = 32 << 20
-	interestTimeout    = 2 * time.Second        // wait for the client to subscribe to the deliver subject
-	inboxTimeout       = 250 * time.Millisecond // wait before a wildcard subscription is accepted instead
-	chunkAckTimeout    = 5 * time.Second
+	defaultChunkBytes     = 128 << 10
+	minChunkBytes         = 1 << 10
+	maxChunkBytes         = 1 << 20
+	defaultWindowBytes    = 8 << 20
+	maxWindowBytes        = 32 << 20
+	interestTimeout       = 2 * time.Second        // wait for the client to subscribe to the deliver subject
+	wildcardInterestDelay = 250 * time.Millisecond // wait before a wildcard subscription is accepted instead
+	chunkAckTimeout       = 5 * time.Second
 )
 
 var (
-	errNoInterest  = errors.New("408 No Interest")
-	errNoFlow      = errors.New("408 No Flow Response")
-	errInterrupted = errors.New("409 Leadership Change")
-	errStreamGone  = errors.New("stream is gone")
+	errNoInterest      = errors.New("408 No Interest")
+	errChunkAckTimeout = errors.New("408 No Flow Response")
+	errInterrupted     = errors.New("409 Leadership Change")
+	errStreamGone      = errors.New("stream is gone")
 )
 
 // Sender sends an archive to a client in chunks. It is the io.Writer to pass to the function Write.
@@ -99,7 +99,7 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error,
 // status returns the header block of the final message.
 func (sn *Sender) status(err error) []byte {
 	switch {
-	case errors.Is(err, errNoInterest) || errors.Is(err, errNoFlow) || errors.Is(err, errInterrupted):
+	case errors.Is(err, errNoInterest) || errors.Is(err, errChunkAckTimeout) || errors.Is(err, errInterrupted):
 		return fmt.Appendf(nil, "NATS/1.0 %v\r\n\r\n", err)
 	case err != nil:
 		return fmt.Appendf(nil, "NATS/1.0 500 %v\r\n\r\n", err)
@@ -111,9 +111,9 @@ func (sn *Sender) status(err error) []byte {
 
 // waitForInterest waits until the client has subscribed to the deliver subject. The client subscribes only after it
 // has received the API response, but its wildcard subscription for all inboxes may match the subject before then. So
-// a wildcard match is accepted only after inboxTimeout.
+// a wildcard match is accepted only after wildcardInterestDelay.
 func (sn *Sender) waitForInterest() error {
-	inbox := time.NewTimer(inboxTimeout)
+	inbox := time.NewTimer(wildcardInterestDelay)
 	defer inbox.Stop()
 	deadline := time.NewTimer(interestTimeout)
 	defer deadline.Stop()
@@ -168,7 +168,7 @@ func (sn *Sender) sendChunk() error {
 		case <-sn.acks:
 			sn.unackedChunks--
 		case <-timeout.C:
-			return errNoFlow
+			return errChunkAckTimeout
 		case <-sn.quit:
 			return errStreamGone
 		}

@@ -19,7 +19,7 @@ type Forwarding struct {
 	Step Step `json:"step"`
 	// ID is the same in all steps of one leadership transfer.
 	ID uint64 `json:"id"`
-	// Leader and Term identify the outgoing leader. They are set only in the first step, StepExpect.
+	// Leader and Term identify the outgoing leader. They are set only in the first step, StepAnnounceTransfer.
 	Leader    string    `json:"leader,omitempty"`
 	Term      uint64    `json:"term,omitempty"`
 	Publishes []Publish `json:"publishes,omitempty"`
@@ -31,11 +31,11 @@ type Step string
 // The steps of the forwarding protocol. StepReady is sent by the successor to the leader, and all other steps by the
 // leader to the successor.
 const (
-	StepExpect Step = "expect" // announces the leadership transfer; the leader has stopped storing publishes
-	StepReady  Step = "ready"  // the successor has subscribed to the stream's subjects, so it gets publishes too
-	StepMore   Step = "more"   // carries some of the publishes that the leader has held back
-	StepLast   Step = "last"   // carries the last of the publishes that the leader has held back
-	StepCancel Step = "cancel" // the transfer failed, and the leader keeps leading
+	StepAnnounceTransfer Step = "expect" // announces the leadership transfer; the leader has stopped storing publishes
+	StepReady            Step = "ready"  // the successor has subscribed to the stream's subjects, so it gets publishes too
+	StepMorePublishes    Step = "more"   // carries some of the publishes that the leader has held back
+	StepLastPublishes    Step = "last"   // carries the last of the publishes that the leader has held back
+	StepCancel           Step = "cancel" // the transfer failed, and the leader keeps leading
 )
 
 // Pulls tells a follower the reply subjects of the pull requests that are waiting at the leader. [JC-52]

@@ -24,8 +24,8 @@ const (
 	diskFullRetryDelay = time.Second
 	// maintainInterval is how often the journal frees disk space.
 	maintainInterval = time.Second
-	// inlineBytes is the size up to which a frame is processed on the goroutine that received it.
-	inlineBytes = 64 << 10
+	// maxInlineFrameBytes is the size up to which a frame is processed on the goroutine that received it.
+	maxInlineFrameBytes = 64 << 10
 	// maxInlineWrites is how many quick journal batches a goroutine writes itself while it runs the groups. It passes
 	// any further batch to the journal's goroutine.
 	maxInlineWrites = 4
@@ -64,7 +64,7 @@ type driver struct {
 
 	events             *queue.Queue[func()]
 	writes             chan *raft.Batch // passes a batch to the journal's goroutine; only one is in flight
-	clock              *time.Ticker
+	ticker             *time.Ticker
 	stop               chan struct{}
 	workers            group.Group
 	stalledSince       atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
@@ -84,7 +84,7 @@ type driver struct {
 func newDriver(opt driverOptions) (*driver, error) {
 	d := &driver{
 		opt: opt, runID: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
-		stop: make(chan struct{}), flows: make(map[string]*flowControl), clock: time.NewTicker(raft.TickInterval), ticksPerWakeup: 1,
+		stop: make(chan struct{}), flows: make(map[string]*flowControl), ticker: time.NewTicker(raft.TickInterval), ticksPerWakeup: 1,
 	}
 	var err error
 	d.host, err = raft.Open(raft.Options{
@@ -148,7 +148,7 @@ func (d *driver) receive(message []byte, willCallWork bool) error {
 		return err
 	}
 	add := d.events.Push
-	if willCallWork && len(frame) <= inlineBytes {
+	if willCallWork && len(frame) <= maxInlineFrameBytes {
 		add = d.events.PushQuietly
 	}
 	add(func() {
@@ -196,12 +196,12 @@ func (d *driver) Work() {
 // loop runs on a background goroutine. It drives the groups' clock, and processes the events that other goroutines have
 // queued but not run themselves.
 func (d *driver) loop() {
-	defer d.clock.Stop()
+	defer d.ticker.Stop()
 	for {
 		ticks := false
 		select {
 		case <-d.events.Ready():
-		case <-d.clock.C:
+		case <-d.ticker.C:
 			ticks = true
 		case <-d.stop:
 			return
@@ -235,7 +235,7 @@ func (d *driver) tickGroups() {
 func (d *driver) setTicksPerWakeup(ticks int) {
 	if d.ticksPerWakeup != ticks {
 		d.ticksPerWakeup = ticks
-		d.clock.Reset(time.Duration(ticks) * raft.TickInterval)
+		d.ticker.Reset(time.Duration(ticks) * raft.TickInterval)
 	}
 }
 

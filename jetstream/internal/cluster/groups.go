@@ -16,7 +16,7 @@ import (
 )
 
 // PeerID returns the peer ID that identifies a server in API and monitoring responses about Raft groups. [JC-6]
-func PeerID(server string) string { return token.ShortName(server, 8) }
+func PeerID(server string) string { return token.HashName(server, 8) }
 
 // localGroup describes a Raft group on this server. It is either a stream's group or the meta group.
 type localGroup struct {

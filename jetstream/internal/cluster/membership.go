@@ -200,9 +200,9 @@ func (node *Node) isRemoved() bool {
 	return node.memberships.findDisk(disk).Removed
 }
 
-// excludeRemoved returns the given announcement. If its server was removed, it adds the tag meta.NoNewReplicasTag, so
+// tagIfRemoved returns the given announcement. If its server was removed, it adds the tag meta.NoNewReplicasTag, so
 // that the server gets no new replicas.
-func (ms Memberships) excludeRemoved(peer Peer) Peer {
+func (ms Memberships) tagIfRemoved(peer Peer) Peer {
 	if ms[peer.Server].Removed {
 		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicasTag)
 	}

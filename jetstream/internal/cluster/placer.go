@@ -33,7 +33,7 @@ type placement struct {
 type placementNeeds struct {
 	replicas int
 	storage  api.Storage
-	bytes    int64  // the stream's max_bytes
+	maxBytes int64  // the stream's max_bytes
 	place    string // the stream's api.Placement, formatted as a string so that it can be compared
 }
 
@@ -245,9 +245,9 @@ func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server 
 	return p.placeAmong(p.Candidates(st), st, a, leaves)
 }
 
-// placeRemoved is like PlaceWithout, but does not replace a server for being offline. It is for the meta leader, which
+// replaceLeaving is like PlaceWithout, but does not replace a server for being offline. It is for the meta leader, which
 // does not know which replicas have the data. It returns nil if the leaving servers cannot be replaced.
-func (p *Placer) placeRemoved(st *State, a *meta.Assignment, leaves func(server string) bool) []string {
+func (p *Placer) replaceLeaving(st *State, a *meta.Assignment, leaves func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listAbsentLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 	p.mu.Unlock()
@@ -270,28 +270,28 @@ func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment
 	return chosen, nil
 }
 
-// PlaceUpdated chooses the servers for a stream whose configuration is being updated. If the update lowers the replica
+// ChooseForUpdate chooses the servers for a stream whose configuration is being updated. If the update lowers the replica
 // count, the leader keeps its replica. For any other update, offline servers are chosen if too few servers are online,
 // as for a new stream. Servers with a full disk are also a last resort, but only if the update raises the replica count
 // and a majority of the chosen servers can still store messages. [JC-33] [JC-38]
-func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
+func (p *Placer) ChooseForUpdate(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
 		r.PreferredServer = leader
 		return meta.Place(slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) }), r)
 	}
 	if next.Replicas > a.StreamConfig.Replicas {
-		if chosen, err := p.placeOnAny(st, r); err != nil || !st.LacksSpace(chosen) {
+		if chosen, err := p.placeAllowingOffline(st, r); err != nil || !st.LacksSpace(chosen) {
 			return chosen, err
 		}
 	}
 	r.NeedsSpace = true
-	return p.placeOnAny(st, r)
+	return p.placeAllowingOffline(st, r)
 }
 
-// placeOnAny chooses a stream's servers from those that are present. If they are too few, it adds offline servers,
+// placeAllowingOffline chooses a stream's servers from those that are present. If they are too few, it adds offline servers,
 // provided that the offline servers remain a minority.
-func (p *Placer) placeOnAny(st *State, r *meta.PlacementRequest) ([]string, *api.Error) {
+func (p *Placer) placeAllowingOffline(st *State, r *meta.PlacementRequest) ([]string, *api.Error) {
 	servers := p.Candidates(st)
 	chosen, refused := meta.Place(servers, r)
 	if refused == nil {
@@ -310,9 +310,9 @@ func (p *Placer) placeOnAny(st *State, r *meta.PlacementRequest) ([]string, *api
 	return chosen, nil
 }
 
-// PlaceMoved returns the new servers for a stream when an operator requests that it be moved off a server. If the
+// ChooseForMove returns the new servers for a stream when an operator requests that it be moved off a server. If the
 // stream's current cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
-func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
+func (p *Placer) ChooseForMove(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
 		return nil, api.ErrClusterServerNotMember

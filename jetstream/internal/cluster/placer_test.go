@@ -54,7 +54,7 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 		st.Present = append(st.Present, Peer{Server: name, Place: Place{TooManyGroups: true}})
 	}
 	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
-	if got, err := p.PlaceUpdated(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
+	if got, err := p.ChooseForUpdate(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
 		t.Errorf("it is on %v: %v", got, err)
 	}
 }
@@ -116,10 +116,10 @@ func TestPlacementAvoidsFullDisks(t *testing.T) {
 	expect("evacuate one replica", "B")(p.PlaceWithout(st, newAssignment("A"), isA))
 	expect("evacuate two", "")(p.PlaceWithout(st, newAssignment("AB"), isA))
 	expect("evacuate beside a full disk", "BC")(p.PlaceWithout(st, newAssignment("AC"), isA))
-	expect("move", "")(p.PlaceMoved(st, newAssignment("AB"), &api.MoveRequest{Server: "A"}))
-	expect("new placement", "")(p.PlaceUpdated(st, newAssignment("A"), ssd, "A"))
-	expect("scale to three", "ABC")(p.PlaceUpdated(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
-	expect("scale to four", "")(p.PlaceUpdated(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
+	expect("move", "")(p.ChooseForMove(st, newAssignment("AB"), &api.MoveRequest{Server: "A"}))
+	expect("new placement", "")(p.ChooseForUpdate(st, newAssignment("A"), ssd, "A"))
+	expect("scale to three", "ABC")(p.ChooseForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
+	expect("scale to four", "")(p.ChooseForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
 }
 
 // Servers that a rescue has left out are listed until they are removed, and do not count for the majority. [JC-100]

@@ -176,7 +176,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 			return api.ErrStreamNameExist
 		}
 		if !q.FoundOnDisk && q.Entry.Revision != a.Revision {
-			return r.checkRepeated(&q.Entry, a.Record)
+			return r.checkRetriedChange(&q.Entry, a.Record)
 		}
 		q.Entry.Revision, q.Entry.FoundOnDiskAt = a.Revision+1, a.FoundOnDiskAt
 	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
@@ -195,7 +195,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return api.ErrStreamSubjectOverlap
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
+	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
 }
 
 // assignRecreated replaces a lost memory stream with its empty successor, unless the lost stream has been deleted or
@@ -211,13 +211,13 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	}
 	q.Entry.Precondition = meta.Precondition{}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Entry) }))
+	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Entry) }))
 }
 
-// checkRepeated handles a change that is not based on the current record. It returns nil if the current record is the
+// checkRetriedChange handles a change that is not based on the current record. It returns nil if the current record is the
 // result of this same change, which happens when a request is retried after a lost response. Otherwise it returns an
 // error.
-func (r *Registrar) checkRepeated(change, current *meta.Record) *api.Error {
+func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error {
 	switch {
 	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
 		return api.ErrClusterNotAvail
@@ -236,7 +236,7 @@ func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *
 		return api.ErrClusterNotAvail
 	}
 	q.Entry.FoundOnDiskAt = time.Now().UTC()
-	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error {
+	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error {
 		if err := sm.Put(k, &q.Entry); err != nil {
 			return err
 		}
@@ -271,10 +271,10 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	// found" response.
 	r.Dedupe.Admit(q.Reply, q.Stream, false)
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
+	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }
 
-func (r *Registrar) changeError(err error) *api.Error {
+func (r *Registrar) toAPIError(err error) *api.Error {
 	if err == nil {
 		return nil
 	}

@@ -74,7 +74,7 @@ func (r *Registrar) endForming(q *formedRequest) *api.Error {
 		return sm.Put(k, &formed)
 	})
 	if err != nil {
-		return r.changeError(err)
+		return r.toAPIError(err)
 	}
 	return refused
 }

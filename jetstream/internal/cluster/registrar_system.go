@@ -57,7 +57,7 @@ func (r *Registrar) membershipError(err error) *api.Error {
 	case errors.Is(err, ErrNoMajority):
 		return api.ErrClusterNoPeers.With(err)
 	}
-	return r.changeError(err)
+	return r.toAPIError(err)
 }
 
 // await waits until done returns true, for ElectionTimeout at most.
@@ -90,7 +90,7 @@ func (r *Registrar) reassignAll() {
 	defer r.assignMu.Unlock()
 	for k, a := range r.Streams.All() {
 		entry := r.reassign(r.Node.State(), k, a)
-		if entry != nil && r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, entry) })) != nil {
+		if entry != nil && r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, entry) })) != nil {
 			return
 		}
 	}
@@ -105,7 +105,7 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	entry := *a.Record
 	entry.Members, entry.BootstrapServer = st.Memberships.CurrentNames(a.Members), st.Memberships.CurrentName(a.BootstrapServer)
 	if a.Group != "" && slices.ContainsFunc(entry.Members, st.IsPresent) && slices.ContainsFunc(entry.Members, leaves) {
-		if servers := r.Placer.placeRemoved(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves); servers != nil {
+		if servers := r.Placer.replaceLeaving(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves); servers != nil {
 			entry.Members = servers
 		} else if stay := slices.DeleteFunc(slices.Clone(entry.Members), leaves); len(stay) > 0 {
 			entry.Members = stay
@@ -135,7 +135,7 @@ func (r *Registrar) replaceUnknown(st *State, a *meta.Assignment) []string {
 		return !recorded && !slices.Contains(st.Members, server) && !st.IsPresent(server) && server != a.BootstrapServer
 	}
 	if slices.ContainsFunc(a.Members, isUnknown) {
-		if servers := r.Placer.placeRemoved(st, a, isUnknown); servers != nil {
+		if servers := r.Placer.replaceLeaving(st, a, isUnknown); servers != nil {
 			return servers
 		}
 	}
@@ -154,5 +154,5 @@ func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 		}
 		deleted++
 	}
-	return deleted, r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.RecordPurge(account) }))
+	return deleted, r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.RecordPurge(account) }))
 }

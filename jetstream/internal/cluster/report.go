@@ -109,7 +109,7 @@ func (s *State) Obstacle(server string, k meta.Key) string {
 // Desired describes the desired placement of a stream's replicas for an API response. The arguments typ and text
 // describe what the move to that placement is waiting for. [JC-14]
 func (p *Placer) Desired(st *State, a *meta.Assignment, typ, text string) *api.Desired {
-	d := a.Desired(PeerID, typ, text)
+	d := a.DescribeMove(PeerID, typ, text)
 	d.Name = p.ClusterOf(st, a.Members)
 	return d
 }

@@ -62,7 +62,7 @@ var dot = []byte(".")
 // [J-110]
 func (c *Consumer) ackAddresses() (plain, full string) {
 	plain = c.env.Stream + "." + c.name
-	return plain, cmp.Or(c.env.Domain, "_") + "." + token.ShortName(c.env.Account.Name(), 8) + "." + plain
+	return plain, cmp.Or(c.env.Domain, "_") + "." + token.HashName(c.env.Account.Name(), 8) + "." + plain
 }
 
 // handleAck handles an acknowledgement. [J-43]

@@ -34,9 +34,9 @@ type Consumer struct {
 	pending            pendingCount // cached number of undelivered messages
 	closed             bool
 	stateInStore       bool // the state is in the stream's store even though mem_storage is set
-	// metaMoving is set while an old metadata file may remain to be removed. That happens when an update moves the
+	// oldMetaMayExist is set while an old metadata file may remain to be removed. That happens when an update moves the
 	// metadata into or out of the directory for short-lived consumers.
-	metaMoving bool
+	oldMetaMayExist bool
 
 	// InRunQueue is set by the stream while the consumer is queued for a call of Deliver.
 	InRunQueue bool
@@ -150,7 +150,7 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 	if c.Paused() {
 		i.Paused, i.PauseRemaining = true, time.Until(*c.cfg.PauseUntil)
 	}
-	i.PriorityGroups = c.pulls.groups(c)
+	i.PriorityGroups = c.pulls.priorityGroupStates(c)
 	return i
 }
 

@@ -188,7 +188,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 // restart restarts delivery at seq, as a new consumer would.
 func (c *Consumer) restart(seq uint64) {
 	c.resetBefore(seq)
-	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.requestSeq = 0, "", 0
+	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
 	c.redelivery.stop(c)
 	c.redelivery = redeliveryState{}
 	c.redelivery.begin(c)
@@ -232,7 +232,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.redelivery.queueAll(c)
 	}
 	// Recompute the redelivery times, because the update may have changed the ack wait.
-	c.redelivery.expire(c, c.env.Clock.Now())
+	c.redelivery.queueExpired(c, c.env.Clock.Now())
 	c.stream.ReleaseAll(filtersOrAll(old))
 	if filtered {
 		// Pending messages that only the old filters matched may have just been removed from the stream.
@@ -243,9 +243,9 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	return nil
 }
 
-// RestartAs restarts delivery at the start position of cfg. It returns the old ack floor and the
+// RestartFromConfig restarts delivery at the start position of cfg. It returns the old ack floor and the
 // next sequence to be delivered.
-func (c *Consumer) RestartAs(cfg *api.ConsumerConfig) (floor, next uint64) {
+func (c *Consumer) RestartFromConfig(cfg *api.ConsumerConfig) (floor, next uint64) {
 	floor, next = c.state.State().AckFloor.Stream, c.findStartSeq(cfg, new(uint64))
 	c.restart(next)
 	return floor, next

@@ -108,7 +108,7 @@ func (c *Consumer) saveMeta() error {
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	old, passing := c.cfg, c.isShortLived()
 	c.cfg = next
-	c.metaMoving = c.metaMoving || passing != c.isShortLived()
+	c.oldMetaMayExist = c.oldMetaMayExist || passing != c.isShortLived()
 	err := c.saveMeta()
 	if err != nil {
 		c.cfg = old
@@ -123,10 +123,10 @@ func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.Is
 // finishMetaMove removes the consumer's old metadata file, if an update has moved the metadata to the other consumer
 // directory.
 func (c *Consumer) finishMetaMove() error {
-	if !c.metaMoving {
+	if !c.oldMetaMayExist {
 		return nil
 	}
 	err := c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: !c.isShortLived()})
-	c.metaMoving = err != nil
+	c.oldMetaMayExist = err != nil
 	return err
 }

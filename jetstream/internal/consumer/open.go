@@ -121,7 +121,7 @@ type Message struct {
 // subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.
 func (c *Consumer) subscribe() error {
 	plain, full := c.ackAddresses()
-	if c.address = plain; c.env.FullAddresses {
+	if c.address = plain; c.env.FullAckSubjects {
 		c.address = full
 	}
 	listen := func(subj string, kind MessageKind) error {
@@ -174,10 +174,12 @@ func (c *Consumer) Close() bool {
 	c.redelivery.stop(c)
 	c.push.stop()
 	c.replay.stop(c)
-	c.pulls.end(c, "409 Consumer Deleted", false)
+	c.pulls.endAll(c, "409 Consumer Deleted", false)
 	return true
 }
 
 // EndPulls ends all waiting pull requests with the given status. If reportPending is true, each status message includes
 // how many messages and bytes the request had left.
-func (c *Consumer) EndPulls(status string, reportPending bool) { c.pulls.end(c, status, reportPending) }
+func (c *Consumer) EndPulls(status string, reportPending bool) {
+	c.pulls.endAll(c, status, reportPending)
+}

@@ -20,7 +20,7 @@ type pinState struct {
 	idleTimer clock.Timer // fires when the pinned client stops pulling
 }
 
-func (n *pinState) begin(c *Consumer) { n.idleTimer.Fire = func(int64) { n.clear(c, "timeout") } }
+func (n *pinState) begin(c *Consumer) { n.idleTimer.Fire = func(int64) { n.unpin(c, "timeout") } }
 
 func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idleTimer) }
 
@@ -106,19 +106,19 @@ func (n *pinState) pinIfNew(c *Consumer, p *pull, id string) {
 	n.id, n.since = id, time.Unix(0, c.env.Clock.Now())
 	p.ID = id
 	n.refreshTimeout(c, p)
-	n.advise(c, "PINNED", "pinned", id, "")
+	n.publishAdvisory(c, "PINNED", "pinned", id, "")
 }
 
-// clear unpins the pinned client, so that the next client to be served becomes pinned. The reason argument, "timeout"
+// unpin unpins the pinned client, so that the next client to be served becomes pinned. The reason argument, "timeout"
 // or "admin", is reported in the advisory.
-func (n *pinState) clear(c *Consumer, reason string) {
+func (n *pinState) unpin(c *Consumer, reason string) {
 	if n.id == "" {
 		return
 	}
 	old := n.id
 	n.id, n.since = "", time.Time{}
 	c.env.Clock.Stop(&n.idleTimer)
-	n.advise(c, "UNPINNED", "unpinned", "", reason)
+	n.publishAdvisory(c, "UNPINNED", "unpinned", "", reason)
 	q := &c.pulls
 	for i := 0; i < len(q.list); {
 		if p := q.list[i]; p.ID == old {
@@ -131,8 +131,8 @@ func (n *pinState) clear(c *Consumer, reason string) {
 	c.stream.Wake(c)
 }
 
-// advise publishes a pinned or unpinned advisory.
-func (n *pinState) advise(c *Consumer, subj, typ, id, reason string) {
+// publishAdvisory publishes a pinned or unpinned advisory.
+func (n *pinState) publishAdvisory(c *Consumer, subj, typ, id, reason string) {
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
 		return &events.PinAdvisory{
 			Advisory: ev, Account: c.env.Account.Name(), Stream: c.env.Stream, Consumer: c.name, Group: c.priorityGroup(), PinnedID: id, Reason: reason,
@@ -148,8 +148,8 @@ func (c *Consumer) priorityGroup() string {
 	return c.cfg.PriorityGroups[0]
 }
 
-// groups returns the state of the priority groups for consumer info.
-func (q *pullQueue) groups(c *Consumer) []api.PriorityGroupState {
+// priorityGroupStates returns the state of the priority groups for consumer info.
+func (q *pullQueue) priorityGroupStates(c *Consumer) []api.PriorityGroupState {
 	if c.priorityGroup() == "" {
 		return nil
 	}
@@ -157,4 +157,4 @@ func (q *pullQueue) groups(c *Consumer) []api.PriorityGroupState {
 }
 
 // Unpin unpins the pinned client on an administrator's request. The next client that is served becomes pinned.
-func (c *Consumer) Unpin() { c.pulls.pin.clear(c, "admin") }
+func (c *Consumer) Unpin() { c.pulls.pin.unpin(c, "admin") }

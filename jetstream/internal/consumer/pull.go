@@ -347,9 +347,9 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 	return c.stream.Send(to, nil, nil, append(b, "\r\n"...), nil)
 }
 
-// end ends all waiting pull requests with the given status line. If the pending argument is true, each status also
+// endAll ends all waiting pull requests with the given status line. If the pending argument is true, each status also
 // reports how many of the requested messages and bytes were not delivered.
-func (q *pullQueue) end(c *Consumer, line string, pending bool) {
+func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
 	c.env.Clock.Stop(&q.expiryTimer)
 	q.pin.stop(c)
 	for _, p := range q.list {

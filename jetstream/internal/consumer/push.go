@@ -30,8 +30,8 @@ type pushState struct {
 	window           int    // maximum number of unconfirmed bytes
 	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
 	flowReplySubject string // reply subject of the outstanding flow control request, or "" if there is none
-	requestBytes     int    // bytes that the response to the outstanding request confirms
-	requestSeq       uint64 // the last consumer sequence when the last flow control request was sent
+	flowRequestBytes int    // bytes that the response to the outstanding request confirms
+	flowRequestSeq   uint64 // the last consumer sequence when the last flow control request was sent
 }
 
 func (p *pushState) begin(c *Consumer) {
@@ -99,7 +99,7 @@ func (p *pushState) heartbeat() {
 	p.c.sendHeartbeat(p.subject, stalled)
 	// Allow the flow control request to be repeated, because the previous one may have been lost when a connection
 	// between servers closed.
-	p.requestSeq = 0
+	p.flowRequestSeq = 0
 	p.requestAcks()
 }
 
@@ -115,7 +115,7 @@ func (p *pushState) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.Ac
 // be blocked until those messages are acknowledged.
 func (p *pushState) requestAcks() {
 	st := p.c.state.State()
-	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.requestSeq != st.Delivered.Consumer {
+	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
 		p.sendFlowRequest()
 	}
 }
@@ -199,7 +199,7 @@ func (p *pushState) sendFlowRequest() {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
 	p.flowReplySubject = api.FlowPrefix + p.c.address + "." + string(id[:])
-	p.requestBytes, p.requestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
+	p.flowRequestBytes, p.flowRequestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
 	p.c.stream.Send(p.subject, []byte(p.flowReplySubject), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
 }
 
@@ -213,7 +213,7 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 		c.ackFromFlowResponse(m.Header)
 	}
 	p.flowReplySubject = ""
-	p.unconfirmedBytes = max(p.unconfirmedBytes-p.requestBytes, 0)
+	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)
 	p.window = min(2*p.window, maxWindow)
 	c.stream.Wake(c)
 }

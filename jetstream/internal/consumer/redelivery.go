@@ -20,7 +20,7 @@ type redeliveryState struct {
 }
 
 func (r *redeliveryState) begin(c *Consumer) {
-	r.timer.Fire = func(now int64) { r.expire(c, now) }
+	r.timer.Fire = func(now int64) { r.queueExpired(c, now) }
 	r.queued = make(map[uint64]struct{})
 }
 
@@ -29,7 +29,7 @@ func (r *redeliveryState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 // recover resumes the ack waits of messages delivered before a restart.
 func (r *redeliveryState) recover(c *Consumer) {
 	if c.state.State().NumPending() > 0 {
-		r.expire(c, c.env.Clock.Now())
+		r.queueExpired(c, c.env.Clock.Now())
 	}
 }
 
@@ -74,9 +74,9 @@ func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
 	return 0
 }
 
-// expire queues for redelivery each message whose ack wait has ended. It then sets the timer to the earliest remaining
+// queueExpired queues for redelivery each message whose ack wait has ended. It then sets the timer to the earliest remaining
 // deadline.
-func (r *redeliveryState) expire(c *Consumer, now int64) {
+func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 	var due []uint64
 	next := int64(0)
 	c.state.State().EachPending(func(p store.Pending) bool {

@@ -10,7 +10,7 @@ import (
 type replayState struct {
 	lastSeq     uint64 // the last sequence to replay; later messages are delivered without delay
 	prevMsgTime int64  // timestamp of the previous message, in Unix nanoseconds
-	sentAt      int64  // when the previous message was delivered, in Unix nanoseconds
+	prevSentAt  int64  // when the previous message was delivered, in Unix nanoseconds
 	held        bool   // the message in Consumer.record is not due yet
 	timer       clock.Timer
 }
@@ -32,12 +32,12 @@ func (r *replayState) isDue(c *Consumer) bool {
 	}
 	now := c.env.Clock.Now()
 	if r.prevMsgTime != 0 {
-		if at := r.sentAt + c.record.Time - r.prevMsgTime; at > now {
+		if at := r.prevSentAt + c.record.Time - r.prevMsgTime; at > now {
 			c.env.Clock.Set(&r.timer, at)
 			r.held = true
 			return false
 		}
 	}
-	r.prevMsgTime, r.sentAt = c.record.Time, now
+	r.prevMsgTime, r.prevSentAt = c.record.Time, now
 	return true
 }

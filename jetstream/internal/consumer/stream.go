@@ -79,9 +79,9 @@ type Env struct {
 	Interest        *Interest // watches the deliver subjects of push consumers for subscribers
 	TracesLifecycle bool      // lifecycle tracing is on; see events.Lifecycle
 
-	Domain        string // the JetStream domain, or ""
-	FullAddresses bool   // acknowledgement subjects include the domain and account
-	MaxPayload    int64  // the server's max_payload, in bytes
+	Domain          string // the JetStream domain, or ""
+	FullAckSubjects bool   // acknowledgement subjects include the domain and account
+	MaxPayload      int64  // the server's max_payload, in bytes
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending func() int

@@ -166,9 +166,9 @@ func (as *Assignments) Clear() {
 	as.accounts = nil
 }
 
-// Desired describes a stream move in progress, in the form that the API reports. The result lists the servers that
+// DescribeMove describes a stream move in progress, in the form that the API reports. The result lists the servers that
 // should have the replicas, and has a status with the given type and text. peerID returns the peer ID of a server.
-func (a *Assignment) Desired(peerID func(server string) string, typ, text string) *api.Desired {
+func (a *Assignment) DescribeMove(peerID func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
 	if o := a.Origin; o != nil {
 		d.Origin = &api.DesiredOrigin{Replicas: len(o.Members), Placement: o.Placement}

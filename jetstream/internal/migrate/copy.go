@@ -60,10 +60,10 @@ type streamImport struct {
 	checkpoint     checkpoint
 	checkpointedAt time.Time
 	resumed        bool             // the copy was resumed from the checkpoint of an earlier attempt
-	recs           []store.Record   // messages of the current block that are not stored yet
+	unstoredMsgs   []store.Record   // messages of the current block that are not stored yet
 	deletedSeqs    []uint64         // sequences that the current block marks as deleted
 	finalState     store.State      // state of the finished copy's store
-	migrated       *layout.Migrated // the replica's log position; nil if it need not wait for other replicas
+	logPosition    *layout.Migrated // the replica's log position; nil if it need not wait for other replicas
 }
 
 // openStore opens the copy's store. It sets no limits, so that the copy keeps every message of the original until the
@@ -122,7 +122,7 @@ func (si *streamImport) copyContents() error {
 		Message: func(m *store.Record) error {
 			note(m)
 			if m.Seq > have {
-				si.recs = append(si.recs, si.withTTL(*m))
+				si.unstoredMsgs = append(si.unstoredMsgs, si.withTTL(*m))
 			}
 			return nil
 		},
@@ -173,10 +173,10 @@ func (si *streamImport) withTTL(m store.Record) store.Record {
 
 // storeBlock stores the messages of a block, and then removes those that the block marks as deleted.
 func (si *streamImport) storeBlock() error {
-	if len(si.recs) > 0 {
-		_, err := si.store.Append(si.recs, false)
-		if i := slices.IndexFunc(si.recs, func(r store.Record) bool { return r.Err != nil }); i >= 0 {
-			err = fmt.Errorf("a message to %q: %w", si.recs[i].Subject, si.recs[i].Err)
+	if len(si.unstoredMsgs) > 0 {
+		_, err := si.store.Append(si.unstoredMsgs, false)
+		if i := slices.IndexFunc(si.unstoredMsgs, func(r store.Record) bool { return r.Err != nil }); i >= 0 {
+			err = fmt.Errorf("a message to %q: %w", si.unstoredMsgs[i].Subject, si.unstoredMsgs[i].Err)
 		}
 		if err != nil {
 			return err
@@ -187,8 +187,8 @@ func (si *streamImport) storeBlock() error {
 			return err
 		}
 	}
-	clear(si.recs)
-	si.recs, si.deletedSeqs = si.recs[:0], si.deletedSeqs[:0]
+	clear(si.unstoredMsgs)
+	si.unstoredMsgs, si.deletedSeqs = si.unstoredMsgs[:0], si.deletedSeqs[:0]
 	return si.store.Commit(0)
 }
 

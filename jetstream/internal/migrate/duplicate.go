@@ -50,6 +50,6 @@ func CopyStream(dst, src *stream.Stream) error {
 	if err := dst.CommitRestore(); err != nil {
 		return err
 	}
-	dst.RestoreIDs(src)
+	dst.CopyMsgIDsFrom(src)
 	return nil
 }

@@ -94,7 +94,7 @@ type importer struct {
 	cluster          *natsstore.Cluster             // the nats-server cluster that the server belonged to, or nil
 
 	streamNumber, numStreams int   // the stream being migrated is number streamNumber (from 1) of numStreams
-	percent                  int   // the progress last reported for the current stream, or -1
+	reportedPercent          int   // the progress last reported for the current stream, or -1
 	plannedBytes             int64 // disk space in bytes that the streams of a dry run would have used so far
 }
 
@@ -132,7 +132,7 @@ func Import(o Options) (list []Result, err error) {
 		clusterErr = imp.openCluster(root)
 	}
 	for i, ref := range refs {
-		imp.streamNumber, imp.percent = i+1, -1
+		imp.streamNumber, imp.reportedPercent = i+1, -1
 		r := Result{Account: ref.Account, Stream: ref.Name}
 		if writer == "" {
 			r.Err = imp.importStream(root, ref, &r)
@@ -214,10 +214,10 @@ func (imp *importer) isStopRequested() bool {
 
 // showProgress passes a stream's progress to the Progress callback, unless the percentage is unchanged.
 func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
-	if percent == imp.percent || imp.Progress == nil {
+	if percent == imp.reportedPercent || imp.Progress == nil {
 		return
 	}
-	imp.percent = percent
+	imp.reportedPercent = percent
 	imp.Progress(fmt.Sprintf("taking over '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.streamNumber, imp.numStreams, percent))
 }
 
@@ -393,7 +393,7 @@ func (si *streamImport) installCopy(original string) error {
 	if err == nil && taken {
 		err = errStreamExists
 	}
-	meta := layout.StreamFileMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.migrated}
+	meta := layout.StreamFileMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.logPosition}
 	if subdir := path.Base(target); subdir != ref.Name {
 		meta.DirName = subdir
 	}

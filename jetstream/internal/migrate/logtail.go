@@ -54,7 +54,7 @@ func (si *streamImport) applyLogTail() error {
 		return err
 	}
 	if !slices.Contains(si.imp.Alone, si.original.Name) {
-		si.migrated = &layout.Migrated{Replicas: si.replicas, Term: log.Term, Index: log.Index, Last: si.store.State().LastSeq, Missing: missing}
+		si.logPosition = &layout.Migrated{Replicas: si.replicas, Term: log.Term, Index: log.Index, Last: si.store.State().LastSeq, Missing: missing}
 	}
 	return si.store.Commit(0)
 }
@@ -84,11 +84,11 @@ func (si *streamImport) storeLoggedMessage(m *store.Record, checked bool) error 
 	rec := si.withTTL(*m)
 	rec.Seq = si.store.State().LastSeq + 1
 	si.checkpoint.Sources.addFromMessage(&rec)
-	si.recs = append(si.recs, rec)
+	si.unstoredMsgs = append(si.unstoredMsgs, rec)
 	if err := si.storeBlock(); err != nil {
 		return err
 	}
-	return si.purgeReplaced(&rec)
+	return si.purgeRolledUp(&rec)
 }
 
 // isSourced reports whether a message was mirrored or sourced from another stream, rather than published.
@@ -104,12 +104,12 @@ func (si *streamImport) repeatLastRollup() error {
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
 		return nil //nolint:nilerr // it is gone: the comparison has read all that are there
 	}
-	return si.purgeReplaced(&m)
+	return si.purgeRolledUp(&m)
 }
 
-// purgeReplaced purges the earlier messages that the stored message m rolls up. If m ends a message schedule, it
+// purgeRolledUp purges the earlier messages that the stored message m rolls up. If m ends a message schedule, it
 // purges the schedule too.
-func (si *streamImport) purgeReplaced(m *store.Record) error {
+func (si *streamImport) purgeRolledUp(m *store.Record) error {
 	var h headers.Publish
 	h.Parse(m.Header)
 	var filters []string

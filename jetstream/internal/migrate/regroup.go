@@ -337,7 +337,7 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 		return nil
 	case q.Quarantine != nil:
 		if c := p.findReplica(q.Quarantine); c != nil {
-			p.keepDeletedReplica(c)
+			p.quarantineDeletedReplica(c)
 		}
 		return nil
 	}
@@ -358,9 +358,9 @@ func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 	return nil
 }
 
-// keepDeletedReplica quarantines a replica whose stream the nats-server cluster had deleted. The replica is kept on
+// quarantineDeletedReplica quarantines a replica whose stream the nats-server cluster had deleted. The replica is kept on
 // disk but never served.
-func (p *Regrouper) keepDeletedReplica(c *MigratedReplica) {
+func (p *Regrouper) quarantineDeletedReplica(c *MigratedReplica) {
 	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {
 		p.opt.Log.Warnf("JetStream stream '%s > %s': %v", c.Account, c.Stream, err)

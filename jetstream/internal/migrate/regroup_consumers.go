@@ -51,7 +51,7 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*Boots
 	if !own.Known || len(ids) == 0 {
 		return b, nil
 	}
-	assigned, err := p.findAssigned(newestServer, ids)
+	assigned, err := p.findExistingIDs(newestServer, ids)
 	if err != nil {
 		return nil, err
 	}

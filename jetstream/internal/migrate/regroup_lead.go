@@ -54,7 +54,7 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	if missing > 0 {
 		return
 	}
-	assigned, err := p.findAssigned(newest, ids)
+	assigned, err := p.findExistingIDs(newest, ids)
 	if err != nil {
 		p.opt.Log.Debugf("JetStream: %v", err)
 		return
@@ -113,9 +113,9 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole
 	return list, whole
 }
 
-// findAssigned returns which of the given stream and consumer IDs still existed in the nats-server cluster, according
+// findExistingIDs returns which of the given stream and consumer IDs still existed in the nats-server cluster, according
 // to the named server's natsMeta. An empty server name means that no server has a natsMeta; all IDs are then returned.
-func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, error) {
+func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{Assigned: slices.Clone(ids)}
 		ids = nil
@@ -135,7 +135,7 @@ func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, 
 func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newestServer string) {
 	begun := 0
 	for _, c := range streams {
-		if !assigned[c.ID] || c.missing > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {
+		if !assigned[c.ID] || c.reportsNeeded > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {
 			continue
 		}
 		begun++

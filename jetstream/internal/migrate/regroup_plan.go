@@ -69,7 +69,7 @@ type replicaChoice struct {
 	MigratedReplica
 	bootstrapServer string
 	servers         []string // the bootstrap server is the first
-	missing         int      // number of further replicas that must be reported to make a majority
+	reportsNeeded   int      // number of further replicas that must be reported to make a majority
 }
 
 // chooseReplicas chooses the most up-to-date replica of each stream in the offers. The result is keyed by stream ID.
@@ -99,7 +99,7 @@ func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {
 			best.servers = append(best.servers, c.Server)
 		}
-		best.missing = max(majority(best.Replicas)-len(list), 0)
+		best.reportsNeeded = max(majority(best.Replicas)-len(list), 0)
 		all[id] = best
 	}
 	return all
@@ -107,8 +107,8 @@ func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 
 // waitReason returns a text for operators that explains why the stream has not been bootstrapped yet.
 func (c *replicaChoice) waitReason() string {
-	if c.missing == 0 {
+	if c.reportsNeeded == 0 {
 		return "it begins in a moment"
 	}
-	return fmt.Sprintf("it had %d copies, and %d more of them have to be here", c.Replicas, c.missing)
+	return fmt.Sprintf("it had %d copies, and %d more of them have to be here", c.Replicas, c.reportsNeeded)
 }

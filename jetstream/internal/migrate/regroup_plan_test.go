@@ -18,13 +18,13 @@ func TestNewestLogIsChosen(t *testing.T) {
 		{Server: "N1", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 4, 90, 120), replicaOf("ALONE", 3, 1, 5, 5)}},
 		{Server: "N2", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 5, 80, 100), replicaOf("SINGLE", 1, 0, 0, 7)}},
 	})
-	if c := got["ORDERS"]; c.bootstrapServer != "N2" || c.missing != 0 || !slices.Equal(c.servers, []string{"N2", "N1"}) {
+	if c := got["ORDERS"]; c.bootstrapServer != "N2" || c.reportsNeeded != 0 || !slices.Equal(c.servers, []string{"N2", "N1"}) {
 		t.Errorf("ORDERS is bootstrapped from %+v", c)
 	}
-	if c := got["ALONE"]; c.missing != 1 {
+	if c := got["ALONE"]; c.reportsNeeded != 1 {
 		t.Errorf("one of three replicas is enough: %+v", c)
 	}
-	if c := got["SINGLE"]; c.bootstrapServer != "N2" || c.missing != 0 {
+	if c := got["SINGLE"]; c.bootstrapServer != "N2" || c.reportsNeeded != 0 {
 		t.Errorf("the only replica of SINGLE does not count: %+v", c)
 	}
 }

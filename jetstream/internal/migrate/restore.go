@@ -170,7 +170,7 @@ func (r *restore) addMessage(m *store.Record) error {
 	if m.Seq > backup.MaxSeq || !subject.Valid(string(m.Subject)) {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
 	}
-	if err := r.stream.CheckRestored(m); err != nil {
+	if err := r.stream.CheckRestoredSize(m); err != nil {
 		return fmt.Errorf("message %d: %w", m.Seq, err)
 	}
 	size := int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))

@@ -41,8 +41,8 @@ type catchUp struct {
 	waitedTicks    int          // ticks since the last request
 	position       journal.Mark // the index and term of the snapshot; zero until the first part arrives
 	members        members      // the group's membership at the snapshot's index
-	// done is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
-	done bool
+	// installed is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
+	installed bool
 }
 
 // handleSnapshot handles the leader's message that its log no longer has the entries this replica needs.
@@ -50,15 +50,15 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	if m.GetTerm() < g.node.BasicStatus().GetTerm() {
 		return
 	}
-	g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: m.From, To: m.To, Term: m.Term}) // accept the sender as leader
+	g.stepRaft(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: m.From, To: m.To, Term: m.Term}) // accept the sender as leader
 	first := m.GetIndex()
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
 	switch c.deferredLeader = 0; {
-	case c.done && c.position.Index+1 >= first && c.position.Index > commit:
+	case c.installed && c.position.Index+1 >= first && c.position.Index > commit:
 		g.reportInstalled()
 	case commit+1 >= first:
-		g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.Mark{Index: commit}, &g.members)})
+		g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.Mark{Index: commit}, &g.members)})
 	case c.fetching:
 	case g.host.countCatchUps() >= maxCatchUps:
 		c.deferredLeader = m.GetFrom()
@@ -120,15 +120,15 @@ func (g *Group) chooseSnapshotSource() uint64 {
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
 	if c.attempts++; c.attempts%2 == 0 {
-		p, from = g.findOtherMember(p, from)
+		p, from = g.findOtherSnapshotSource(p, from)
 	}
-	c.fetching, c.done, c.deferredLeader, c.from, c.nextRequest, c.position = true, false, 0, from, nil, journal.Mark{}
+	c.fetching, c.installed, c.deferredLeader, c.from, c.nextRequest, c.position = true, false, 0, from, nil, journal.Mark{}
 	g.requestNextPart(p)
 }
 
-// findOtherMember returns the peer and ID of another reachable voter that can serve a snapshot. If there is none, it
+// findOtherSnapshotSource returns the peer and ID of another reachable voter that can serve a snapshot. If there is none, it
 // returns its arguments.
-func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
+func (g *Group) findOtherSnapshotSource(p *peer, from uint64) (*peer, uint64) {
 	for _, m := range g.members.list {
 		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
 			continue
@@ -225,7 +225,7 @@ func (g *Group) receiveSnapshot(x *framePart) {
 	}
 	if !c.needed && x.logPosition.Index <= g.machineIndex {
 		// The state machine already contains everything in the snapshot, so only the log must be reset.
-		c.fetching, c.done = false, true
+		c.fetching, c.installed = false, true
 		g.reportInstalled()
 		return
 	}
@@ -282,7 +282,7 @@ func (g *Group) installPart(x *framePart, first bool) {
 		}
 		return
 	}
-	c.fetching, c.needed, c.done = false, false, true
+	c.fetching, c.needed, c.installed = false, false, true
 	g.machineIndex = c.position.Index
 	g.clearUnusableIfComplete()
 	waiting := g.deferredApplies
@@ -320,7 +320,7 @@ func (g *Group) reportInstalled() {
 		return
 	}
 	term := st.GetTerm()
-	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.position, &g.catchUp.members)})
+	g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.position, &g.catchUp.members)})
 }
 
 // replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.
@@ -328,7 +328,7 @@ func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
 	g.applied, g.lastIndex = at.Index, at.Index
-	g.catchUp.done, g.saved.unusable = false, false
+	g.catchUp.installed, g.saved.unusable = false, false
 	g.host.addPeers(&g.members)
 	return g.log.Reset(at, appendPersistentState(nil, &g.saved))
 }

@@ -270,13 +270,13 @@ func (g *Group) TransferLeadership(server string) error {
 	g.wake()
 	g.successor, g.transferTicks, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
 	g.scheduleWork()
-	g.transferWhenIdle()
+	g.transferIfIdle()
 	return nil
 }
 
-// transferWhenIdle carries out a pending leadership transfer, provided that all proposals are committed and all read
+// transferIfIdle carries out a pending leadership transfer, provided that all proposals are committed and all read
 // index requests from before TransferLeadership are confirmed.
-func (g *Group) transferWhenIdle() {
+func (g *Group) transferIfIdle() {
 	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
 		g.callRaft(func() error {
 			g.node.TransferLeader(g.successor)

@@ -89,7 +89,7 @@ func (g *Group) processReady() {
 				g.send(m)
 			}
 		}
-		g.transferWhenIdle()
+		g.transferIfIdle()
 	}
 }
 
@@ -168,13 +168,13 @@ func (g *Group) deliverReply(m *pb.Message) {
 		return
 	}
 	if m.GetTo() == g.id {
-		g.step(m)
+		g.stepRaft(m)
 		return
 	}
 	g.send(m)
 }
 
-func (g *Group) step(m *pb.Message) {
+func (g *Group) stepRaft(m *pb.Message) {
 	if m.GetType() == pb.MsgApp {
 		g.leaderCommit = m.GetCommit()
 	}
@@ -206,7 +206,7 @@ func (g *Group) applyCommitted(m *pb.Message) {
 		g.serveSnapshotRequests()
 	}
 	for _, r := range m.GetResponses() {
-		g.step(r)
+		g.stepRaft(r)
 	}
 }
 

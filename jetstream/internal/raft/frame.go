@@ -46,9 +46,9 @@ const (
 	MaxPartBytes = 1 << 20
 	// maxEntryBytes is the maximum size of a log entry.
 	maxEntryBytes = journal.MaxEntryBytes
-	// maxEntries is the maximum number of entries in one message. The size limit alone is not enough, because entries
+	// maxEntriesPerMessage is the maximum number of entries in one message. The size limit alone is not enough, because entries
 	// take more space in memory than on the wire.
-	maxEntries = 1 << 14
+	maxEntriesPerMessage = 1 << 14
 	// maxFrameBytes is the maximum size of a frame. It leaves space for an entry of the maximum size in a frame that
 	// already contains other parts.
 	maxFrameBytes = maxEntryBytes + 2*frameFlushBytes
@@ -157,7 +157,7 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	}
 	p.group = string(v.Bytes(v.Count(1)))
 	p.to, p.from = v.Uint(), v.Uint()
-	if v.Bad || !validName(p.group) || !validMember(p.to) || !validMember(p.from) {
+	if v.Bad || !validGroupName(p.group) || !validMemberID(p.to) || !validMemberID(p.from) {
 		return p, errMalformedFrame
 	}
 	switch p.kind {
@@ -198,14 +198,14 @@ func checkPart(v *store.Varints, ok bool) error {
 	return nil
 }
 
-// validName reports whether name is valid for a group. Names that begin with a dollar sign are reserved for the
+// validGroupName reports whether name is valid for a group. Names that begin with a dollar sign are reserved for the
 // host's own logs in the journal.
-func validName(name string) bool {
+func validGroupName(name string) bool {
 	return name != "" && len(name) <= journal.MaxNameBytes && name[0] != '$'
 }
 
-// validMember reports whether id is valid for a member. etcd/raft reserves the highest values.
-func validMember(id uint64) bool { return id > 0 && id < math.MaxUint32 }
+// validMemberID reports whether id is valid for a member. etcd/raft reserves the highest values.
+func validMemberID(id uint64) bool { return id > 0 && id < math.MaxUint32 }
 
 // peerMessageTypes are the message types that another server may send. All others are internal to etcd/raft.
 var peerMessageTypes = map[pb.MessageType]bool{
@@ -249,7 +249,7 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
 	n := v.Count(3)
 	if v.Bad || !peerMessageTypes[kind] || flags&^(flagReject|flagTransfer) != 0 || term == 0 || logTerm > term && kind == pb.MsgApp ||
-		n > 0 && kind != pb.MsgApp || n > maxEntries || index > math.MaxUint64/2 || commit > math.MaxUint64/2 || hint > math.MaxUint64/2 {
+		n > 0 && kind != pb.MsgApp || n > maxEntriesPerMessage || index > math.MaxUint64/2 || commit > math.MaxUint64/2 || hint > math.MaxUint64/2 {
 		return nil, errMalformedFrame
 	}
 	m := &pb.Message{Type: &kind, Term: &term, LogTerm: &logTerm, Index: &index, Commit: &commit, RejectHint: &hint}

@@ -160,7 +160,7 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	if h.err != nil {
 		return nil, h.err
 	}
-	if l := h.opt.Journal.Log(name); !validName(name) || l != nil {
+	if l := h.opt.Journal.Log(name); !validGroupName(name) || l != nil {
 		return nil, fmt.Errorf("found group %q: the name is taken, or none", name)
 	}
 	s := persistentState{id: BootstrapID, term: 1, members: members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
@@ -178,7 +178,7 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 // Restart reopens a group whose log is already in the journal.
 func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	l := h.opt.Journal.Log(name)
-	if h.err != nil || l == nil || !validName(name) || h.Group(name) != nil {
+	if h.err != nil || l == nil || !validGroupName(name) || h.Group(name) != nil {
 		return nil, errors.Join(fmt.Errorf("restart group %q: it is not there, or open", name), h.err)
 	}
 	s, err := parsePersistentState(l.State())

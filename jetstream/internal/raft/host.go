@@ -194,7 +194,7 @@ func (h *Host) findGroup(name string) (int, bool) {
 // this server was removed.
 func (h *Host) SavedGroups() []string {
 	names := slices.DeleteFunc(h.opt.Journal.Names(), func(name string) bool {
-		if !validName(name) {
+		if !validGroupName(name) {
 			return true
 		}
 		s, err := parsePersistentState(h.opt.Journal.Log(name).State())
@@ -220,7 +220,7 @@ func (h *Host) Forget(name string) {
 	if g := h.Group(name); g != nil {
 		g.end(ErrRemoved)
 	}
-	if validName(name) {
+	if validGroupName(name) {
 		h.opt.Journal.Remove(name)
 	}
 }
@@ -266,7 +266,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
 		return nil
 	}
-	if from == "" || from == h.opt.Server || len(from) > maxServerBytes || len(frame) < frameHeaderBytes || len(frame) > maxFrameBytes || frame[0] != frameVersion {
+	if from == "" || from == h.opt.Server || len(from) > maxServerNameBytes || len(frame) < frameHeaderBytes || len(frame) > maxFrameBytes || frame[0] != frameVersion {
 		return fmt.Errorf("frame of %d bytes from %q: %w", len(frame), from, errMalformedFrame)
 	}
 	v := store.Varints{Rest: frame[1:]}

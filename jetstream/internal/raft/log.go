@@ -32,11 +32,11 @@ type persistentState struct {
 }
 
 const (
-	savedVersion = 1
+	persistentStateVersion = 1
 
-	savedRemoved    = 1 << 0
-	savedRecovering = 1 << 1
-	savedUnusable   = 1 << 2
+	stateFlagRemoved    = 1 << 0
+	stateFlagRecovering = 1 << 1
+	stateFlagUnusable   = 1 << 2
 )
 
 var errMalformedState = errors.New("state of the group is malformed")
@@ -46,15 +46,15 @@ var errMalformedState = errors.New("state of the group is malformed")
 func appendPersistentState(b []byte, s *persistentState) []byte {
 	flags := byte(0)
 	if s.removed {
-		flags |= savedRemoved
+		flags |= stateFlagRemoved
 	}
 	if s.recovering {
-		flags |= savedRecovering
+		flags |= stateFlagRecovering
 	}
 	if s.unusable {
-		flags |= savedUnusable
+		flags |= stateFlagUnusable
 	}
-	b = append(b, savedVersion, flags)
+	b = append(b, persistentStateVersion, flags)
 	for _, x := range [...]uint64{s.id, s.term, s.vote, s.commit} {
 		b = binary.AppendUvarint(b, x)
 	}
@@ -62,14 +62,14 @@ func appendPersistentState(b []byte, s *persistentState) []byte {
 }
 
 func parsePersistentState(b []byte) (s persistentState, err error) {
-	if len(b) == 0 || b[0] != savedVersion {
+	if len(b) == 0 || b[0] != persistentStateVersion {
 		return s, errMalformedState
 	}
 	v := store.Varints{Rest: b[1:]}
 	flags := v.Byte()
-	s = persistentState{removed: flags&savedRemoved != 0, recovering: flags&savedRecovering != 0, unusable: flags&savedUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
+	s = persistentState{removed: flags&stateFlagRemoved != 0, recovering: flags&stateFlagRecovering != 0, unusable: flags&stateFlagUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
 	s.members, err = readMembers(&v)
-	if err != nil || v.Bad || len(v.Rest) > 0 || s.id == 0 || flags >= savedUnusable<<1 {
+	if err != nil || v.Bad || len(v.Rest) > 0 || s.id == 0 || flags >= stateFlagUnusable<<1 {
 		return s, errors.Join(errMalformedState, err)
 	}
 	return s, nil

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxServerBytes = 255
-	maxMembers     = 32
+	maxServerNameBytes = 255
+	maxMembers         = 32
 )
 
 // Member is one server's part in a Raft group.
@@ -86,7 +86,7 @@ func readMembers(v *store.Varints) (m members, err error) {
 			x.Disk = binary.LittleEndian.Uint64(disk)
 		}
 		x.Role = Role(v.Byte())
-		if x.ID == 0 || x.ID > m.highestID || x.Server == "" || len(x.Server) > maxServerBytes || x.Role&^allRoles != 0 || m.find(x.ID) != nil {
+		if x.ID == 0 || x.ID > m.highestID || x.Server == "" || len(x.Server) > maxServerNameBytes || x.Role&^allRoles != 0 || m.find(x.ID) != nil {
 			return m, errMalformedMembers
 		}
 		m.list = append(m.list, x)

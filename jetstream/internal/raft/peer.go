@@ -167,7 +167,7 @@ func (h *Host) peer(name string) *peer {
 // addPeers registers the servers of all members as peers, so that this server sends them heartbeats and notices when
 // they stop sending.
 func (h *Host) addPeers(m *members) {
-	h.updateNames(m)
+	h.updateServerNames(m)
 	for _, x := range m.list {
 		if x.Server != h.opt.Server {
 			h.peer(x.Server)

@@ -281,7 +281,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	if m.GetFrom() == g.node.BasicStatus().Lead {
 		g.catchUp.silentTicks = 0
 	}
-	g.step(m)
+	g.stepRaft(m)
 }
 
 // findPeer returns the remote server that hosts a member, or nil if there is none. It also returns nil if the

@@ -31,8 +31,8 @@ import (
 const (
 	bootLogName = "$boot" // the log that stores Options.Boot while the journal may have unsynced entries
 
-	recoveryTicks        = 2   // the interval between partRecovering requests
-	logEndTicks          = 30  // how long a partLogEnd response stays valid
+	logEndRequestTicks   = 2   // the interval between partRecovering requests
+	logEndExpiryTicks    = 30  // how long a partLogEnd response stays valid
 	recoveryTimeoutTicks = 600 // how long to wait for responses from all members before settling for a majority
 )
 
@@ -122,17 +122,17 @@ func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 	return true
 }
 
-// lastMark returns the position of the last entry that this member has, in its log or its state machine. After a
+// lastPosition returns the position of the last entry that this member has, in its log or its state machine. After a
 // power failure the state machine may be ahead of the log, and the term of its last entry is then unknown. In that
-// case lastMark uses the term of the log's last entry, which is never too high, so that this member cannot outrank a
+// case lastPosition uses the term of the log's last entry, which is never too high, so that this member cannot outrank a
 // member with a more recent log.
-func (g *Group) lastMark() journal.Mark {
+func (g *Group) lastPosition() journal.Mark {
 	last := g.log.Last()
 	switch {
 	case g.catchUp.needed:
 		// A member that needs a snapshot cannot lead, so it reports an empty log.
 		return journal.Mark{}
-	case g.recovery != nil && g.catchUp.done && g.catchUp.position.Index > last.Index:
+	case g.recovery != nil && g.catchUp.installed && g.catchUp.position.Index > last.Index:
 		return g.catchUp.position
 	case g.recovery != nil && g.machineIndex > last.Index:
 		return journal.Mark{Index: g.machineIndex, Term: last.Term}
@@ -157,10 +157,10 @@ func (g *Group) tickRecovery() {
 		g.endRecovery()
 		return
 	}
-	if d.leader != 0 && d.logEnds[d.leader].receivedAt+logEndTicks < d.ticks {
+	if d.leader != 0 && d.logEnds[d.leader].receivedAt+logEndExpiryTicks < d.ticks {
 		d.leader, d.term = 0, 0
 	}
-	if d.ticks%recoveryTicks == 1 {
+	if d.ticks%logEndRequestTicks == 1 {
 		for i := range g.members.list {
 			if id := g.members.list[i].ID; id != g.id {
 				g.requestLogEnd(id)
@@ -173,11 +173,11 @@ func (g *Group) tickRecovery() {
 	if g.machineIndex > g.log.Last().Index {
 		g.processReady()
 		// If a snapshot was installed, use the membership that came with it.
-		if g.catchUp.done {
+		if g.catchUp.installed {
 			g.members = g.catchUp.members
 		}
 		g.saved.unusable = false
-		g.restartLog(g.lastMark(), g.machineIndex)
+		g.resetLogAndReopen(g.lastPosition(), g.machineIndex)
 	} else if g.campaignTicks == 0 {
 		g.campaignTicks = electionTicks
 	}
@@ -206,7 +206,7 @@ func (g *Group) requestLogEnd(id uint64) {
 		committed.Term = last.Term
 	}
 	g.host.send(p, &framePart{
-		kind: partRecovering, group: g.name, to: id, from: g.id, logPosition: g.lastMark(), committed: committed, number: g.recovery.termAtFailure, known: g.recovery.leader == id,
+		kind: partRecovering, group: g.name, to: id, from: g.id, logPosition: g.lastPosition(), committed: committed, number: g.recovery.termAtFailure, known: g.recovery.leader == id,
 	})
 }
 
@@ -220,7 +220,7 @@ func (g *Group) mayCampaign() bool {
 		return false
 	}
 	best, ok := g.findLongestLog()
-	return ok && g.recovery.leader == 0 && !isBehind(g.lastMark(), best)
+	return ok && g.recovery.leader == 0 && !isBehind(g.lastPosition(), best)
 }
 
 // findLongestLog returns the last position of the longest log among the other members. The result ok reports whether
@@ -236,7 +236,7 @@ func (g *Group) findLongestLog() (best journal.Mark, ok bool) {
 			}
 			all++
 			w, known := d.logEnds[m.ID]
-			if known = known && w.receivedAt+logEndTicks >= d.ticks; known && isBehind(best, w.last) {
+			if known = known && w.receivedAt+logEndExpiryTicks >= d.ticks; known && isBehind(best, w.last) {
 				best = w.last
 			}
 			if known || m.ID == g.id {
@@ -284,7 +284,7 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 // serveRecovery responds to a recovering member's partRecovering with the last position of this member's log, and
 // with whether this member leads.
 func (g *Group) serveRecovery(p *peer, x *framePart) {
-	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastMark()}
+	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastPosition()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {
 		// The leader must reset its progress for the member, unless it has already done so or its term began after the
@@ -350,21 +350,21 @@ func (g *Group) receiveLogEnd(x *framePart) {
 		// The sender leads in an outdated term. Pass etcd/raft a heartbeat from it, so that etcd/raft responds with
 		// the current term.
 		if x.number > 0 {
-			g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &x.from, To: &g.id, Term: &x.number})
+			g.stepRaft(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &x.from, To: &g.id, Term: &x.number})
 		}
 	case x.number == d.term:
 	case !x.known:
 		g.saved.unusable = true
 		// Empty the log. No leader's log reaches back to index 0, so the leader will send a snapshot.
-		g.restartLog(journal.Mark{}, 0)
+		g.resetLogAndReopen(journal.Mark{}, 0)
 	default:
 		d.leader, d.term, d.targetIndex = x.from, x.number, x.logPosition.Index
 	}
 }
 
-// restartLog resets the log so that it begins after the given position, and reopens the group once the reset is
+// resetLogAndReopen resets the log so that it begins after the given position, and reopens the group once the reset is
 // written. The installed argument becomes the state machine's index.
-func (g *Group) restartLog(at journal.Mark, installed uint64) {
+func (g *Group) resetLogAndReopen(at journal.Mark, installed uint64) {
 	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, installed, true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))

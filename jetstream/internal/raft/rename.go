@@ -37,26 +37,26 @@ func (h *Host) applyRename(p *peer) {
 func (h *Host) renameMembers() {
 	h.namesChanged = false
 	for _, g := range h.groups {
-		if h.updateNames(&g.members) {
+		if h.updateServerNames(&g.members) {
 			g.wake()
 		}
 	}
 }
 
-// updateNames sets each member's server name to the latest name known for its disk, and reports whether any name has
+// updateServerNames sets each member's server name to the latest name known for its disk, and reports whether any name has
 // changed.
-func (h *Host) updateNames(m *members) (changed bool) {
+func (h *Host) updateServerNames(m *members) (changed bool) {
 	for i := range m.list {
 		x := &m.list[i]
-		if name := h.serverOf(x.Disk); name != "" && name != x.Server {
+		if name := h.serverOfDisk(x.Disk); name != "" && name != x.Server {
 			x.Server, changed = name, true
 		}
 	}
 	return changed
 }
 
-// serverOf returns the name of the server that has the given disk or had it last, or "" if no such server is known.
-func (h *Host) serverOf(disk uint64) string {
+// serverOfDisk returns the name of the server that has the given disk or had it last, or "" if no such server is known.
+func (h *Host) serverOfDisk(disk uint64) string {
 	if disk == h.self.disk {
 		return h.opt.Server
 	}

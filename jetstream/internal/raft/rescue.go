@@ -46,7 +46,7 @@ func (h *Host) Rescue(name string) error {
 	}
 	// Skip the next maxMembers IDs, because uncommitted entries in the log may add members beyond highestID.
 	id := g.members.highestID + maxMembers + randomID()%rescueIDRange
-	if !validMember(id + rescueIDRange) {
+	if !validMemberID(id + rescueIDRange) {
 		return fmt.Errorf("group %s has no numbers left for members", name)
 	}
 	self := Member{ID: id, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}
@@ -120,9 +120,9 @@ func (g *Group) checkRescue() error {
 	return nil
 }
 
-// lostTicks is how long a server must be silent before its member counts as lost. A server that
+// memberLostTicks is how long a server must be silent before its member counts as lost. A server that
 // merely restarts is back sooner.
-const lostTicks = 50
+const memberLostTicks = 50
 
 // lacksMajority reports whether too many members are lost to elect a leader: at least half of the voters or, in a
 // joint configuration, at least half of the outgoing voters.
@@ -145,13 +145,13 @@ func (g *Group) lacksMajority() bool {
 	return false
 }
 
-// isLost reports whether a member's server has been silent for lostTicks, or no longer has the member's disk.
+// isLost reports whether a member's server has been silent for memberLostTicks, or no longer has the member's disk.
 func (h *Host) isLost(m *Member) bool {
 	if m.Server == h.opt.Server {
 		return m.Disk != h.self.disk
 	}
 	p := h.peer(m.Server)
-	return p.disk != 0 && p.disk != m.Disk || p.silentTicks >= lostTicks
+	return p.disk != 0 && p.disk != m.Disk || p.silentTicks >= memberLostTicks
 }
 
 // reopenAfterReset reopens the group after a rescue or a reset of its log has been written.
@@ -237,7 +237,7 @@ func (g *Group) endLeftOut() {
 // may then add the server again, as a new member with a new state machine.
 func (h *Host) AbandonMember(name string) error {
 	l := h.opt.Journal.Log(name)
-	if l == nil || h.Group(name) != nil || !validName(name) {
+	if l == nil || h.Group(name) != nil || !validGroupName(name) {
 		return nil
 	}
 	s, err := parsePersistentState(l.State())

@@ -285,7 +285,7 @@ func (w *world) pretend(s *server, was *vfs.Mem) {
 	for _, name := range old.Names() {
 		l, err := j.Create(name)
 		state, base := old.Log(name).State(), journal.Mark{}
-		if validName(name) {
+		if validGroupName(name) {
 			base = journal.Mark{Index: 1, Term: 1}
 			known, perr := parsePersistentState(state)
 			state = appendPersistentState(nil, &persistentState{id: known.id, term: 1, members: known.members, removed: known.removed})

@@ -62,16 +62,16 @@ type Replica struct {
 	LeftOut bool     // the group has continued without the replica, whose data may therefore differ
 	Failed  bool     // the replica has failed and is due to be reopened
 	Leads   bool
-	// Unjoined is set if the replica is empty and has not been added to its Raft group yet.
-	Unjoined bool
+	// NeverJoined is set if the replica is empty and has not been added to its Raft group yet.
+	NeverJoined bool
 	// Leaderless is set if the replica has had no leader for longer than an election takes.
 	Leaderless bool
 	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
 	// removed from the cluster.
 	PartnerRemoved bool
-	// BootstrapLost is set if the stream is still being created (meta.Record.Forming) and the group's first member is
+	// BootstrapServerLost is set if the stream is still being created (meta.Record.Forming) and the group's first member is
 	// offline or has lost its disk. It is set only if this replica is empty and knows of no other leader.
-	BootstrapLost bool
+	BootstrapServerLost bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
 	// Difference describes how the group's members differ from the assigned servers (see the function Difference). It
@@ -226,13 +226,13 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 		return Step{Wait, "another stream of its name is open"}
 	case r.LeftOut || r.Group != want.Group:
 		return Step{Replace, "its group has continued without the replica"}
-	case want.Forming && r.BootstrapLost && have.MetaCurrent:
+	case want.Forming && r.BootstrapServerLost && have.MetaCurrent:
 		return Step{Withdraw, "the server that was creating it is lost"}
 	case !slices.Equal(r.Members, want.Members):
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
 		return Step{ContinueAlone, "the server of its other replica was removed"}
-	case !assigned && r.Unjoined && have.MetaCurrent: // not a member, so no leader will remove it
+	case !assigned && r.NeverJoined && have.MetaCurrent: // not a member, so no leader will remove it
 		return Step{Discard, "its replica was assigned elsewhere before it joined the group"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}

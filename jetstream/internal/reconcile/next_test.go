@@ -32,7 +32,7 @@ func TestNext(t *testing.T) {
 		dissolved   = func(a *meta.Assignment) { a.DissolvedGroups = []string{"former"} }
 		migrated    = func(a *meta.Assignment) { a.Migrated = new(layout.Migrated) }
 		forming     = func(a *meta.Assignment) { a.Forming = true }
-		unformed    = &Replica{Group: "G", Members: all, BootstrapLost: true}
+		unformed    = &Replica{Group: "G", Members: all, BootstrapServerLost: true}
 		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
 		r1, r3      = assign("", 1, here), assign("G", 3, all)
 		nothing     = LocalState{AccountLoaded: true}
@@ -109,8 +109,8 @@ func TestNext(t *testing.T) {
 		{"new members", r3, replica("id", Replica{Group: "G", Members: others}), SetMembers},
 		{"failed", r3, replica("id", Replica{Group: "G", Members: all, Failed: true}), Reopen},
 		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", Members: others}), Wait},
-		{"leaving, never joined", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, Unjoined: true}}, Discard},
-		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, Unjoined: true}}, Done},
+		{"leaving, never joined", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, NeverJoined: true}}, Discard},
+		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, NeverJoined: true}}, Done},
 		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", Members: all, Removed: true}), Done},
 		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, LeftOut: true}), Replace},

@@ -72,11 +72,11 @@ func (r *Registry) expunge() (found bool) {
 // that is not possible yet, for example because this replica is the leader and a reachable follower still needs the
 // entries.
 func (rep *Replica) expunge(index uint64) (done bool) {
-	if err := rep.saveChanges(); err != nil {
+	if err := rep.saveIfChanged(); err != nil {
 		rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 		return false
 	}
-	// This call runs after the log compaction that saveChanges has queued.
+	// This call runs after the log compaction that saveIfChanged has queued.
 	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) })
 	return done
 }

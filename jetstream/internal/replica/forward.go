@@ -15,7 +15,7 @@ import (
 // stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &forwarding{id: id, isLeader: isLeader, decided: make(chan struct{}, 1), peerStepped: make(chan struct{}, 1), held: half, forwarded: half}
+	return &forwarding{id: id, isLeader: isLeader, decided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
 // closeGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if this
@@ -32,7 +32,7 @@ func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 // callback is not nil, it receives the publishes instead. The callback runs between the stream's turns and under the
 // gate's lock, before the stream processes any later publish.
 func (rep *Replica) openGate(r *forwarding, callback func(held []catchup.Publish)) (held []catchup.Publish) {
-	rep.awaitTurn(func() {
+	rep.runBetweenTurnsAndWait(func() {
 		rep.gate.withLock(func() {
 			if rep.gate.forwarding = nil; callback != nil {
 				callback(r.held.takeAll())
@@ -63,9 +63,9 @@ func (rep *Replica) unsubscribe(r *forwarding) {
 	}
 }
 
-// sendStep sends a step of the forwarding protocol to the other server of a leadership transfer, and reports whether
+// sendForwardingStep sends a step of the forwarding protocol to the other server of a leadership transfer, and reports whether
 // that server accepted the step.
-func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
+func (rep *Replica) sendForwardingStep(server string, step *catchup.Forwarding) bool {
 	var a catchup.Response
 	return rep.opt.SendRequest(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
 }
@@ -73,7 +73,7 @@ func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
 // serveForwarding handles a step of the forwarding protocol from the other server of a leadership transfer, and
 // reports whether this replica accepts the step. It does not block.
 func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
-	if step.Step == catchup.StepExpect {
+	if step.Step == catchup.StepAnnounceTransfer {
 		return rep.beginIncomingTransfer(step)
 	}
 	rep.gate.mu.Lock()
@@ -86,13 +86,13 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 		r.forwarded.add(p)
 	}
 	r.step = step.Step
-	signal(r.peerStepped)
+	signal(r.stepReceived)
 	return true
 }
 
-// awaitTurn runs f on the stream's goroutine, between two turns, and waits until f returns. If the stream ends first, f
+// runBetweenTurnsAndWait runs f on the stream's goroutine, between two turns, and waits until f returns. If the stream ends first, f
 // does not run.
-func (rep *Replica) awaitTurn(f func()) {
+func (rep *Replica) runBetweenTurnsAndWait(f func()) {
 	var once sync.Once
 	done := make(chan struct{})
 	queued := rep.Stream.RunBetweenTurns(false, func() {

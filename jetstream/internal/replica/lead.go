@@ -33,12 +33,12 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 		rep.subscribe(r)
 	})
 	broker.AwaitRoutes(routeTimeout)
-	if rep.sendStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
+	if rep.sendForwardingStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
 		rep.await(r.decided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {
-		if r.step != catchup.StepLast || rep.streamTerm != from.Term+1 { // another leader may have stored the publishes
+		if r.step != catchup.StepLastPublishes || rep.streamTerm != from.Term+1 { // another leader may have stored the publishes
 			return
 		}
 		t = newDuplicateFilter(r.forwarded.list)
@@ -65,11 +65,11 @@ func (g *publishGate) isSuccessor() (takes bool) {
 // succeeded. The timeout applies to each protocol step separately, because the number of steps depends on how much was
 // published.
 func (rep *Replica) awaitForwarded(r *forwarding) bool {
-	step := catchup.StepMore
-	for step == catchup.StepMore && rep.await(r.peerStepped, time.After(forwardTimeout)) {
+	step := catchup.StepMorePublishes
+	for step == catchup.StepMorePublishes && rep.await(r.stepReceived, time.After(forwardTimeout)) {
 		rep.gate.withLock(func() { step = r.step })
 	}
-	return step == catchup.StepLast
+	return step == catchup.StepLastPublishes
 }
 
 // subscribe subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
@@ -97,7 +97,7 @@ func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 	return rep.filterStreamSubscriptions(subs)
 }
 
-// beginIncomingTransfer handles StepExpect by starting the successor's side of a leadership transfer. It returns false if
+// beginIncomingTransfer handles StepAnnounceTransfer by starting the successor's side of a leadership transfer. It returns false if
 // the stream is not running yet, or if another transfer is in progress.
 func (rep *Replica) beginIncomingTransfer(from *catchup.Forwarding) bool {
 	if !rep.hasFollowed.Load() {

@@ -69,15 +69,15 @@ func (p *pullTracker) scheduleScan() {
 	}
 }
 
-// isDue reports whether pullResendInterval has passed since a nonempty list of pulls was last sent to the followers.
-func (p *pullTracker) isDue() bool {
+// isResendDue reports whether pullResendInterval has passed since a nonempty list of pulls was last sent to the followers.
+func (p *pullTracker) isResendDue() bool {
 	at := p.reportedAt.Load()
 	return at != nil && time.Since(*at) >= pullResendInterval
 }
 
 // resendPullsIfDue schedules a scan if it is time to send the list of pulls to the followers again.
 func (rep *Replica) resendPullsIfDue() {
-	if rep.pulls.isDue() {
+	if rep.pulls.isResendDue() {
 		rep.pulls.markChanged()
 	}
 }
@@ -88,9 +88,9 @@ func (rep *Replica) scanPulls() {
 	// Start from the term of the last report, so that a replica that no longer leads can still report that it has
 	// terminated its pulls.
 	now, size := catchup.Pulls{Term: p.reported.Term}, 0
-	rep.awaitTurn(func() {
+	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)
-		p.changed.Store(rep.machine.EachLongPull(func(reply []byte) {
+		p.changed.Store(rep.machine.EachLongWaitingPull(func(reply []byte) {
 			if size += len(reply); size <= maxPullBytes && len(now.Replies) < maxPulls {
 				now.Replies = append(now.Replies, reply)
 			}
@@ -101,7 +101,7 @@ func (rep *Replica) scanPulls() {
 	}
 	slices.SortFunc(now.Replies, bytes.Compare)
 	now.Replies = slices.CompactFunc(now.Replies, bytes.Equal)
-	if !slices.EqualFunc(now.Replies, p.reported.Replies, bytes.Equal) || len(now.Replies) > 0 && (now.Term != p.reported.Term || p.isDue()) {
+	if !slices.EqualFunc(now.Replies, p.reported.Replies, bytes.Equal) || len(now.Replies) > 0 && (now.Term != p.reported.Term || p.isResendDue()) {
 		p.reported = now
 		if p.reportedAt.Store(nil); len(now.Replies) > 0 {
 			p.reportedAt.Store(new(time.Now()))

@@ -313,9 +313,9 @@ func (rep *Replica) FollowerConsumers() []string {
 	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
-// Compare makes the followers compare their totals (catchup.Totals) with those of this replica, to detect a replica
+// CompareWithFollowers makes the followers compare their totals (catchup.Totals) with those of this replica, to detect a replica
 // that has diverged. It does nothing unless this replica leads.
-func (rep *Replica) Compare() {
+func (rep *Replica) CompareWithFollowers() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
 		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
 	}
@@ -371,7 +371,7 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 	}
 	// Start serving direct gets as soon as the replica is current. Waiting for the next call of Maintain could be too
 	// late: the leader may be lost by then, and a replica without a leader does not count as current.
-	rep.serveDirect()
+	rep.serveDirectIfCurrent()
 	return rep.err
 }
 
@@ -427,13 +427,13 @@ func (rep *Replica) Maintain() {
 	rep.ServeIfReady()
 	rep.logFetchedMessages()
 	rep.resolveDifference()
-	rep.serveDirect()
+	rep.serveDirectIfCurrent()
 	rep.resendPullsIfDue()
 	rep.askIfRemoved()
 }
 
-// serveDirect makes the replica start serving direct gets, if it is current and does not serve them yet.
-func (rep *Replica) serveDirect() {
+// serveDirectIfCurrent makes the replica start serving direct gets, if it is current and does not serve them yet.
+func (rep *Replica) serveDirectIfCurrent() {
 	if !rep.servesDirect.Load() {
 		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(false) })
 	}
@@ -492,11 +492,11 @@ func (rep *Replica) awaitsSecondReplica() bool {
 			bootstrapped = x.ID == raft.BootstrapID
 		}
 	}
-	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.IsUnused()
+	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.NeverHadMessages()
 }
 
-// IsUnused reports whether the replica has never stored a message.
-func (rep *Replica) IsUnused() bool {
+// NeverHadMessages reports whether the replica has never stored a message.
+func (rep *Replica) NeverHadMessages() bool {
 	c := rep.Stream.Config()
 	return rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
 }
@@ -519,7 +519,7 @@ func (rep *Replica) IsPlaceholder() (yes bool) {
 // the group cannot yet elect a leader without its bootstrap member.
 func (rep *Replica) confirmFormed() bool {
 	confirm := rep.opt.ConfirmFormed
-	if confirm == nil || !rep.IsUnused() {
+	if confirm == nil || !rep.NeverHadMessages() {
 		return true
 	}
 	if rep.confirming || slices.ContainsFunc(rep.group.Members(), func(m raft.Member) bool { return m.Role&raft.Outgoing != 0 }) {

@@ -13,13 +13,13 @@ import (
 const (
 	// saveInterval is how often replicas are saved, and compared with their followers.
 	saveInterval = time.Minute
-	// saveBytes triggers an early save: once the logs of all groups together have grown by this many bytes, replicas
+	// earlySaveBytes triggers an early save: once the logs of all groups together have grown by this many bytes, replicas
 	// are saved without waiting for saveInterval.
-	saveBytes = 64 << 20
+	earlySaveBytes = 64 << 20
 	// saveTimeDivisor limits early saves to 1/saveTimeDivisor of the elapsed time.
 	saveTimeDivisor = 4
-	// urgentInterval is how often replicas are saved while a disk is full.
-	urgentInterval = 2 * time.Second
+	// diskFullSaveInterval is how often replicas are saved while a disk is full.
+	diskFullSaveInterval = 2 * time.Second
 	// saveCheckInterval is how often SaveAll checks whether a save is due.
 	saveCheckInterval = time.Second / 4
 )
@@ -34,16 +34,16 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 		r.expungeIfDue()
 		began := time.Now()
 		due := began.After(regular)
-		urgent := r.MustCompactSoon != nil && began.Sub(last) > urgentInterval && r.MustCompactSoon()
-		if !due && (began.Before(earliest) || r.unsavedBytes.Load() < saveBytes && !urgent) {
+		urgent := r.MustCompactSoon != nil && began.Sub(last) > diskFullSaveInterval && r.MustCompactSoon()
+		if !due && (began.Before(earliest) || r.unsavedBytes.Load() < earlySaveBytes && !urgent) {
 			return
 		}
 		last = began
 		for _, rep := range r.All() {
 			if due {
-				rep.Compare()
+				rep.CompareWithFollowers()
 			}
-			if err := rep.saveChanges(); err != nil {
+			if err := rep.saveIfChanged(); err != nil {
 				rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 			}
 		}
@@ -72,8 +72,8 @@ func (rep *Replica) addUnsavedBytes(size int) {
 	}
 }
 
-// saveChanges is like Save, but skips the sync if the replica has not changed since the last save.
-func (rep *Replica) saveChanges() error {
+// saveIfChanged is like Save, but skips the sync if the replica has not changed since the last save.
+func (rep *Replica) saveIfChanged() error {
 	if rep.unsavedBytes.Load() == 0 && rep.savedIndex.Load() == rep.machine.Applied() {
 		// Compact anyway, because the last compaction may have kept entries for a replica that was behind.
 		rep.compactLog()

@@ -26,7 +26,7 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 			t.Error("one message has the replica saved")
 		}
 		b, large := x.brokers[0], make([]byte, 512<<10)
-		for i := range saveBytes / len(large) {
+		for i := range earlySaveBytes / len(large) {
 			b.client.PublishOutput(b.account, []byte("s.x"), nil, nil, nil, large)
 			x.publish(fmt.Sprint("behind large one ", i))
 		}

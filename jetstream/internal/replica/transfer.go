@@ -30,8 +30,8 @@ const (
 	routeTimeout = 500 * time.Millisecond
 	// forwardTimeout is how long a leader and its successor wait for each other's next step.
 	forwardTimeout = 3 * time.Second
-	// forwardBytes is the approximate size of the publishes that are forwarded in one request.
-	forwardBytes = 512 << 10
+	// forwardChunkBytes is the approximate size of the publishes that are forwarded in one request.
+	forwardChunkBytes = 512 << 10
 )
 
 var errBusy = errors.New("the stream is too busy to transfer leadership")
@@ -97,9 +97,9 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	r, successor := rep.newForwarding(rand.Uint64(), true), rep.chooseSuccessor(server)
 	term := uint64(0)
 	if successor != "" {
-		rep.awaitTurn(func() { term = rep.closeGate(r) })
+		rep.runBetweenTurnsAndWait(func() { term = rep.closeGate(r) })
 	}
-	if term == 0 || !rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepExpect, ID: r.id, Leader: rep.opt.Server, Term: term}) {
+	if term == 0 || !rep.sendForwardingStep(successor, &catchup.Forwarding{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
 		// Publishes cannot be forwarded, for example because the successor runs an earlier version. Transfer leadership
 		// without forwarding them.
 		rep.resumeStoring(r, term)
@@ -113,12 +113,12 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		rep.await(r.decided, nil)
 	}
 	stays := false
-	if rep.awaitTurn(func() { stays = rep.streamTerm == term }); stays {
+	if rep.runBetweenTurnsAndWait(func() { stays = rep.streamTerm == term }); stays {
 		rep.resumeStoring(r, term)
-		rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepCancel, ID: r.id})
+		rep.sendForwardingStep(successor, &catchup.Forwarding{Step: catchup.StepCancel, ID: r.id})
 		return
 	}
-	rep.await(r.peerStepped, time.After(forwardTimeout))
+	rep.await(r.stepReceived, time.After(forwardTimeout))
 	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
 	rep.unsubscribe(r)
 	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
@@ -178,14 +178,14 @@ func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 func (rep *Replica) forwardHeld(successor string, id uint64, held []catchup.Publish) {
 	for {
 		n := 0
-		for size := 0; n < len(held) && size < forwardBytes; n++ {
+		for size := 0; n < len(held) && size < forwardChunkBytes; n++ {
 			size += held[n].Size()
 		}
-		step := &catchup.Forwarding{Step: catchup.StepMore, ID: id, Publishes: held[:n]}
+		step := &catchup.Forwarding{Step: catchup.StepMorePublishes, ID: id, Publishes: held[:n]}
 		if held = held[n:]; len(held) == 0 {
-			step.Step = catchup.StepLast
+			step.Step = catchup.StepLastPublishes
 		}
-		if !rep.sendStep(successor, step) || len(held) == 0 {
+		if !rep.sendForwardingStep(successor, step) || len(held) == 0 {
 			return
 		}
 	}

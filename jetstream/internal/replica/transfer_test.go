@@ -46,7 +46,7 @@ func TestForwardingStoresEachPublishOnce(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.transferWith(func(s catchup.Step) bool {
 			switch s {
-			case catchup.StepExpect:
+			case catchup.StepAnnounceTransfer:
 				x.send(0, "s.x", "", "leader")
 			case catchup.StepReady:
 				for _, server := range []int{0, 1} {
@@ -70,17 +70,17 @@ func TestForwardingStoresEachPublishOnce(t *testing.T) {
 func TestSlowForwardingLosesNothing(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		for _, b := range x.brokers {
-			b.stream.Env.MaxBufferedBytes = 16 * forwardBytes
+			b.stream.Env.MaxBufferedBytes = 16 * forwardChunkBytes
 		}
-		large := strings.Repeat("x", forwardBytes)
+		large := strings.Repeat("x", forwardChunkBytes)
 		x.transferWith(func(s catchup.Step) bool {
 			switch s {
-			case catchup.StepExpect:
+			case catchup.StepAnnounceTransfer:
 				for range 3 {
 					x.send(0, "s.x", "", large)
 					synctest.Wait()
 				}
-			case catchup.StepMore, catchup.StepLast:
+			case catchup.StepMorePublishes, catchup.StepLastPublishes:
 				<-time.After(forwardTimeout / 2)
 			default:
 			}
@@ -136,7 +136,7 @@ func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 			if s == catchup.StepReady {
 				x.send(1, "s.x", "", "held")
 			}
-			return s != catchup.StepLast
+			return s != catchup.StepLastPublishes
 		})
 		<-time.After(forwardTimeout)
 		synctest.Wait()

@@ -33,12 +33,12 @@ const (
 	Timeout = 3 * time.Second
 	// cancelInterval is how often Call checks whether the response is still wanted.
 	cancelInterval = 20 * time.Millisecond
-	maxRequests    = 10_000   // capacity of the inbox, in requests
+	maxInbox       = 10_000   // capacity of the inbox, in requests
 	maxOutbox      = 64 << 10 // capacity of the outbox, in messages
 	requestWorkers = 8        // number of goroutines that handle requests
 )
 
-func subjectOf(server, kind string) string { return prefix + token.ShortName(server, 16) + kind }
+func subjectOf(server, kind string) string { return prefix + token.HashName(server, 16) + kind }
 
 // Options configure an Endpoint. All are required.
 type Options struct {
@@ -98,7 +98,7 @@ type response struct {
 // NewEndpoint returns an Endpoint. Messages are queued until Open is called.
 func NewEndpoint(opt Options) *Endpoint {
 	return &Endpoint{
-		opt: opt, outbox: queue.New[outgoingMessage](maxOutbox), inbox: make(chan *Request, maxRequests), stop: make(chan struct{}),
+		opt: opt, outbox: queue.New[outgoingMessage](maxOutbox), inbox: make(chan *Request, maxInbox), stop: make(chan struct{}),
 		lastID: uint64(rand.Uint32()) << 16, pendingRequests: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
 	}
 }

@@ -68,12 +68,12 @@ func (src *Source) checkForPurges(pending uint64) {
 	if src.purgeCheck.request.sub == nil {
 		src.purgeCheck.seq, src.purgeCheck.numPending = src.seq, pending
 	}
-	src.requestSubjects("")
+	src.requestStreamInfo("")
 }
 
-// requestSubjects sends a STREAM.INFO request to the origin. Unless filter is empty, the response also lists the
+// requestStreamInfo sends a STREAM.INFO request to the origin. Unless filter is empty, the response also lists the
 // origin's subjects that match it.
-func (src *Source) requestSubjects(filter string) {
+func (src *Source) requestStreamInfo(filter string) {
 	src.endPurgeCheck()
 	var body []byte
 	if filter != "" {
@@ -95,7 +95,7 @@ func (src *Source) endPurgeCheck() {
 	src.purgeCheck.request = originRequest{}
 }
 
-// compareSubjects handles the response to requestSubjects.
+// compareSubjects handles the response to requestStreamInfo.
 func (src *Source) compareSubjects(body []byte) {
 	var is streamInfoResponse
 	if err := json.Unmarshal(body, &is); err != nil {
@@ -108,7 +108,7 @@ func (src *Source) compareSubjects(body []byte) {
 		return
 	}
 	if is.State.NumSubjects > 0 && is.State.Subjects == nil {
-		src.requestSubjects(">")
+		src.requestStreamInfo(">")
 		return
 	}
 	if gone, err := src.findLocalOnlySubjects(&is); errors.Is(err, errTooManySubjects) {

@@ -49,12 +49,12 @@ type originConsumer struct {
 	Name     string            `json:"name"`
 	Metadata map[string]string `json:"metadata"` // tells it from another client's consumer of the same name
 
-	nextRequestAt  time.Time // when to send the next request
-	retryDelay     time.Duration
-	sub            *core.Subscription // receives the response to the pending request; nil if there is none
-	response       chan *consumerResponse
-	timesBound     int  // number of responses that showed a subscriber bound to the consumer
-	deletionLogged bool // the pending deletion has been logged
+	nextRequestAt     time.Time // when to send the next request
+	retryDelay        time.Duration
+	sub               *core.Subscription // receives the response to the pending request; nil if there is none
+	response          chan *consumerResponse
+	numBoundResponses int  // number of responses that showed a subscriber bound to the consumer
+	deletionLogged    bool // the pending deletion has been logged
 }
 
 // consumerResponse holds the relevant fields of the responses to CONSUMER.INFO and CONSUMER.DELETE.
@@ -71,9 +71,9 @@ type consumerResponse struct {
 const (
 	// maxPendingDeletions limits the number of pending deletions in the file.
 	maxPendingDeletions = 1000
-	// maxTimesBound is how many responses may show a subscriber bound to a consumer before the cleaner gives up
+	// maxBoundResponses is how many responses may show a subscriber bound to a consumer before the cleaner gives up
 	// deleting that consumer.
-	maxTimesBound = 10
+	maxBoundResponses = 10
 )
 
 // NewConsumerCleaner returns a ConsumerCleaner for the consumers of an account's mirrors and sources.
@@ -226,7 +226,7 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	// The consumer has a subscriber. The subscriber may be just the removed source, whose unsubscribe has not reached
 	// the origin yet, so check several times before giving up.
 	case a.PushBound:
-		if e.timesBound++; e.timesBound >= maxTimesBound {
+		if e.numBoundResponses++; e.numBoundResponses >= maxBoundResponses {
 			r.giveUpLocked(i, "another client uses it")
 		}
 	default:

@@ -52,7 +52,7 @@ func (src *Source) handleStatus(it *Message) {
 	}
 	last, err := strconv.ParseUint(string(protocol.HeaderValue(it.Header, "Nats-Last-Consumer")), 10, 64)
 	if err == nil && (!src.awaitingFirstMessage && last != src.lastConsumerSeq || src.awaitingFirstMessage && last != 0) {
-		src.requestMissing()
+		src.requestMissingMessages()
 		return
 	}
 	// nats-server 2.9 may never resume a consumer whose subscriber was briefly disconnected: the consumer then sends
@@ -91,8 +91,8 @@ func (src *Source) respondToFlowControl(reply []byte) {
 	})
 }
 
-// requestMissing makes the origin resend messages that were lost in transit, by recreating or resetting the consumer.
-func (src *Source) requestMissing() {
+// requestMissingMessages makes the origin resend messages that were lost in transit, by recreating or resetting the consumer.
+func (src *Source) requestMissingMessages() {
 	switch {
 	case !src.durable:
 		src.RequestConsumer()
@@ -114,7 +114,7 @@ func (src *Source) handleMessage(it *Message) {
 	switch {
 	case !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1:
 	case t.ConsumerSeq != 1 || !src.awaitingFirstMessage && !src.durable:
-		src.requestMissing()
+		src.requestMissingMessages()
 		return
 	case src.durable && !src.acceptFirstGap && src.seq > 0 && t.StreamSeq > src.seq+1:
 		// The first message skips origin sequences. Either the skipped messages were deleted, or another client has
@@ -155,7 +155,7 @@ func (src *Source) storeMessage(m *originMessage) bool {
 	}
 	src.lastStored = store.SeqPair{Consumer: m.consumerSeq, Stream: m.streamSeq}
 	src.initialBacklog -= min(src.initialBacklog, 1)
-	src.updateDirectGets()
+	src.serveDirectGetsIfReady()
 	return true
 }
 
@@ -268,11 +268,11 @@ func (src *Source) originHash() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:6])
 }
 
-// updateDirectGets makes a mirror start serving direct gets for its origin once two conditions hold. First, the
+// serveDirectGetsIfReady makes a mirror start serving direct gets for its origin once two conditions hold. First, the
 // mirror's lag is below directGetLagLimit. Second, the mirror has stored all messages that existed when its consumer
 // was created, so that it never reports an old message as not found. A mirror that filters or transforms subjects never
 // serves these direct gets. [J-94]
-func (src *Source) updateDirectGets() {
+func (src *Source) serveDirectGetsIfReady() {
 	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
 		return
 	}

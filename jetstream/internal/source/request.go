@@ -24,7 +24,7 @@ type originRequest struct {
 // configuration names an existing consumer, that consumer is reset instead.
 func (src *Source) RequestConsumer() {
 	if !src.durable {
-		src.subscribeTo("")
+		src.subscribeToDeliveries("")
 	}
 	src.originAlive = false
 	if src.config.Consumer != nil {
@@ -39,7 +39,7 @@ func (src *Source) RequestConsumer() {
 		return
 	}
 	src.acceptFirstGap = false
-	src.requestOrigin("CONSUMER.CREATE."+src.config.Name, body)
+	src.sendConsumerRequest("CONSUMER.CREATE."+src.config.Name, body)
 }
 
 // newDeliverSubject returns a new deliver subject for the consumer.
@@ -105,13 +105,13 @@ func (src *Source) resetConsumer(seq uint64) {
 	if src.acceptFirstGap = seq > 0; src.acceptFirstGap {
 		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // cannot fail: a number always encodes
 	}
-	src.requestOrigin("CONSUMER.RESET."+src.config.Name+"."+src.consumerName, body)
+	src.sendConsumerRequest("CONSUMER.RESET."+src.config.Name+"."+src.consumerName, body)
 }
 
-// requestOrigin sends a create or reset request to the origin's API. The request is sent only after the current turn
+// sendConsumerRequest sends a create or reset request to the origin's API. The request is sent only after the current turn
 // has committed the sourced messages, because the origin treats the requested position as an acknowledgement of all
 // earlier messages.
-func (src *Source) requestOrigin(endpoint string, body []byte) {
+func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	src.endRequest()
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
 	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
@@ -176,9 +176,9 @@ func (src *Source) endRequest() {
 	src.request = originRequest{}
 }
 
-// subscribeTo subscribes to subj, the consumer's deliver subject, replacing any subscription to a different subject. If
+// subscribeToDeliveries subscribes to subj, the consumer's deliver subject, replacing any subscription to a different subject. If
 // subj is empty, it only unsubscribes.
-func (src *Source) subscribeTo(subj string) {
+func (src *Source) subscribeToDeliveries(subj string) {
 	if src.deliverSub != nil && subj == src.deliverSubject {
 		return
 	}
@@ -298,9 +298,9 @@ func (src *Source) handleResponse(header, body []byte) {
 	if c := src.config.Consumer; c != nil && c.DeliverSubject != "" {
 		r.Config.DeliverSubject = c.DeliverSubject
 	}
-	src.subscribeTo(r.Config.DeliverSubject)
+	src.subscribeToDeliveries(r.Config.DeliverSubject)
 	src.checkForPurges(r.NumPending)
-	src.updateDirectGets()
+	src.serveDirectGetsIfReady()
 }
 
 // findMismatch returns an error if sourcing cannot continue with the consumer and the stream that the response

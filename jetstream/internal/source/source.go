@@ -117,7 +117,7 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 	if isMirror {
 		kind = "JS_MIRROR_"
 	}
-	src.consumerName = kind + token.ShortName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key(), 8)
+	src.consumerName = kind + token.HashName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key(), 8)
 	if cfg.Consumer != nil {
 		src.consumerName, src.durable = cfg.Consumer.Name, true
 	}
@@ -230,7 +230,7 @@ func (src *Source) Rewind() {
 		src.seq = src.cursor.State().Delivered.Stream
 	}
 	src.endRequest()
-	src.subscribeTo("")
+	src.subscribeToDeliveries("")
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
 	src.awaitingFirstMessage, src.originAlive = true, false
 	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
@@ -258,7 +258,7 @@ func (src *Source) StopLocally() {
 func (src *Source) endSourcing() {
 	src.endRequest()
 	src.endPurgeCheck()
-	src.subscribeTo("")
+	src.subscribeToDeliveries("")
 	for _, sub := range src.directGetSubs {
 		src.env.Account.RemoveHandler(sub)
 	}

@@ -64,7 +64,7 @@ func (s *Stream) handleAtomicBatch(p *publication) {
 	}
 	why, reason := s.checkBatchAppend(b, p, seq)
 	if p.traceOnly {
-		s.traceAtomic(b, p, why)
+		s.traceBatchMessage(b, p, why)
 		return
 	}
 	if why != nil {
@@ -81,10 +81,10 @@ func (s *Stream) handleAtomicBatch(p *publication) {
 	s.commitBatch(b, p)
 }
 
-// traceAtomic handles a trace-only message of an atomic batch: it records in the trace what would happen to the
+// traceBatchMessage handles a trace-only message of an atomic batch: it records in the trace what would happen to the
 // message, without changing the batch. checkErr is the error from the earlier checks, or nil if the message passed
 // them. [T-41]
-func (s *Stream) traceAtomic(b *atomicBatch, p *publication, checkErr *api.Error) {
+func (s *Stream) traceBatchMessage(b *atomicBatch, p *publication, checkErr *api.Error) {
 	if checkErr != nil {
 		s.refuse(p, &refusal{err: checkErr})
 		return
@@ -221,7 +221,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		}
 		s.armMessageTimers(r)
 	}
-	s.messagesAppended(before, recs)
+	s.onMessagesAppended(before, recs)
 	s.notifyReplaced(before, recs, displaced)
 	for i := range recs {
 		if s.lacksInterest(recs[i].Subject) {
@@ -254,7 +254,7 @@ func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 		if why := s.checkStorable(m); why != nil {
 			return why
 		}
-		s.raiseTTL(m)
+		s.raiseToMarkerTTL(m)
 		s.staged.subjects[string(m.subject)] = true
 		s.staged.numMessages++
 	}

@@ -269,7 +269,7 @@ func (b *bench) lead() error {
 	if err := errors.Join(s.RecoverConsumers(), s.Serve()); err != nil {
 		return err
 	}
-	s.Resume()
+	s.ResumeAfterRecovery()
 	s.syncSources()
 	s.publisher.EndBatch()
 	return nil

@@ -237,9 +237,9 @@ func (s *Stream) lastSeqFor(subj []byte) uint64 {
 }
 
 var (
-	rollupSub = []byte("sub")
-	rollupAll = []byte("all")
-	errRollup = errors.New("rollup not permitted")
+	rollupSub             = []byte("sub")
+	rollupAll             = []byte("all")
+	errRollupNotPermitted = errors.New("rollup not permitted")
 )
 
 // checkRollup validates the rollup header and sets p.rollup. [J-28]
@@ -249,7 +249,7 @@ func checkRollup(p *publication, c *api.StreamConfig) *refusal {
 	case v == nil:
 		return nil
 	case !c.AllowRollup || c.DenyPurge:
-		return &refusal{err: api.ErrStreamRollupFailed.With(errRollup), traceText: errRollup.Error()}
+		return &refusal{err: api.ErrStreamRollupFailed.With(errRollupNotPermitted), traceText: errRollupNotPermitted.Error()}
 	case bytes.EqualFold(v, rollupSub):
 		p.rollup = store.RollupSubject
 	case bytes.EqualFold(v, rollupAll):

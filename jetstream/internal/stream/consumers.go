@@ -109,9 +109,9 @@ func (s *Stream) Delete(c *consumer.Consumer) error {
 	return nil
 }
 
-// UndoConsumer removes a consumer whose creation could not be committed. It does so even if the consumer's metadata
+// UndoAddConsumer removes a consumer whose creation could not be committed. It does so even if the consumer's metadata
 // file cannot be removed.
-func (s *Stream) UndoConsumer(c *consumer.Consumer) error {
+func (s *Stream) UndoAddConsumer(c *consumer.Consumer) error {
 	var kept error
 	failed := s.Call(func() { kept = c.RemoveMeta(); s.RemoveConsumer(c, true) })
 	return errors.Join(kept, failed)
@@ -170,8 +170,8 @@ func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *cor
 // Enqueue implements consumer.Stream.
 func (s *Stream) Enqueue(fn func()) { s.inbox.push(item{kind: itemCall, call: fn}) }
 
-// messagesAppended updates the consumers' counts of pending messages after an append, and wakes the consumers.
-func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
+// onMessagesAppended updates the consumers' counts of pending messages after an append, and wakes the consumers.
+func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 	after := s.Messages.State()
 	stored := uint64(0)
 	for i := range recs {
@@ -199,9 +199,9 @@ func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	s.armExpiry()
 }
 
-// messagesRemoved invalidates the consumers' counts of pending messages if messages were removed. The before argument
+// onMessagesRemoved invalidates the consumers' counts of pending messages if messages were removed. The before argument
 // is the store's state before the removal.
-func (s *Stream) messagesRemoved(before store.State) {
+func (s *Stream) onMessagesRemoved(before store.State) {
 	if s.Messages.State().Messages == before.Messages {
 		return
 	}

@@ -56,9 +56,9 @@ func (s *Stream) writeIDs(m *savedIDs) error {
 	return metafile.WriteUnsynced(o.FS, s.Dir, dedupeFileName, text)
 }
 
-// saveDedupeLater calls saveDedupe once the current turn is committed. Saving earlier would be unsafe: if a message
+// saveDedupeAfterCommit calls saveDedupe once the current turn is committed. Saving earlier would be unsafe: if a message
 // were rolled back after its id was saved, the id would refer to another message after a restart.
-func (s *Stream) saveDedupeLater() {
+func (s *Stream) saveDedupeAfterCommit() {
 	s.AfterTurn(func(err error) {
 		if err == nil {
 			s.saveDedupe()

@@ -235,14 +235,14 @@ func (g *DirectGet) sendMultiLast(p *core.Publisher, q *api.MsgGetRequest) {
 		seqs = seqs[1:]
 	}
 	if q.Batch > 0 && len(seqs) > q.Batch {
-		g.sendAll(p, q, seqs, q.Batch, upTo)
+		g.sendMessages(p, q, seqs, q.Batch, upTo)
 		return
 	}
-	g.sendAll(p, q, seqs, len(seqs), upTo)
+	g.sendMessages(p, q, seqs, len(seqs), upTo)
 }
 
-// sendAll sends the first n messages of seqs, as far as the byte budget allows, followed by an end-of-batch status.
-func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n int, upTo uint64) {
+// sendMessages sends the first n messages of seqs, as far as the byte budget allows, followed by an end-of-batch status.
+func (g *DirectGet) sendMessages(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n int, upTo uint64) {
 	s := g.Stream
 	var rec store.Record
 	last, budget, sent := uint64(0), directByteBudget(q), 0

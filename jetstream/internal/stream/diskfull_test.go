@@ -76,7 +76,7 @@ func TestFullDiskSavedIDs(t *testing.T) {
 		b.full(true)
 		b.turn(action{do: func(b *bench) {
 			b.publish("s.1", "_INBOX.x", id, "refused")
-			b.stream.inbox.push(item{kind: itemCall, call: b.stream.saveDedupeLater})
+			b.stream.inbox.push(item{kind: itemCall, call: b.stream.saveDedupeAfterCommit})
 		}})
 		b.full(false)
 		b.send("s.1", "", "more")

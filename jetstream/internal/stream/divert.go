@@ -30,7 +30,7 @@ func (sm *StateMachine) RequeuePublishes(list []catchup.Publish) {
 	defer b.mu.Unlock()
 	for i, m := range list {
 		items[i] = item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, requeued: true}
-		b.bytes += items[i].size()
+		b.queuedBytes += items[i].size()
 	}
 	b.items, b.woken = append(items, b.items...), true
 	b.signal()

@@ -27,8 +27,10 @@ func (s *Stream) countRefused(p *publication, why *api.Error) {
 	}
 }
 
-// countUnwanted counts a message as dropped because no consumer of an interest stream is interested in it.
-func (s *Stream) countUnwanted(p *publication) { s.countDropped(drops.StreamNoInterest, 1, p.subject) }
+// countNoInterest counts a message as dropped because no consumer of an interest stream is interested in it.
+func (s *Stream) countNoInterest(p *publication) {
+	s.countDropped(drops.StreamNoInterest, 1, p.subject)
+}
 
 // countStoreRefusal records in the drop statistics that the store has refused a message. Mirrored and sourced messages
 // are not counted, because they are retried.

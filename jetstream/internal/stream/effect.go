@@ -56,19 +56,19 @@ type waitingTurn struct {
 	readIndex uint64 // read index request that must also be confirmed, or 0 if there is none
 	lastSeq   uint64 // the stream's last sequence after the turn
 	notes     []note
-	turnMemory
+	turnBuffers
 	chunks [][]byte // the inbox's buffers that the effects point into
 }
 
-// turnMemory is a turn's effects and the records they point to. Later turns reuse it.
-type turnMemory struct {
+// turnBuffers is a turn's effects and the records they point to. Later turns reuse it.
+type turnBuffers struct {
 	effects []effect
 	recs    []store.Record
 }
 
 const (
-	maxSpareTurns   = 4    // maximum number of turnMemory values kept for reuse
-	maxSpareEffects = 4096 // a turnMemory with capacity for more effects or records is not reused
+	maxSpareTurns   = 4    // maximum number of turnBuffers values kept for reuse
+	maxSpareEffects = 4096 // a turnBuffers with capacity for more effects or records is not reused
 )
 
 // finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
@@ -77,8 +77,8 @@ func (s *Stream) finishEffects() {
 		s.readIndex = s.log.ReadIndex()
 	}
 	if s.hasRead = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
-		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
-		next := turnMemory{}
+		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, notes: s.notes, turnBuffers: turnBuffers{s.effects, s.recs}})
+		next := turnBuffers{}
 		if n := len(s.spareMemory); n > 0 {
 			next, s.spareMemory = s.spareMemory[n-1], s.spareMemory[:n-1]
 		}
@@ -141,7 +141,7 @@ func (s *Stream) finishWaitingTurns() {
 		if len(s.spareMemory) < maxSpareTurns && cap(o.effects) <= maxSpareEffects && cap(o.recs) <= maxSpareEffects {
 			clear(o.effects)
 			clear(o.recs)
-			s.spareMemory = append(s.spareMemory, turnMemory{o.effects[:0], o.recs[:0]})
+			s.spareMemory = append(s.spareMemory, turnBuffers{o.effects[:0], o.recs[:0]})
 		}
 		s.waitingTurns = slices.Delete(s.waitingTurns, 0, 1)
 	}

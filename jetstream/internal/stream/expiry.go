@@ -43,7 +43,7 @@ func (s *Stream) expire() {
 	}
 	if len(due) > 0 {
 		s.mustCommit = true
-		s.messagesRemoved(before)
+		s.onMessagesRemoved(before)
 	}
 }
 
@@ -91,9 +91,9 @@ func (s *Stream) armMessageTimers(r *store.Record) {
 	}
 }
 
-// raiseTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
+// raiseToMarkerTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
 // [jetstream-api.md 8.8]
-func (s *Stream) raiseTTL(p *publication) {
+func (s *Stream) raiseToMarkerTTL(p *publication) {
 	c := s.Config()
 	m := c.SubjectDeleteMarkerTTL
 	if m <= 0 || c.MaxMsgsPerSubject == 1 || p.ttl <= 0 || p.ttl >= m {

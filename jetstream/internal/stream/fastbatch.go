@@ -12,9 +12,9 @@ import (
 
 // Limits of fast batches.
 const (
-	maxFastPerStream = 1000   // open batches of one stream
-	maxFastTotal     = 50_000 // open batches of all streams together
-	fastAckBudget    = 500    // a batch's ackInterval is at most this divided by the stream's open batches
+	maxFastBatchesPerStream = 1000   // open batches of one stream
+	maxFastBatchesTotal     = 50_000 // open batches of all streams together
+	fastAckBudget           = 500    // a batch's ackInterval is at most this divided by the stream's open batches
 )
 
 // fastBatch is a batch whose messages are stored as they arrive.
@@ -78,7 +78,7 @@ func (s *Stream) checkFastMessage(r *headers.FastReply, parsed bool) *api.Error 
 		return api.ErrBatchPublishInvalidBatchID
 	case s.fastBatches[r.ID] == nil && r.Seq != 1:
 		return api.ErrBatchPublishUnknownBatchID
-	case s.fastBatches[r.ID] == nil && (len(s.fastBatches) >= maxFastPerStream || s.Env.Batches.Fast.Load() >= maxFastTotal):
+	case s.fastBatches[r.ID] == nil && (len(s.fastBatches) >= maxFastBatchesPerStream || s.Env.Batches.Fast.Load() >= maxFastBatchesTotal):
 		return api.ErrBatchPublishTooManyInflight
 	}
 	return nil
@@ -174,7 +174,7 @@ func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 	p.reply = nil
 	defer func() { p.reply, p.item = reply, nil }()
 	if unwanted {
-		s.skipUnwanted(p)
+		s.skipWithoutInterest(p)
 		return s.lastSeq, nil
 	}
 	s.accept(p)

@@ -50,9 +50,9 @@ const (
 	itemCall                     // a function to run on the stream's goroutine
 )
 
-// limitFactor is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
+// inboxLimitFactor is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
 // still be accepted when the inbox is too full for publishes, and function calls are effectively unlimited.
-var limitFactor = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
+var inboxLimitFactor = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
 
 const (
 	// chunkBytes is the size of the memory chunks into which the inbox copies messages.
@@ -78,7 +78,7 @@ type inbox struct {
 	items         []item
 	chunks        [][]byte // memory that the items point to; the last chunk is being filled
 	freeChunks    [][]byte
-	bytes         int   // total size of the queued items
+	queuedBytes   int   // total size of the queued items
 	receivedBytes int64 // bytes ever enqueued
 	peakChunks    int   // most chunks used by one turn since the last call of shrink
 	woken         bool  // the stream's goroutine has been woken for the queued items
@@ -97,7 +97,7 @@ func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 func (b *inbox) enqueue(it item, deferWake bool) bool {
 	n := it.size()
 	b.mu.Lock()
-	if b.closed || len(b.items)/limitFactor[it.kind] >= b.maxItems || (b.bytes+n)/limitFactor[it.kind] > b.maxBytes {
+	if b.closed || len(b.items)/inboxLimitFactor[it.kind] >= b.maxItems || (b.queuedBytes+n)/inboxLimitFactor[it.kind] > b.maxBytes {
 		b.mu.Unlock()
 		return false
 	}
@@ -108,7 +108,7 @@ func (b *inbox) enqueue(it item, deferWake bool) bool {
 		it.header, mem = copyInto(it.header, mem)
 		it.payload, _ = copyInto(it.payload, mem)
 	}
-	b.bytes += n
+	b.queuedBytes += n
 	b.receivedBytes += int64(n)
 	b.items = append(b.items, it)
 	wake := !b.woken && (!deferWake || len(b.items) > maxInlineItems)
@@ -124,7 +124,7 @@ func (b *inbox) enqueue(it item, deferWake bool) bool {
 func (b *inbox) backlog() (Backlog, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return Backlog{Received: b.receivedBytes, Queued: int64(b.bytes), Limit: int64(b.maxBytes)}, !b.closed
+	return Backlog{Received: b.receivedBytes, Queued: int64(b.queuedBytes), Limit: int64(b.maxBytes)}, !b.closed
 }
 
 // copyInto copies b to the front of mem. It returns the copy and the unused rest of mem.
@@ -177,7 +177,7 @@ func (b *inbox) takeAll(t turnInput) turnInput { return b.take(t, math.MaxInt) }
 func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.bytes <= maxBytes || len(b.items) == 1 {
+	if b.queuedBytes <= maxBytes || len(b.items) == 1 {
 		return b.takeLocked(t)
 	}
 	n, size := 1, b.items[0].size()
@@ -188,14 +188,14 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	b.recycleLocked(t.chunks)
 	items := b.items[:n:n]
 	// The remaining items may share chunks with the items taken, so none of the current chunks is reused.
-	b.items, b.chunks, b.bytes, b.woken = b.items[n:], nil, b.bytes-size, true
+	b.items, b.chunks, b.queuedBytes, b.woken = b.items[n:], nil, b.queuedBytes-size, true
 	b.signal()
 	return turnInput{items: items}
 }
 
-// takeFew is the variant of takeAll for a client that enqueued its items without waking the stream's goroutine. If
-// that goroutine has been woken since, takeFew takes nothing and returns false.
-func (b *inbox) takeFew(t turnInput) (turnInput, bool) {
+// takeUnlessWoken is the variant of takeAll for a client that enqueued its items without waking the stream's goroutine. If
+// that goroutine has been woken since, takeUnlessWoken takes nothing and returns false.
+func (b *inbox) takeUnlessWoken(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.woken {
@@ -210,7 +210,7 @@ func (b *inbox) takeLocked(t turnInput) turnInput {
 	clear(t.chunks) // let the GC have the chunks that were not kept
 	b.peakChunks = max(b.peakChunks, len(b.chunks))
 	items, chunks := b.items, b.chunks
-	b.items, b.chunks, b.bytes, b.woken = t.items[:0], t.chunks[:0], 0, false
+	b.items, b.chunks, b.queuedBytes, b.woken = t.items[:0], t.chunks[:0], 0, false
 	return turnInput{items, chunks}
 }
 

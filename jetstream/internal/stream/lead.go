@@ -33,7 +33,7 @@ type leaderState struct {
 	notes         []note        // the current turn's changes to state that is kept outside the store
 	effects       []effect      // responses and other output that wait for the current turn's commit
 	waitingTurns  []waitingTurn // turns that are not committed yet
-	spareMemory   []turnMemory  // memory of finished turns, for reuse
+	spareMemory   []turnBuffers // memory of finished turns, for reuse
 	lastCommitted uint64        // sequence of the last committed message
 
 	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
@@ -108,7 +108,7 @@ func (s *Stream) initLeaderState() {
 func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
 	// Fail the effects of the current turn too. They are still queued if the turn could not be proposed.
-	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnMemory: turnMemory{effects: s.effects}})
+	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnBuffers: turnBuffers{effects: s.effects}})
 	// A follower applies only committed entries, so set committedIndex to the maximum: everything in its store counts
 	// as committed.
 	defer s.committedIndex.Store(math.MaxUint64)

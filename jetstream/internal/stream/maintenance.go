@@ -85,7 +85,7 @@ func (s *Stream) Maintain() {
 	}
 	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
 	if s.groupEvents == nil && s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval {
-		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
+		s.inbox.push(item{kind: itemCall, call: s.saveDedupeAfterCommit})
 	}
 }
 

@@ -11,8 +11,8 @@ const (
 	// pauseTimeout is the longest time for which a leader pauses to send a snapshot. The timeout expires if the
 	// follower does not repeat its snapshot request.
 	pauseTimeout = time.Second
-	// pauseInterval is the minimum time between a pause that timed out and the next pause.
-	pauseInterval = 10 * time.Second
+	// pauseCooldown is the minimum time between a pause that timed out and the next pause.
+	pauseCooldown = 10 * time.Second
 )
 
 // pause keeps a busy leader from starting new turns while a follower waits for a snapshot. The leader can send a
@@ -26,7 +26,7 @@ type pause struct{ until time.Time }
 func (p *pause) update(err error, wake func()) bool {
 	if !errors.Is(err, store.ErrUncommitted) {
 		p.until = time.Time{}
-	} else if time.Since(p.until) > pauseInterval {
+	} else if time.Since(p.until) > pauseCooldown {
 		p.until = time.Now().Add(pauseTimeout)
 		time.AfterFunc(pauseTimeout, wake)
 	}

@@ -123,7 +123,7 @@ func (s *Stream) storeOrRefuse(p *publication) {
 		}
 		s.queueTraceOutcome(p, o)
 	case unwanted:
-		s.skipUnwanted(p)
+		s.skipWithoutInterest(p)
 	default:
 		s.accept(p)
 	}
@@ -164,11 +164,11 @@ func (s *Stream) queueTraceOutcome(p *publication, o trace.Outcome) {
 	}
 }
 
-// skipUnwanted assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
+// skipWithoutInterest assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
 // storing it. [J-27]
-func (s *Stream) skipUnwanted(p *publication) {
+func (s *Stream) skipWithoutInterest(p *publication) {
 	s.appendAccepted()
-	s.countUnwanted(p)
+	s.countNoInterest(p)
 	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
 	case store.RollupSubject:
@@ -190,7 +190,7 @@ func (s *Stream) skipUnwanted(p *publication) {
 
 // accept queues a message that has passed all checks. appendAccepted later appends it to the store.
 func (s *Stream) accept(p *publication) {
-	s.raiseTTL(p)
+	s.raiseToMarkerTTL(p)
 	s.mustCommit = true
 	s.lastSeq++
 	s.recs = append(s.recs, store.Record{
@@ -255,7 +255,7 @@ func (s *Stream) appendAccepted() {
 		}
 	}
 	s.lastSeq = s.Messages.State().LastSeq
-	s.messagesAppended(before, recs)
+	s.onMessagesAppended(before, recs)
 	s.notifyReplaced(before, recs, displaced)
 }
 

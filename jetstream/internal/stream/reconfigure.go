@@ -30,7 +30,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	if err := s.changeStore().SetLimits(layout.LimitsOf(next)); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
-	s.messagesRemoved(before)
+	s.onMessagesRemoved(before)
 	s.notifyLimitsChanged()
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
 		s.removeConsumed()
@@ -88,7 +88,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if erase && s.Replicated {
 		s.recordOwnErasure()
 	}
-	s.messagesRemoved(before)
+	s.onMessagesRemoved(before)
 	s.notifyRemoved(seq)
 	return nil
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Resume restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
-func (s *Stream) Resume() {
+// ResumeAfterRecovery restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
+func (s *Stream) ResumeAfterRecovery() {
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
 		s.removeConsumed()
 	}

@@ -26,8 +26,8 @@ func (s *Stream) BeginRestore() error {
 // header that names the origin of a sourced message.
 const addedHeaderBytes = 4 << 10
 
-// CheckRestored returns an error if a message of a backup is too large to have been published.
-func (s *Stream) CheckRestored(rec *store.Record) error {
+// CheckRestoredSize returns an error if a message of a backup is too large to have been published.
+func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 	p, c := publication{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
 	if why := s.checkRecordSize(&p, c.Replicas > 1); why != nil {
 		return why.err
@@ -140,5 +140,5 @@ func (s *Stream) CommitRestore() error {
 	return s.recoverDedupe(s.clock.Now())
 }
 
-// RestoreIDs copies the message ids in the duplicate window from another stream, which must have stopped.
-func (s *Stream) RestoreIDs(from *Stream) { s.dedupe.addAll(from.dedupe.rows()) }
+// CopyMsgIDsFrom copies the message ids in the duplicate window from another stream, which must have stopped.
+func (s *Stream) CopyMsgIDsFrom(from *Stream) { s.dedupe.addAll(from.dedupe.rows()) }

@@ -20,9 +20,9 @@ func (s *Stream) mustKeepAllMessages() bool {
 	return len(s.offlineReasons) > 0 && s.Config().Retention == api.InterestRetention
 }
 
-// sharesMessages reports whether a message may have to be kept for several consumers. That is the case on an interest
+// mayKeepForSeveralConsumers reports whether a message may have to be kept for several consumers. That is the case on an interest
 // stream, and on a work queue that feeds a mirror or source. [J-27]
-func (s *Stream) sharesMessages() bool {
+func (s *Stream) mayKeepForSeveralConsumers() bool {
 	return s.Config().Retention == api.InterestRetention || s.hasSourcingConsumers()
 }
 
@@ -42,7 +42,7 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		// If the message's subject is not known, assume that the consumer needs the message.
 		return subj == nil || c.MatchesSubject(subj)
 	}
-	if !s.sharesMessages() || !s.anyConsumer(needs) {
+	if !s.mayKeepForSeveralConsumers() || !s.anyConsumer(needs) {
 		s.removeMessage(seq)
 	}
 }
@@ -111,7 +111,7 @@ func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj 
 			s.removeMessage(seq)
 		}
 	}
-	s.messagesRemoved(before)
+	s.onMessagesRemoved(before)
 }
 
 // ReleaseSourced calls Release for the messages in the sequence range [from, to) on behalf of c, a consumer that feeds
@@ -129,7 +129,7 @@ func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 			s.Release(c, seq, rec.Subject)
 		}
 	}
-	s.messagesRemoved(before)
+	s.onMessagesRemoved(before)
 }
 
 // releaseAfterSourcingDeleted is the variant of ReleaseAll for a deleted sourcing consumer. If a work queue has only sourcing

@@ -239,7 +239,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.armSchedule(sc, sc.firesAt)
 		return
 	}
-	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryUnreadable(&sc.timer, err) {
+	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
 		return
 	} else if err != nil {
 		s.forgetSchedule(sc.subject)
@@ -254,7 +254,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		next = sc.spec.Next(now)
 	}
 	if h.ScheduleSource != nil {
-		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryUnreadable(&sc.timer, err) {
+		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
 			return
 		} else if err == nil {
 			header, payload = bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
@@ -279,9 +279,9 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	s.appendAccepted()
 }
 
-// retryUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one
+// retryIfUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one
 // second.
-func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
+func (s *Stream) retryIfUnreadable(retry *clock.Timer, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {
 		s.clock.Set(retry, s.clock.Now()+int64(time.Second))
@@ -313,7 +313,7 @@ func (s *Stream) recoverSchedules() {
 	}
 	kept := s.Messages.Consumers()
 	for _, seq := range last {
-		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.scheduleReloadTimer, err) {
+		if err := s.Messages.Load(seq, &s.scratch); s.retryIfUnreadable(&s.scheduleReloadTimer, err) {
 			// Skip the cleanup below: until all schedules are loaded, it is not known which stored firing times are
 			// obsolete.
 			return

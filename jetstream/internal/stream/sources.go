@@ -173,7 +173,7 @@ func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload [
 			s.accept(&p)
 		}
 	case s.lacksInterest(p.subject):
-		s.skipUnwanted(&p)
+		s.skipWithoutInterest(&p)
 		accepted = false
 	default:
 		s.accept(&p)

@@ -169,7 +169,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
-	s.Resume()
+	s.ResumeAfterRecovery()
 	s.syncSources()
 	return nil
 }
@@ -206,9 +206,9 @@ func (sm *StateMachine) BeginTransfer(transfer func() error) {
 // consumer.Env.PullsChanged. Call it before the stream starts.
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
-// EachLongPull calls f with the reply subject of each pull request that has been waiting since before the previous
+// EachLongWaitingPull calls f with the reply subject of each pull request that has been waiting since before the previous
 // call. It covers all consumers, and reports whether newer requests are waiting too; see Consumer.EachLongWaitingPull.
-func (sm *StateMachine) EachLongPull(f func(reply []byte)) (newer bool) {
+func (sm *StateMachine) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongWaitingPull(f) || newer
 	}

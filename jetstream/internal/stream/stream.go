@@ -211,7 +211,7 @@ func (s *Stream) runInlineTurn() {
 		return
 	}
 	var ok bool
-	if s.input, ok = s.inbox.takeFew(s.reusableInput()); !ok {
+	if s.input, ok = s.inbox.takeUnlessWoken(s.reusableInput()); !ok {
 		s.endTurn()
 		s.inbox.signal()
 		return
@@ -242,7 +242,7 @@ func (s *Stream) runGroupEventsInline() bool {
 	if s.groupEvents == nil {
 		return true
 	}
-	events, ok := s.groupEvents.PopQuiet(nil)
+	events, ok := s.groupEvents.PopUnlessSignalled(nil)
 	for _, do := range events {
 		do()
 	}

@@ -61,7 +61,7 @@ type Throttle struct {
 	unconfirmedBytes int64         // bytes sent for which the stream has not confirmed space yet
 	polling          bool          // pollBacklog is running
 	stalled          bool          // the stream makes no progress, so publishers do not wait and may be refused
-	relief           chan struct{} // closed to wake waiting publishers; nil if there are none
+	retrySignal      chan struct{} // closed to wake waiting publishers; nil if there are none
 }
 
 // NewThrottle returns a throttle for a stream whose inbox holds up to maxBytes bytes. The fetch function gets the
@@ -92,10 +92,10 @@ func (t *Throttle) RetrySignal() <-chan struct{} {
 	if !t.isWindowFullLocked() {
 		return nil
 	}
-	if t.relief == nil {
-		t.relief = make(chan struct{})
+	if t.retrySignal == nil {
+		t.retrySignal = make(chan struct{})
 	}
-	return t.relief
+	return t.retrySignal
 }
 
 // pollBacklog polls the stream's backlog and frees the send window as the stream catches up. It runs on its own
@@ -106,20 +106,20 @@ func (t *Throttle) pollBacklog() {
 	for t.isPollDueLocked() {
 		sent := t.unconfirmedBytes
 		t.mu.Unlock()
-		caughtUp := t.awaitStream()
+		caughtUp := t.awaitCatchUp()
 		t.mu.Lock()
 		t.unconfirmedBytes, t.stalled = t.unconfirmedBytes-sent, !caughtUp
-		if t.relief != nil {
-			close(t.relief)
-			t.relief = nil
+		if t.retrySignal != nil {
+			close(t.retrySignal)
+			t.retrySignal = nil
 		}
 	}
 	t.polling = false
 }
 
-// awaitStream waits until the stream has processed nearly all the bytes that it has received so far. It returns false
+// awaitCatchUp waits until the stream has processed nearly all the bytes that it has received so far. It returns false
 // if the stream makes no progress, or has no leader, for stallTimeout.
-func (t *Throttle) awaitStream() bool {
+func (t *Throttle) awaitCatchUp() bool {
 	var goal *Backlog
 	for deadline := time.Now().Add(stallTimeout); time.Now().Before(deadline); <-time.After(backlogPollInterval) {
 		b, err := t.fetchBacklog()

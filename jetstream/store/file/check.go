@@ -74,7 +74,7 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
-	s := &Store{opt: opt, cache: newPageCache(0), files: newFileCache(readOnlyFS{opt.FS}, opt.Dir)}
+	s := &Store{opt: opt, indexCache: newPageCache(0), files: newFileCache(readOnlyFS{opt.FS}, opt.Dir)}
 	s.opt.FS = readOnlyFS{opt.FS}
 	s.consumers = map[string]*consumer{}
 	r := &recoverer{s: s, report: &Recovery{}, files: map[uint64]*segment{}}

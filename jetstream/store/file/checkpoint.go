@@ -296,7 +296,7 @@ func (r *recoverer) attachSegments(table []*segment) error {
 		}
 		x, err := s.openIndex(g)
 		g.idx = x
-		if err != nil || !s.opt.Replicated && s.isShorterThanLog(g) {
+		if err != nil || !s.opt.Replicated && s.isFileTruncated(g) {
 			again = append(again, g)
 		}
 	}
@@ -314,8 +314,8 @@ func (r *recoverer) attachSegments(table []*segment) error {
 	return nil
 }
 
-// isShorterThanLog reports whether a segment's file is shorter than the log that it should contain.
-func (s *Store) isShorterThanLog(g *segment) bool {
+// isFileTruncated reports whether a segment's file is shorter than the log that it should contain.
+func (s *Store) isFileTruncated(g *segment) bool {
 	size, err := s.files.Size(g.file)
 	return err != nil || size < g.end
 }

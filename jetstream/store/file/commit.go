@@ -62,7 +62,7 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 		if len(s.changedConsumers) == 0 && (applied == s.applied || s.active == nil) {
 			return nil
 		}
-		if err := s.prepareToRemove(); err != nil {
+		if err := s.prepareToStageNonMessage(); err != nil {
 			if errors.Is(err, store.ErrFull) {
 				return s.undoUnwritten(err)
 			}

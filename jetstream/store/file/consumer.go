@@ -66,7 +66,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 func (s *Store) RemoveConsumer(name string) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToRemove(); err != nil {
+	if err := s.prepareToStageNonMessage(); err != nil {
 		return s.failBatch(err)
 	}
 	s.mu.Lock()

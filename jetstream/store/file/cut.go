@@ -56,7 +56,7 @@ func (r *recoverer) discardLog() error {
 
 // resetState resets the state to that of a stream that was never used.
 func (s *Store) resetState() {
-	s.state = state{streamID: s.streamID, maxUnusableID: s.maxUnusableID, consumers: map[string]*consumer{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
+	s.state = state{streamID: s.streamID, maxInvalidSegmentID: s.maxInvalidSegmentID, consumers: map[string]*consumer{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
 	s.subjects.Seed = s.streamID
 }
 
@@ -66,7 +66,7 @@ func (r *recoverer) quarantineFrom(i int) error {
 	s := r.s
 	for _, g := range r.segments[i:] {
 		s.files.Retire(g.file)
-		s.maxUnusableID = max(s.maxUnusableID, g.header.Last)
+		s.maxInvalidSegmentID = max(s.maxInvalidSegmentID, g.header.Last)
 		if err := s.quarantine(g.id); err != nil {
 			return err
 		}

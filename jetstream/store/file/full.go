@@ -27,8 +27,10 @@ func (s *Store) recordDiskFull(err error) error {
 	return err
 }
 
-// prepareToRemove makes sure that a change other than a new message, such as a removal, can be staged. REQUIRES: wmu.
-func (s *Store) prepareToRemove() error { return s.recordDiskFull(s.prepareToStage(batchReserveBytes)) }
+// prepareToStageNonMessage makes sure that a change other than a new message, such as a removal, can be staged. REQUIRES: wmu.
+func (s *Store) prepareToStageNonMessage() error {
+	return s.recordDiskFull(s.prepareToStage(batchReserveBytes))
+}
 
 // failBatch handles the failure to stage one change, and returns the error. After ErrFull the next Commit discards the
 // whole batch, even if the disk has space again by then; any other error makes the stream read-only. This keeps

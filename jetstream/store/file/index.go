@@ -117,7 +117,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 		ih.End != g.end || ih.Base != g.base) {
 		err = fmt.Errorf("%w: belongs to another state of the segment", format.ErrIndex)
 	}
-	x := &index{cacheID: lastIndexCacheID.Add(1), file: h, files: s.files, cache: s.cache, IndexHeader: ih}
+	x := &index{cacheID: lastIndexCacheID.Add(1), file: h, files: s.files, cache: s.indexCache, IndexHeader: ih}
 	if err == nil {
 		if x.aead, err = ih.OpenKey(s.opt.keys()); err != nil {
 			err = fmt.Errorf("%w: %w", format.ErrIndex, err)

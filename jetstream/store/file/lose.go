@@ -78,7 +78,7 @@ func (s *Store) forgetLostLocked(first, last uint64) {
 func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 	next := g.end
 	for i := range g.numPositions() {
-		e, err := g.entry(i)
+		e, err := g.positionAt(i)
 		if err != nil {
 			return 0
 		}

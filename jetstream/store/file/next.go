@@ -171,7 +171,7 @@ func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.
 		k, err := g.seek(from)
 		for n := g.numPositions(); err == nil && k < n; k++ {
 			var e format.Position
-			if e, err = g.entry(k); err == nil && !g.isRemoved(g.seqOf(e)) {
+			if e, err = g.positionAt(k); err == nil && !g.isRemoved(g.seqOf(e)) {
 				return e, true, nil
 			}
 		}

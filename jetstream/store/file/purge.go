@@ -14,7 +14,7 @@ import (
 func (s *Store) Purge(p store.Purge) (uint64, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToRemove(); err != nil {
+	if err := s.prepareToStageNonMessage(); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
@@ -123,7 +123,7 @@ func (s *Store) dropBelowLocked(below uint64) {
 	}
 	for s.totals.Messages > 0 && s.firstLiveSeq < below {
 		at := s.firstLiveSeq
-		if _, ok := s.dropFirstLocked(); !ok || s.firstLiveSeq == at {
+		if _, ok := s.removeFirstMessageLocked(); !ok || s.firstLiveSeq == at {
 			return
 		}
 	}

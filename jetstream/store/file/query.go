@@ -273,7 +273,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 // damaged, or if it was removed, because a removed message's timestamp may have been erased. If a resource shortage
 // prevents the read, it returns the maximum timestamp, so that a search by time does not skip the message.
 func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
-	e, err := g.entry(i)
+	e, err := g.positionAt(i)
 	if err != nil {
 		return g.base, math.MaxInt64, vfs.IsShortage(err)
 	}

@@ -87,8 +87,8 @@ type recoverer struct {
 	buf             []byte // contents of the segment that is being replayed, from format.DataStart on
 }
 
-// load recovers the in-memory state from the store's files.
-func (s *Store) load() error {
+// loadState recovers the in-memory state from the store's files.
+func (s *Store) loadState() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reloadLocked(false)
@@ -102,7 +102,7 @@ func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	s.batch, s.uncommitted = batch{}, nil
 	s.brokenErr.Store(nil)
 	s.removalWindow = readAhead{}
-	s.cache.Drop()
+	s.indexCache.Drop()
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
 	r.tornTailUnacked = tornTailUnacked
@@ -247,7 +247,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	if err != nil {
 		// Leave the file with the invalid header in place, and make sure that its segment number is not reused.
 		s.files.Retire(h)
-		s.maxUnusableID = max(s.maxUnusableID, id)
+		s.maxInvalidSegmentID = max(s.maxInvalidSegmentID, id)
 		r.reportDamage(Damage{File: name, Bytes: int64(n), What: err.Error()})
 		return nil, nil
 	}
@@ -282,7 +282,7 @@ func (r *recoverer) replayAll() error {
 			return r.quarantineFrom(i)
 		}
 		s.segs = append(s.segs, g)
-		r.checkChain(g, last)
+		r.checkForMissingSegment(g, last)
 		end, known := r.logEndOf(i)
 		if err := r.replaySegment(g, end, known); err != nil {
 			return err
@@ -293,9 +293,9 @@ func (r *recoverer) replayAll() error {
 	return nil
 }
 
-// checkChain reports damage if a segment is missing between prevEnd, where the log has been replayed to, and segment
+// checkForMissingSegment reports damage if a segment is missing between prevEnd, where the log has been replayed to, and segment
 // g. It also advances the stream's next sequence to g.base.
-func (r *recoverer) checkChain(g *segment, prevEnd logPosition) {
+func (r *recoverer) checkForMissingSegment(g *segment, prevEnd logPosition) {
 	s := r.s
 	missing := g.header.Previous > prevEnd.segment
 	if prevEnd.segment == 0 && g.header.Previous != 0 {
@@ -416,7 +416,7 @@ func (r *recoverer) finish() {
 		d.Lost = []store.SeqRange{{First: r.commitFloor, Last: first.base - 1}}
 		r.maybeLost.Add(r.commitFloor, first.base-1)
 	}
-	if n := len(r.segments); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.segments[n-1].header.Last) {
+	if n := len(r.segments); s.maxInvalidSegmentID > 0 && (n == 0 || s.maxInvalidSegmentID > r.segments[n-1].header.Last) {
 		// The newest segment has an invalid header and its contents are unknown, so skip as many sequences as a
 		// segment can hold.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1

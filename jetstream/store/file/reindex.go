@@ -27,7 +27,7 @@ func (s *Store) reindexLocked(g *segment) error {
 func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.numPositions() {
-		e, err := g.entry(i)
+		e, err := g.positionAt(i)
 		if err != nil {
 			return false // the damaged index is dealt with when it is next used
 		}
@@ -115,7 +115,7 @@ func (s *Store) markMissingLostLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}
 	for i := range g.numPositions() {
-		if e, err := g.entry(i); err == nil {
+		if e, err := g.positionAt(i); err == nil {
 			have[g.seqOf(e)] = true
 		}
 	}

@@ -207,7 +207,7 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 		k, err := g.seek(seq)
 		for ; err == nil && k < g.numPositions(); k++ {
 			var e format.Position
-			if e, err = g.entry(k); err != nil {
+			if e, err = g.positionAt(k); err != nil {
 				break
 			}
 			if at := g.seqOf(e); !g.isRemoved(at) {
@@ -246,10 +246,10 @@ func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error
 	return f, nil
 }
 
-// dropFirstLocked removes the stream's first message. The removal needs no frame of its own, because the commit frame
-// records the stream's new first sequence (Commit.Floor). dropFirstLocked returns the message's subject and reports
+// removeFirstMessageLocked removes the stream's first message. The removal needs no frame of its own, because the commit frame
+// records the stream's new first sequence (Commit.Floor). removeFirstMessageLocked returns the message's subject and reports
 // whether there was a message to remove.
-func (s *Store) dropFirstLocked() (subjects.ID, bool) {
+func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	if s.totals.Messages == 0 {
 		return subjects.None, false
 	}
@@ -268,7 +268,7 @@ func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 // messages and the subject of the last one.
 func (s *Store) enforceLimitsLocked() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.accountedTotalsLocked()) {
-		id, ok := s.dropFirstLocked()
+		id, ok := s.removeFirstMessageLocked()
 		if !ok {
 			break
 		}
@@ -306,7 +306,7 @@ func (s *Store) trimSubjectLocked(id subjects.ID, maxMsgs uint64) {
 func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToRemove(); err != nil {
+	if err := s.prepareToStageNonMessage(); err != nil {
 		return false, s.failBatch(err)
 	}
 	s.mu.Lock()
@@ -362,7 +362,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 	if !lower || s.totals.Messages == 0 {
 		return nil
 	}
-	if err := s.prepareToRemove(); err != nil {
+	if err := s.prepareToStageNonMessage(); err != nil {
 		return err
 	}
 	s.mu.Lock()

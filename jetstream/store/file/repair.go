@@ -100,7 +100,7 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	dead := segment{base: e.seg.base, removedBits: e.removedBits}
 	c.remainingSeqs = nil
 	for i := range e.seg.numPositions() {
-		p, err := e.seg.entry(i)
+		p, err := e.seg.positionAt(i)
 		if err != nil {
 			return err
 		}

@@ -315,7 +315,7 @@ func (s *Store) reindex(g *segment) error {
 
 // reindexAllLocked reads every index and rebuilds those that are damaged.
 func (s *Store) reindexAllLocked() error {
-	s.cache.Drop()
+	s.indexCache.Drop()
 	for _, g := range slices.Clone(s.segs) {
 		if g.idx == nil {
 			continue

@@ -40,7 +40,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 		if len(s.changedConsumers) == 0 {
 			return nil, nil
 		}
-		if err := s.prepareToRemove(); err != nil {
+		if err := s.prepareToStageNonMessage(); err != nil {
 			return nil, err
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToRemove(); err != nil {
+	if err := s.prepareToStageNonMessage(); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -38,7 +38,7 @@ func (s *Store) startSegment() error {
 	for _, g := range s.obsoleteSegs {
 		h.ID = max(h.ID, g.header.Last+1)
 	}
-	h.ID = max(h.ID, s.maxUnusableID+1)
+	h.ID = max(h.ID, s.maxInvalidSegmentID+1)
 	h.Last = h.ID
 	g, err := s.createSegment(&h, format.SegmentName(h.ID))
 	if err != nil {

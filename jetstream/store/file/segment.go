@@ -109,8 +109,8 @@ func (g *segment) numPositions() int {
 // seqOf returns the sequence of the message at position p of this segment.
 func (g *segment) seqOf(p format.Position) uint64 { return g.base + uint64(p.Delta()) }
 
-// entry returns the position of the segment's ith message, counting removed messages too.
-func (g *segment) entry(i int) (format.Position, error) {
+// positionAt returns the position of the segment's ith message, counting removed messages too.
+func (g *segment) positionAt(i int) (format.Position, error) {
 	if g.idx != nil {
 		return g.idx.entry(i)
 	}
@@ -128,7 +128,7 @@ func (g *segment) seek(seq uint64) (int, error) {
 		return n, nil
 	}
 	delta := uint32(seq - g.base)
-	first, err := g.entry(0)
+	first, err := g.positionAt(0)
 	if err != nil {
 		return 0, err
 	}
@@ -136,7 +136,7 @@ func (g *segment) seek(seq uint64) (int, error) {
 		return 0, nil
 	}
 	if guess := int(delta - first.Delta()); guess < n {
-		e, err := g.entry(guess)
+		e, err := g.positionAt(guess)
 		if err != nil {
 			return 0, err
 		}
@@ -146,7 +146,7 @@ func (g *segment) seek(seq uint64) (int, error) {
 		n = guess // gaps can only make the index lower than the guess
 	}
 	i := sort.Search(n, func(i int) bool {
-		e, eerr := g.entry(i)
+		e, eerr := g.positionAt(i)
 		if eerr != nil {
 			err = eerr
 		}
@@ -164,7 +164,7 @@ func (g *segment) locate(seq uint64) (off int64, err error) {
 	if err != nil || i >= g.numPositions() {
 		return 0, err
 	}
-	e, err := g.entry(i)
+	e, err := g.positionAt(i)
 	if err != nil || g.seqOf(e) != seq {
 		return 0, err
 	}

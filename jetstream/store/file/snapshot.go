@@ -122,7 +122,7 @@ func (s *Store) ApplyRemoved(gone []byte) error {
 	if len(s.uncommitted) > 0 || s.batch.dirty {
 		return fmt.Errorf("remove what is gone: %w", store.ErrUncommitted)
 	}
-	if err := s.prepareToRemove(); err != nil {
+	if err := s.prepareToStageNonMessage(); err != nil {
 		return err
 	}
 	var err error

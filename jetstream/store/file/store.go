@@ -15,10 +15,10 @@ import (
 // Store is the file store of one stream. It implements store.Stream.
 type Store struct {
 	// Immutable after construction.
-	opt    Options
-	unlock func() error // releases the lock on the stream's directory
-	files  *fileCache
-	cache  *pageCache // index pages
+	opt        Options
+	unlock     func() error // releases the lock on the stream's directory
+	files      *fileCache
+	indexCache *pageCache // index pages
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
@@ -110,7 +110,7 @@ type state struct {
 	checkpoint            logPosition // end of the log that the last checkpoint covers
 	loggedSinceCheckpoint int64       // bytes of log after the checkpoint
 	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
-	maxUnusableID         uint64      // highest segment number with an invalid header; not to be reused
+	maxInvalidSegmentID   uint64      // highest segment number with an invalid header; not to be reused
 	everUsed              bool        // the stream has ever stored a message or skipped a sequence
 	lastRepairAttempt     uint64      // segment number of the last repair attempt; 0 makes all be retried
 	subjectsMiscounted    bool        // a removed message's subject was unknown, so subject counts are off
@@ -163,13 +163,13 @@ func Open(opt Options) (*Store, error) {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
 	s := &Store{
-		opt: opt, unlock: unlock, cache: newPageCache(opt.CacheBytes),
+		opt: opt, unlock: unlock, indexCache: newPageCache(opt.CacheBytes),
 		files: newFileCache(opt.FS, opt.Dir),
 	}
 	s.compress.Store(opt.Compress)
 	s.state.consumers = map[string]*consumer{}
 	s.lastSync.Store(time.Now().UnixNano())
-	if err = s.load(); err == nil {
+	if err = s.loadState(); err == nil {
 		err = s.finishErasures()
 	}
 	if err == nil && s.logShortened {

@@ -12,7 +12,7 @@ import (
 // StreamID returns an ID that distinguishes a stream from streams of the same name that existed earlier or are in
 // other accounts.
 func StreamID(account, stream string, created time.Time) string {
-	return token.ShortName(account+" "+stream+" "+strconv.FormatInt(created.UnixNano(), 10), 8)
+	return token.HashName(account+" "+stream+" "+strconv.FormatInt(created.UnixNano(), 10), 8)
 }
 
 // Migrated describes the state that a replica had in the nats-server cluster from which it was migrated. It stays in

@@ -27,7 +27,7 @@ type Store struct {
 	limits             store.Limits
 	configuredFirstSeq uint64 // the firstSeq passed to Open; at least 1
 	blocks             map[uint64]*block
-	table              subjects.Table
+	subjectTable       subjects.Table
 	seqsBySubject      []subjectSeqs // by subject ID
 	totals             store.Totals
 	next               uint64 // sequence of the next message
@@ -144,8 +144,8 @@ func (s *Store) checkLimits(r *store.Record, have store.Totals, numPending uint6
 	}
 	size := store.MemoryMsgBytes(len(r.Subject), len(r.Header), len(r.Payload))
 	a := store.Arrival{Size: size, Rollup: r.Rollup, Least: store.MemoryMsgBytes(len(r.Subject), 0, 0)}
-	if id, ok := s.table.Get(r.Subject); ok && s.limits.DiscardNew {
-		if e := s.table.Entry(id); e.Messages > 0 {
+	if id, ok := s.subjectTable.Get(r.Subject); ok && s.limits.DiscardNew {
+		if e := s.subjectTable.Entry(id); e.Messages > 0 {
 			a.OnSubject, a.Oldest = e.Messages, s.messageAt(e.First).size()
 		}
 	}
@@ -161,8 +161,8 @@ func (s *Store) append(r *store.Record) error {
 	if r.Seq == 0 {
 		r.Seq = s.next
 	}
-	id := s.table.Intern(r.Subject)
-	s.table.Add(id, r.Seq)
+	id := s.subjectTable.Intern(r.Subject)
+	s.subjectTable.Add(id, r.Seq)
 	for int(id) >= len(s.seqsBySubject) {
 		s.seqsBySubject = append(s.seqsBySubject, subjectSeqs{})
 	}
@@ -214,8 +214,8 @@ func (s *Store) remove(seq uint64) bool {
 	} else if ok {
 		p.seqs = slices.Delete(p.seqs, p.head+i, p.head+i+1)
 	}
-	if s.table.Drop(m.subjectID, 1) {
-		e := s.table.Entry(m.subjectID)
+	if s.subjectTable.Drop(m.subjectID, 1) {
+		e := s.subjectTable.Entry(m.subjectID)
 		e.First, e.Last = p.seqs[p.head], p.seqs[len(p.seqs)-1]
 	} else {
 		*p = subjectSeqs{}
@@ -240,7 +240,7 @@ func (s *Store) firstLive(seq uint64) uint64 {
 	for seq < s.next {
 		b := s.blocks[seq/messagesPerBlock]
 		if b == nil {
-			seq = s.nextBlock(seq)
+			seq = s.nextBlockStart(seq)
 			continue
 		}
 		if b.msgs[seq%messagesPerBlock].data != nil {
@@ -251,10 +251,10 @@ func (s *Store) firstLive(seq uint64) uint64 {
 	return s.next
 }
 
-// nextBlock returns the first sequence of the next existing block after seq, or s.next if there is none. If the
+// nextBlockStart returns the first sequence of the next existing block after seq, or s.next if there is none. If the
 // adjacent block is missing, it scans all existing blocks, which for a long gap is faster than looking up each block
 // number.
-func (s *Store) nextBlock(seq uint64) uint64 {
+func (s *Store) nextBlockStart(seq uint64) uint64 {
 	next := (seq/messagesPerBlock + 1) * messagesPerBlock
 	if s.blocks[next/messagesPerBlock] != nil {
 		return next
@@ -273,7 +273,7 @@ func (s *Store) nextBlock(seq uint64) uint64 {
 func (s *Store) enforceLimits() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.totals) {
 		if m := s.messageAt(s.firstLiveSeq); m != nil {
-			subject = s.table.Name(m.subjectID)
+			subject = s.subjectTable.Name(m.subjectID)
 		}
 		if !s.remove(s.firstLiveSeq) {
 			break
@@ -287,13 +287,13 @@ func (s *Store) enforceSubjectLimit(id subjects.ID) {
 	if s.limits.MaxMsgsPerSubject <= 0 {
 		return
 	}
-	for s.table.Entry(id).Messages > uint64(s.limits.MaxMsgsPerSubject) {
-		s.remove(s.table.Entry(id).First)
+	for s.subjectTable.Entry(id).Messages > uint64(s.limits.MaxMsgsPerSubject) {
+		s.remove(s.subjectTable.Entry(id).First)
 	}
 }
 
 func (s *Store) purgeSubject(id subjects.ID, below uint64) {
-	for e := s.table.Entry(id); e.Messages > 0 && e.First < below; {
+	for e := s.subjectTable.Entry(id); e.Messages > 0 && e.First < below; {
 		s.remove(e.First)
 	}
 }
@@ -346,9 +346,9 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		below = min(p.Seq, s.next)
 	}
 	all := p.Filter == "" || p.Filter == ">"
-	ids := slices.Collect(subjects.NewMatch(filterList(p.Filter)).Resolve(&s.table))
+	ids := slices.Collect(subjects.NewMatch(filterList(p.Filter)).Resolve(&s.subjectTable))
 	if p.Keep > 0 {
-		seqs := s.sequences(ids)
+		seqs := s.seqsOfSubjects(ids)
 		if uint64(len(seqs)) <= p.Keep {
 			return 0, nil
 		}
@@ -371,8 +371,8 @@ func filterList(filter string) []string {
 	return []string{filter}
 }
 
-// sequences returns the sequences of all messages on the given subjects, in ascending order.
-func (s *Store) sequences(ids []subjects.ID) (seqs []uint64) {
+// seqsOfSubjects returns the sequences of all messages on the given subjects, in ascending order.
+func (s *Store) seqsOfSubjects(ids []subjects.ID) (seqs []uint64) {
 	for _, id := range ids {
 		if int(id) < len(s.seqsBySubject) {
 			seqs = append(seqs, s.seqsBySubject[id].seqs[s.seqsBySubject[id].head:]...)
@@ -418,11 +418,11 @@ func (s *Store) Sync() error { return nil }
 func (s *Store) Maintain(int64) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || !s.table.NeedsCompaction() {
+	if s.closed || !s.subjectTable.NeedsCompaction() {
 		return false, nil
 	}
-	ids := s.table.Compact()
-	posts := make([]subjectSeqs, s.table.Len())
+	ids := s.subjectTable.Compact()
+	posts := make([]subjectSeqs, s.subjectTable.Len())
 	for old, id := range ids {
 		if id != subjects.None && old < len(s.seqsBySubject) {
 			posts[id] = s.seqsBySubject[old]
@@ -445,6 +445,6 @@ func (s *Store) Close() error {
 	defer s.mu.Unlock()
 	s.closed = true
 	s.blocks, s.seqsBySubject, s.ttls = nil, nil, nil
-	s.table.Reset()
+	s.subjectTable.Reset()
 	return nil
 }

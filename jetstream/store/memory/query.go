@@ -53,7 +53,7 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	if s.closed {
 		return 0, store.ErrClosed
 	}
-	seq := s.nextSeq(matchForFilter(f), from)
+	seq := s.nextMatchingSeq(matchForFilter(f), from)
 	if seq == 0 {
 		return 0, store.ErrNotFound
 	}
@@ -61,8 +61,8 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	return seq, nil
 }
 
-// nextSeq returns the sequence of the first message at or after fromSeq that matches m, or 0 if there is none.
-func (s *Store) nextSeq(m *subjects.Match, fromSeq uint64) uint64 {
+// nextMatchingSeq returns the sequence of the first message at or after fromSeq that matches m, or 0 if there is none.
+func (s *Store) nextMatchingSeq(m *subjects.Match, fromSeq uint64) uint64 {
 	fromSeq = max(fromSeq, s.firstLiveSeq)
 	if m.MatchesAll() {
 		if seq := s.firstLive(fromSeq); seq < s.next {
@@ -70,10 +70,10 @@ func (s *Store) nextSeq(m *subjects.Match, fromSeq uint64) uint64 {
 		}
 		return 0
 	}
-	if m.Update(&s.table) <= 64 {
+	if m.Update(&s.subjectTable) <= 64 {
 		best := uint64(0)
 		for id := range m.Each {
-			if int(id) >= len(s.seqsBySubject) || s.table.Entry(id).Last < fromSeq {
+			if int(id) >= len(s.seqsBySubject) || s.subjectTable.Entry(id).Last < fromSeq {
 				continue
 			}
 			p := &s.seqsBySubject[id]
@@ -102,11 +102,11 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	}
 	best := uint64(0)
 	if !subject.HasWildcard(filter) {
-		if id, ok := s.table.GetString(filter); ok {
+		if id, ok := s.subjectTable.GetString(filter); ok {
 			best = s.lastUpTo(id, upTo)
 		}
 	} else {
-		for id := range subjects.NewMatch(filterList(filter)).Resolve(&s.table) {
+		for id := range subjects.NewMatch(filterList(filter)).Resolve(&s.subjectTable) {
 			best = max(best, s.lastUpTo(id, upTo))
 		}
 	}
@@ -119,7 +119,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 
 // lastUpTo returns a subject's last sequence at or below upTo, or 0 if there is none. An upTo of 0 means no bound.
 func (s *Store) lastUpTo(id subjects.ID, upTo uint64) uint64 {
-	if int(id) >= len(s.seqsBySubject) || s.table.Entry(id).Messages == 0 {
+	if int(id) >= len(s.seqsBySubject) || s.subjectTable.Entry(id).Messages == 0 {
 		return 0
 	}
 	p := &s.seqsBySubject[id]
@@ -137,7 +137,7 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var seqs []uint64
-	for id := range matchForFilter(f).Resolve(&s.table) {
+	for id := range matchForFilter(f).Resolve(&s.subjectTable) {
 		if seq := s.lastUpTo(id, upTo); seq != 0 {
 			seqs = append(seqs, seq)
 		}
@@ -154,7 +154,7 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if m := matchForFilter(f); !m.MatchesAll() || from > s.firstLiveSeq {
-		for id := range m.Resolve(&s.table) {
+		for id := range m.Resolve(&s.subjectTable) {
 			if int(id) >= len(s.seqsBySubject) {
 				continue
 			}
@@ -188,8 +188,8 @@ func (s *Store) SubjectState(name string) store.SubjectState {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := store.SubjectState{Subject: name}
-	if id, ok := s.table.GetString(name); ok {
-		e := s.table.Entry(id)
+	if id, ok := s.subjectTable.GetString(name); ok {
+		e := s.subjectTable.Entry(id)
 		st.Messages, st.First, st.Last = e.Messages, e.First, e.Last
 	}
 	return st
@@ -200,12 +200,12 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	return func(yield func(store.SubjectState) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		for id := range matchForFilter(f).Resolve(&s.table) {
-			e := s.table.Entry(id)
+		for id := range matchForFilter(f).Resolve(&s.subjectTable) {
+			e := s.subjectTable.Entry(id)
 			if e.Messages == 0 {
 				continue
 			}
-			if !yield(store.SubjectState{Subject: string(s.table.Name(id)), Messages: e.Messages, First: e.First, Last: e.Last}) {
+			if !yield(store.SubjectState{Subject: string(s.subjectTable.Name(id)), Messages: e.Messages, First: e.First, Last: e.Last}) {
 				return
 			}
 		}
@@ -254,7 +254,7 @@ func (s *Store) State() store.State {
 	defer s.mu.RUnlock()
 	st := store.State{
 		Messages: s.totals.Messages, Bytes: s.totals.Bytes, FirstSeq: s.firstLiveSeq, LastSeq: s.next - 1,
-		Subjects: s.table.NumLive(), Applied: s.applied,
+		Subjects: s.subjectTable.NumLive(), Applied: s.applied,
 	}
 	if !s.everUsed && s.configuredFirstSeq == 1 {
 		// A stream that has never been used reports 0 as its first sequence. [J-13]

@@ -184,23 +184,23 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := t.receiveUntil(limited, wait, func() bool { return t.findComplete() != nil }); err != nil {
+		if err := t.receiveUntil(limited, wait, func() bool { return t.findCompleteMessage() != nil }); err != nil {
 			return nil, err
 		}
-		if done := t.findComplete(); done != nil {
+		if done := t.findCompleteMessage(); done != nil {
 			return done, nil
 		}
 		shape := p.pathSignature()
 		settled := limited != ctx && shape != "" && shape == last && time.Since(begin) > propagationDelay
 		if settled || limited.Err() != nil {
-			return t.mostTraced()
+			return t.messageWithMostTraces()
 		}
 		last = shape
 	}
 }
 
-// findComplete returns a sent message for which all traces have arrived, or nil if there is none.
-func (t *Tracer) findComplete() *Message {
+// findCompleteMessage returns a sent message for which all traces have arrived, or nil if there is none.
+func (t *Tracer) findCompleteMessage() *Message {
 	for _, s := range t.sent {
 		if s.Collector.Complete() {
 			return s
@@ -209,8 +209,8 @@ func (t *Tracer) findComplete() *Message {
 	return nil
 }
 
-// mostTraced returns the sent message with the most traces. In a tie, the latest message wins.
-func (t *Tracer) mostTraced() (*Message, error) {
+// messageWithMostTraces returns the sent message with the most traces. In a tie, the latest message wins.
+func (t *Tracer) messageWithMostTraces() (*Message, error) {
 	var best *Message
 	for _, s := range t.sent {
 		if best == nil || s.Collector.Len() >= best.Collector.Len() {

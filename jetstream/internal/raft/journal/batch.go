@@ -93,7 +93,7 @@ func (b *Batch) Write() error {
 	defer b.journal.writeMu.Unlock()
 	s := b.journal.store
 	text := slices.Grow(b.journal.scratch[:0], b.Bytes())
-	if b.journal.scratch = text; cap(text) > splitBytes {
+	if b.journal.scratch = text; cap(text) > recordSplitBytes {
 		b.journal.scratch = nil
 	}
 	recs := make([]store.Record, len(b.writes))

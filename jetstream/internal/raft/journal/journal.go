@@ -114,7 +114,7 @@ func (j *Journal) load() error {
 	}
 	j.syncedSeq = j.store.State().LastSeq
 	j.writtenSeq = j.syncedSeq
-	j.sweeper.interrupted = true
+	j.sweeper.maybeInterrupted = true
 	return nil
 }
 

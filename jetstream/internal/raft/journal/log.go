@@ -156,7 +156,7 @@ func (l *Log) appendEntries(entries []Entry, sync bool) error {
 	}
 	for len(entries) > 0 {
 		n, size := 0, 0
-		for n < len(entries) && (n == 0 || size+len(entries[n].Data) <= splitBytes) {
+		for n < len(entries) && (n == 0 || size+len(entries[n].Data) <= recordSplitBytes) {
 			size += len(entries[n].Data)
 			n++
 		}

@@ -24,8 +24,8 @@ const (
 	// state and the other fields.
 	MaxEntryBytes = store.MaxRecordBytes - maxStateBytes - 4<<10
 
-	// splitBytes is the size above which the entries of one append are split across several records.
-	splitBytes = 4 << 20
+	// recordSplitBytes is the size above which the entries of one append are split across several records.
+	recordSplitBytes = 4 << 20
 	// minEntryBytes is the encoded size of an entry that has no data.
 	minEntryBytes = 3
 )

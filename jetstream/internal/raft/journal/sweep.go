@@ -15,9 +15,9 @@ import (
 type sweeper struct {
 	requested atomic.Bool // a sweep is pending
 
-	mu          sync.Mutex // held during a sweep; guards the fields below
-	interrupted bool       // set by Open: the previous process may have exited with a sweep pending
-	callsToSkip int64      // how many calls of Maintain must still skip sweeping
+	mu               sync.Mutex // held during a sweep; guards the fields below
+	maybeInterrupted bool       // set by Open: the previous process may have exited with a sweep pending
+	callsToSkip      int64      // how many calls of Maintain must still skip sweeping
 }
 
 // Sweeping pauses after each sweep, so that an application that constantly erases messages cannot keep the disk busy.
@@ -49,10 +49,10 @@ func (j *Journal) sweepIfDue() error {
 		w.callsToSkip--
 		return nil
 	}
-	if !w.requested.Swap(false) && !w.interrupted {
+	if !w.requested.Swap(false) && !w.maybeInterrupted {
 		return nil
 	}
-	w.interrupted = false
+	w.maybeInterrupted = false
 	return j.sweepLocked()
 }
 

@@ -22,7 +22,7 @@ type Codec struct {
 
 // Begin appends the head of a frame. The caller appends the body, and then calls End.
 func (c *Codec) Begin(b []byte, k Kind, flags byte) []byte {
-	if c.aead != nil && k.hasNames() {
+	if c.aead != nil && k.needsEncryption() {
 		flags |= flagEncrypted
 	}
 	return append(b, 0, 0, 0, 0, byte(k), flags)

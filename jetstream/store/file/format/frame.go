@@ -79,9 +79,9 @@ func FrameLen(b []byte) int {
 	return int(n)
 }
 
-// hasNames reports whether frames of this kind contain subjects or consumer names. In an encrypted segment, frames of
+// needsEncryption reports whether frames of this kind contain subjects or consumer names. In an encrypted segment, frames of
 // other kinds stay unencrypted.
-func (k Kind) hasNames() bool {
+func (k Kind) needsEncryption() bool {
 	switch k {
 	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindForget:
 		return true
