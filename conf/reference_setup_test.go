@@ -82,7 +82,7 @@ var defaultsElsewhere = map[string]string{
 	"export/response_threshold":                  "core.defaultResponseThreshold",
 	"resolver/timeout":                           "internal/auth/operator.DefaultFetchTimeout",
 	"resolver/ttl":                               "server.defaultResolverCacheTTL",
-	"leafnodes/reconnect":                        "leafnode.defaultReconnect",
+	"leafnodes/reconnect":                        "leafnode.defaultReconnectInterval",
 	"leafnodes/dial_timeout":                     "leafnode.defaultDialTimeout",
 	"leafnode-remote/first_info_timeout":         "leafnode.defaultFirstInfoTimeout",
 	"leafnode-proxy/timeout":                     "leafnode.defaultProxyTimeout",

@@ -51,7 +51,7 @@ func TestEnvironmentReference(t *testing.T) {
 // computedNames are the arguments of the calls that compute a variable's name, by file. The test above runs
 // that code, except for the $NAME of a configuration file.
 var computedNames = map[string]string{
-	"flags.go": "f.envName(", "connect.go": "variable", "image.go": "imageFilesVariable", "environment.go": "name", "value.go": "name",
+	"flags.go": "f.envName(", "connect.go": "variable", "image.go": "imageConfigsEnvVar", "environment.go": "name", "value.go": "name",
 }
 
 // readByLibrary has the variables that functions of the standard library read.
