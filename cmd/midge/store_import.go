@@ -32,7 +32,7 @@ func (p *program) storeImportCommand(f *storeFlags) *cobra.Command {
 		Use:   "import DIR",
 		Short: "Import the streams of a nats-server; the originals stay",
 		Long: `Import the streams that a nats-server (2.9 to 2.15) has stored in its store_dir. A midge
-that is started there does the same, and then serves them.
+server that is started with that store_dir imports them by itself, and then serves them.
 
 The originals are only read. midge copies the streams, compares the copies with the originals
 message by message, and only then uses them. If the command is interrupted, run it again to
