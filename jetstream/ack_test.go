@@ -3,6 +3,8 @@ package jetstream
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -146,4 +148,39 @@ func TestSampledAcknowledgements(t *testing.T) {
 			t.Errorf("with %q %d of 400 are sampled", c.share, n)
 		}
 	}
+}
+
+// A consumer that starts at a time cannot be reset to a message from before that time. [J-105]
+func TestResetBelowStartTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+		fill(t, b, "a")
+		start := time.Now().Add(time.Second)
+		<-time.After(time.Minute)
+		fill(t, b, "a")
+		must(t, b.createConsumer("S", consumerOf("C", "deliver_policy", "by_start_time", "opt_start_time", start)))
+		for seq, want := range map[int]string{1: "invalid reset: below start time (10204)", 2: "<nil>"} {
+			if err := b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": seq}, nil); fmt.Sprint(err) != want {
+				t.Errorf("reset to %d: %v, want %s", seq, err, want)
+			}
+		}
+	})
+}
+
+// Without acknowledgements, an interest stream keeps a message until it has been delivered to every consumer. [J-27]
+func TestDeliveryWithoutAckReleases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "interest"}))
+		must(t, b.createConsumer("S", consumerOf("C", "ack_policy", "none")))
+		must(t, b.createConsumer("S", consumerOf("D", "ack_policy", "none")))
+		fill(t, b, "a", "a")
+		for i, name := range []string{"C", "D"} {
+			_, err := b.fetch("S", name, 1)
+			must(t, err)
+			synctest.Wait()
+			holds(t, b, "after a delivery to "+name, uint64(2-i), uint64(1+i))
+		}
+	})
 }

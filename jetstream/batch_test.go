@@ -1,8 +1,11 @@
 package jetstream
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -88,5 +91,51 @@ func TestBatchOverSubjectLimit(t *testing.T) {
 		holds(t, b, storage+", after the batch that was refused", 1, 1)
 		must(t, commit("two", "a", "b", "b"))
 		holds(t, b, storage+", after one that fits", 4, 1)
+	}
+}
+
+// A batch that is abandoned stores nothing, cannot be committed later, and is reported in an advisory. [J-101]
+func TestAbandonedBatches(t *testing.T) {
+	for _, c := range []struct {
+		reason   string
+		then     func(*testing.T, *bench) // runs after two messages were staged
+		third    []string                 // further headers of the third message
+		wantCode uint16                   // of the response to the third message
+	}{
+		{reason: "large", wantCode: 10199},
+		{reason: "unsupported", third: []string{"Nats-Required-Api-Level", "999"}, wantCode: 10185},
+		{reason: "timeout", then: func(*testing.T, *bench) { <-time.After(11 * time.Second) }, wantCode: 10176},
+		{reason: "incomplete", wantCode: 10176, then: func(t *testing.T, b *bench) {
+			for _, allow := range []bool{false, true} {
+				must(t, b.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "allow_atomic": allow}, nil))
+			}
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), func(o *Options) { o.Limits.MaxBatchSize = 2 })
+			must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_atomic": true}))
+			advisories := b.listen("$JS.EVENT.ADVISORY.STREAM.BATCH_ABANDONED.S")
+			stage := func(seq string, more ...string) error {
+				_, err := b.put("a", "text", append([]string{"Nats-Batch-Id", "one", "Nats-Batch-Sequence", seq}, more...)...)
+				return err
+			}
+			must(t, stage("1"))
+			must(t, stage("2"))
+			if c.then != nil {
+				c.then(t, b)
+			}
+			if err := stage("3", c.third...); code(err) != c.wantCode {
+				t.Errorf("%s: the third message: %v, want %d", c.reason, err, c.wantCode)
+			}
+			var got struct{ Account, Stream, Batch, Reason string }
+			must(t, json.Unmarshal([]byte(expectStatus(t, advisories, "").payload), &got))
+			if got.Account != "APP" || got.Stream != "S" || got.Batch != "one" || got.Reason != c.reason {
+				t.Errorf("%s: advisory %+v", c.reason, got)
+			}
+			if err := stage("3", "Nats-Batch-Commit", "eob"); code(err) != 10176 {
+				t.Errorf("%s: a later commit: %v", c.reason, err)
+			}
+			holds(t, b, c.reason, 0, 0)
+		})
 	}
 }

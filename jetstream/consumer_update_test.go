@@ -56,3 +56,29 @@ func TestPausePublishesAdvisory(t *testing.T) {
 		}
 	}
 }
+
+// The deliver subject of a push consumer can change only while it has no subscriber. The unacknowledged messages are
+// then redelivered to the new subject. [J-32]
+func TestDeliverSubjectChangesOnlyWhenUnbound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+		deliverTo := func(in *inbox) error {
+			return b.createConsumer("S", consumerOf("C", "deliver_subject", in.subject, "ack_wait", time.Hour))
+		}
+		old, next := b.listen("old"), b.listen("next")
+		must(t, deliverTo(old))
+		fill(t, b, "a")
+		expectStatus(t, old, "")
+		if err := deliverTo(next); code(err) != 10013 {
+			t.Errorf("while the consumer is bound: %v", err)
+		}
+		expectSilence(t, next, "after the refused update")
+		old.close()
+		synctest.Wait()
+		must(t, deliverTo(next))
+		if m := expectStatus(t, next, ""); m.seq() != 1 {
+			t.Errorf("got %+v, want the first message again", m)
+		}
+	})
+}

@@ -3,6 +3,8 @@ package jetstream
 import (
 	"encoding/json"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -44,4 +46,21 @@ func TestCounterKeepsItsSources(t *testing.T) {
 	arrived(4, "35")
 	count("c", "1")
 	arrived(5, "36")
+}
+
+// A counter leaves out a sourced message that is not a counter value, and goes on with the next one. [J-99]
+func TestCounterSkipsSourcedText(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "FROM", "subjects": []string{"c"}}))
+		for _, payload := range []string{"text", `{"val":"x"}`, `{"val":"7"}`} {
+			_, err := b.put("c", payload)
+			must(t, err)
+		}
+		must(t, b.createStream(streamConfig{"name": "S", "allow_msg_counter": true, "sources": []any{map[string]any{"name": "FROM"}}}))
+		<-time.After(time.Second)
+		if got, _ := contents(b, "S", 0); len(got) != 1 || got[0] != `{"val":"7"}` {
+			t.Errorf("the stream has %q, want only the value 7", got)
+		}
+	})
 }

@@ -60,3 +60,28 @@ func TestLastMessagesUpToAFutureSequence(t *testing.T) {
 		}
 	}
 }
+
+// A direct get is refused if it needs a newer API level, selects messages both by its subject and by its body, or
+// matches more than 1024 subjects. [J-20] [jetstream-api.md 7]
+func TestDirectGetRefusals(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), nil)
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*", "b"}, "allow_direct": true, "storage": "memory"}))
+	for i := range 1024 {
+		fill(t, b, fmt.Sprint("a.", i))
+	}
+	fill(t, b, "b")
+	for _, c := range []struct{ suffix, header, body, want string }{
+		{"", headerBlock("Nats-Required-Api-Level", "999"), `{"seq":1}`, "412 Required Api Level"},
+		{".b", "", `{"seq":1}`, "408 Bad Request"},
+		{".b", "", `{"batch":2}`, "408 Bad Request"},
+		{".b", "", `{"up_to_seq":1}`, "408 Bad Request"},
+		{"", "", `{"multi_last":["a.*","b"]}`, "413 Too Many Results"},
+		{"", "", `{"multi_last":["a.*"]}`, ""},
+	} {
+		in := b.request("$JS.API.DIRECT.GET.S"+c.suffix, c.header, []byte(c.body))
+		if m, err := in.next(); err != nil || m.status() != c.want {
+			t.Errorf("%+v: %q, %v", c, m.status(), err)
+		}
+		in.close()
+	}
+}

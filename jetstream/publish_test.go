@@ -3,6 +3,8 @@ package jetstream
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -125,5 +127,60 @@ func TestRollupIntoFullStream(t *testing.T) {
 		if info, err := b.streamInfo(name); err != nil || info.State.Messages != 2 || info.State.LastSeq != 3 {
 			t.Errorf("%s: after the rollup %+v, %v", name, info.State, err)
 		}
+	}
+}
+
+// A fast batch needs a valid reply subject. In the gap mode "fail", a refused message ends it. So does being idle.
+// [J-102]
+func TestFastBatchRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_batched": true}))
+		responses := b.listen("fast.>")
+		expect := func(reply, header string, want ...string) {
+			t.Helper()
+			b.send("a", "fast."+reply+".$FI", header, []byte("text"))
+			for _, part := range want {
+				if m, err := responses.next(); err != nil || !strings.Contains(m.payload, part) {
+					t.Errorf("%s: %s, %v; want %s", reply, m.payload, err, part)
+				}
+			}
+			expectSilence(t, responses, reply)
+		}
+		expect("b.10.ok.0.1", "", `"err_code":10206`) // sequences start at 1
+		expect("b.10.ok.1.5", "", `"err_code":10206`) // no such operation
+		expect(strings.Repeat("b", 65)+".10.ok.1.0", "", `"err_code":10207`)
+
+		expect("b.10.fail.1.0", "", `"type":"ack"`)
+		expect("b.10.fail.2.1", headerBlock("Nats-Expected-Last-Sequence", "9"), `"type":"err","seq":2`, `"seq":1,"batch":"b","count":1`)
+		expect("b.10.fail.3.1", "", `"err_code":10208`)
+
+		expect("idle.10.ok.1.0", "", `"type":"ack"`)
+		<-time.After(11 * time.Second)
+		expect("idle.10.ok.2.1", "", `"err_code":10208`)
+		holds(t, b, "with the first message of each batch", 2, 1)
+	})
+}
+
+// A TTL below that of the delete markers is raised to it, unless the stream keeps one message per subject. [J-98]
+func TestTTLIsRaisedToMarkerTTL(t *testing.T) {
+	for perSubject, want := range map[int]string{1: "2s", 5: "60"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			must(t, b.createStream(streamConfig{
+				"name": "S", "subjects": []string{"a"}, "allow_msg_ttl": true, "subject_delete_marker_ttl": time.Minute, "max_msgs_per_subject": perSubject,
+			}))
+			_, err := b.put("a", "text", "Nats-TTL", "2s")
+			must(t, err)
+			var got struct{ Message struct{ Hdrs []byte } }
+			must(t, b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &got))
+			if string(got.Message.Hdrs) != headerBlock("Nats-TTL", want) {
+				t.Errorf("%d per subject: header %q, want the TTL %s", perSubject, got.Message.Hdrs, want)
+			}
+			<-time.After(30 * time.Second)
+			if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 1}, nil); (err == nil) != (want == "60") {
+				t.Errorf("%d per subject: after 30 seconds: %v", perSubject, err)
+			}
+		})
 	}
 }

@@ -1,10 +1,15 @@
 package jetstream
 
 import (
+	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // A pull with no_wait gets its response at once, even if there are messages that cannot be delivered to it
@@ -67,5 +72,100 @@ func TestNothingIsLeftAfterLateAcknowledgement(t *testing.T) {
 	defer next.close()
 	if m, err := next.next(); err != nil || m.status() != "404 No Messages" {
 		t.Errorf("%+v, %v; want 404 No Messages", m, err)
+	}
+}
+
+// expectStatus checks the status of the next message of an inbox, and returns that message. A delivery has the status "".
+func expectStatus(t *testing.T, in *inbox, want string) message {
+	t.Helper()
+	m, err := in.next()
+	if err != nil || m.status() != want {
+		t.Fatalf("got %+v, %v; want status %q", m, err, want)
+	}
+	return m
+}
+
+// expectSilence checks that an inbox is empty once the engine is idle. It must be called in a synctest bubble.
+func expectSilence(t *testing.T, in *inbox, when string) {
+	t.Helper()
+	synctest.Wait()
+	if m, some := in.poll(); some {
+		t.Errorf("%s: got %+v, want nothing", when, m)
+	}
+}
+
+// A pull beyond max_waiting is refused, silently if it asks for heartbeats. A pull whose client has unsubscribed gives
+// up its place. [J-38] [J-40] [J-41]
+func TestMaxWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+		must(t, b.createConsumer("S", consumerOf("C", "max_waiting", 1)))
+		const pull = api.Prefix + api.PullPrefix + "S.C"
+		first := b.listen("first")
+		b.send(pull, first.subject, "", nil)
+		expectStatus(t, b.request(pull, "", nil), "409 Exceeded MaxWaiting")
+		expectStatus(t, b.request(pull, headerBlock(api.RequiredLevelHeader, "999"), nil), "412 Required Api Level")
+		withHeartbeats := b.request(pull, "", []byte(`{"expires":60000000000,"idle_heartbeat":1000000000}`))
+		<-time.After(2 * time.Second)
+		expectSilence(t, withHeartbeats, "a pull with heartbeats beyond the limit")
+
+		first.close()
+		second := b.request(pull, "", nil)
+		expectSilence(t, second, "a pull in place of an abandoned one")
+		fill(t, b, "a")
+		if m := expectStatus(t, second, ""); m.seq() != 1 {
+			t.Errorf("got %+v, want the first message", m)
+		}
+	})
+}
+
+// Only the pinned client is served. When it is unpinned, by a request or because it has stopped pulling, its waiting
+// pull ends and the next client is pinned. [J-103]
+func TestPinMovesToTheNextClient(t *testing.T) {
+	for _, reason := range []string{"admin", "timeout"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+			must(t, b.createConsumer("S", consumerOf("C",
+				"priority_groups", []string{"g"}, "priority_policy", "pinned_client", "priority_timeout", time.Minute, "ack_wait", time.Hour)))
+			pull := func(id string) *inbox {
+				return b.request(api.Prefix+api.PullPrefix+"S.C", "", fmt.Appendf(nil, `{"group":"g","id":%q}`, id))
+			}
+			unpin := func(group string) error {
+				return b.requestAPI("CONSUMER.UNPIN.S.C", map[string]any{"group": group}, nil)
+			}
+			pinOf := func(m message) string { return string(protocol.HeaderValue([]byte(m.header), "Nats-Pin-Id")) }
+			advisories := b.listen("$JS.EVENT.ADVISORY.CONSUMER.UNPINNED.S.C")
+			must(t, unpin("g"))
+			expectSilence(t, advisories, "no client was pinned")
+
+			_, err := b.put("a", "text", "Own", "header")
+			must(t, err)
+			first := expectStatus(t, pull(""), "")
+			id := pinOf(first)
+			if id == "" || first.header != headerBlock("Own", "header", "Nats-Pin-Id", id) {
+				t.Fatalf("header %q, want the message's own and a pin id", first.header)
+			}
+			expectStatus(t, pull("other"), "423 Nats-Pin-Id mismatch")
+			standby, pinned := pull(""), pull(id)
+			if err := unpin("unknown"); code(err) != 10160 {
+				t.Errorf("unpinning an unknown group: %v", err)
+			}
+			<-time.After(59 * time.Second)
+			expectSilence(t, pinned, "before the timeout")
+
+			if reason == "admin" {
+				must(t, unpin("g"))
+			}
+			expectStatus(t, pinned, "423 Nats-Wrong-Pin-Id")
+			if m := expectStatus(t, advisories, ""); !strings.Contains(m.payload, `"reason":"`+reason+`"`) {
+				t.Errorf("advisory %s, want the reason %q", m.payload, reason)
+			}
+			fill(t, b, "a")
+			if m := expectStatus(t, standby, ""); m.seq() != 2 || pinOf(m) == "" || pinOf(m) == id {
+				t.Errorf("%s: got %+v, want the second message with a new pin id", reason, m)
+			}
+		})
 	}
 }

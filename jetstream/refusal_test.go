@@ -32,11 +32,14 @@ func TestWhichPublishErrorWins(t *testing.T) {
 		{at("s.t", "Nats-Schedule-Source", "z", "Nats-Rollup", "all"), api.ErrMessageSchedulesSourceInvalid},
 		{at("z", "Nats-Schedule-Rollup", "all"), api.ErrMessageSchedulesRollupInvalid},
 		{at("s.t", "Nats-Rollup", "all"), api.ErrMessageSchedulesRollupInvalid},
+		{[]string{"Nats-Schedule", "0 0 0 31 2 *", "Nats-Schedule-Target", "z"}, api.ErrMessageSchedulesPatternInvalid}, // no such date
 		{batch("1"), nil},
 		{batch("3", "Nats-Batch-Commit", "2"), api.ErrAtomicPublishInvalidBatchCommit},
 		{batch("1", "Nats-Expected-Last-Sequence", "99"), nil},
 		{batch("2", "Nats-Expected-Last-Msg-Id", "x"), nil}, // all of it is checked at the end, in order
 		{batch("3", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequence},
+		{batch("1"), nil},
+		{batch("2", "Nats-Expected-Last-Subject-Sequence", "99", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequenceConstant}, // the batch wrote the subject
 	} {
 		_, err := b.put("s.1", "", step.header...)
 		var got *api.Error

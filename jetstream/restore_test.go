@@ -1,8 +1,11 @@
 package jetstream
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -56,4 +59,25 @@ func TestRecoverySparesARunningRestore(t *testing.T) {
 		acc.changeMu.Unlock()
 	}
 	must(t, b.upload(to, data[1:]))
+}
+
+// A restore ends when its client is silent for five seconds. It leaves nothing behind, and can be repeated. [J-121]
+func TestSilentClientAbortsRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		b := startBench(t, disk, nil)
+		config, data := streamConfig{"name": "S"}, backupContents{messages: 3, subject: "S"}.entries(t)
+		to, err := b.beginRestore(config)
+		must(t, err)
+		_, err = b.request(to, "", data[:len(data)-1]).ack()
+		must(t, err)
+		<-time.After(6 * time.Second)
+		if _, err := b.request(to, "", data[len(data)-1:]).ack(); !strings.Contains(fmt.Sprint(err), "restore timed out") {
+			t.Errorf("a late chunk: %v", err)
+		}
+		<-time.After(time.Minute)
+		expectNothingOfS(t, b, disk)
+		must(t, b.restore(config, data))
+		holds(t, b, "after the second restore", 3, 1)
+	})
 }

@@ -314,3 +314,45 @@ func TestWorkQueueOfEndedSource(t *testing.T) {
 	}
 	holds(t, b, "when it has ended", 1, 2)
 }
+
+// A stream with a duplicate window stores a message id once, whichever source has it. [J-23] [J-93]
+func TestSourcedDuplicates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "A", "subjects": []string{"a"}}))
+		must(t, b.createStream(streamConfig{"name": "B", "subjects": []string{"b"}}))
+		must(t, b.createStream(streamConfig{
+			"name": "S", "duplicate_window": time.Minute, "sources": []any{map[string]any{"name": "A"}, map[string]any{"name": "B"}},
+		}))
+		for _, m := range []struct{ subject, id string }{{"a", "1"}, {"b", "1"}, {"b", "2"}} {
+			_, err := b.put(m.subject, m.subject+m.id, "Nats-Msg-Id", m.id)
+			must(t, err)
+			<-time.After(time.Second)
+		}
+		if got, _ := contents(b, "S", 0); !slices.Equal(got, []string{"a1", "b2"}) {
+			t.Errorf("the stream has %q, want a1 and b2", got)
+		}
+	})
+}
+
+// A source with several transforms applies to each message the one that matches it, and leaves out the messages that
+// match none. [J-93]
+func TestSourceWithSeveralTransforms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "FROM", "subjects": []string{"a.*", "b.*", "kept.*", "other.*"}}))
+		fill(t, b, "b.x", "other.x", "a.x", "kept.x")
+		must(t, b.createStream(streamConfig{"name": "S", "sources": []any{map[string]any{"name": "FROM", "subject_transforms": []any{
+			map[string]any{"src": "a.*", "dest": "one.$1"}, map[string]any{"src": "b.*", "dest": "two.$1"}, map[string]any{"src": "kept.*"},
+		}}}}))
+		<-time.After(time.Second)
+		holds(t, b, "after sourcing", 3, 1)
+		for i, want := range []string{"two.x", "one.x", "kept.x"} {
+			var got struct{ Message struct{ Subject string } }
+			must(t, b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": i + 1}, &got))
+			if got.Message.Subject != want {
+				t.Errorf("message %d has the subject %s, want %s", i+1, got.Message.Subject, want)
+			}
+		}
+	})
+}
