@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,4 +70,72 @@ func TestProcessConfigFile(t *testing.T) {
 	if _, err := server.ProcessConfigFile(file + "x"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file that is not there: %v", err)
 	}
+}
+
+// Options that a program sets are validated like those of a file. NewServer names the invalid one, and New returns nil.
+// [embedded.md 2]
+func TestNewServerRefusesInvalidOptions(t *testing.T) {
+	invalid := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"a..b"}}}
+	for name, c := range map[string]struct {
+		opts server.Options
+		want string
+	}{
+		"user permissions":  {server.Options{Users: []*server.User{{Username: "ann", Permissions: invalid}}}, `user "ann"`},
+		"route permissions": {server.Options{Cluster: server.ClusterOpts{Name: "C", Host: "127.0.0.1", Port: -1, Permissions: invalid}}, "a..b"},
+		"cluster address":   {server.Options{Cluster: server.ClusterOpts{ListenStr: "nats://127.0.0.1:port"}}, "cluster: "},
+	} {
+		if _, err := server.NewServer(c.opts.Clone()); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+		if server.New(&c.opts) != nil {
+			t.Errorf("%s: New returned a server", name)
+		}
+	}
+}
+
+// Methods report a listener or account that the server does not have as nil or empty. [embedded.md 2]
+func TestMethodsOfAbsentFeatures(t *testing.T) {
+	s := harness.Run(t, &server.Options{DontListen: true, NoSystemAccount: true})
+	for method, absent := range map[string]bool{
+		"ClientURL":          s.ClientURL() == "",
+		"WebsocketURL":       s.WebsocketURL() == "",
+		"ClusterAddr":        s.ClusterAddr() == nil,
+		"GatewayAddr":        s.GatewayAddr() == nil,
+		"MonitorAddr":        s.MonitorAddr() == nil,
+		"HTTPHandler":        s.HTTPHandler() == nil,
+		"SystemAccount":      s.SystemAccount() == nil,
+		"NumInboundGateways": s.NumInboundGateways() == 0,
+	} {
+		if !absent {
+			t.Errorf("%s returned a value", method)
+		}
+	}
+	if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "only reload config when a file is provided") {
+		t.Errorf("Reload without a file: %v", err)
+	}
+}
+
+// Methods that need a running server refuse before Start and after Shutdown. [E-4]
+func TestMethodsNeedRunningServer(t *testing.T) {
+	s := newUnstartedServer(t, server.Options{})
+	check := func(when string) {
+		t.Helper()
+		if _, err := s.InProcessConn(); !errors.Is(err, server.ErrServerNotRunning) {
+			t.Errorf("InProcessConn %s: %v", when, err)
+		}
+		if err := s.EnableJetStream(&server.JetStreamConfig{StoreDir: t.TempDir()}); !errors.Is(err, server.ErrServerNotRunning) {
+			t.Errorf("EnableJetStream %s: %v", when, err)
+		}
+		if p := s.PortsInfo(0); p != nil {
+			t.Errorf("PortsInfo %s: %+v", when, p)
+		}
+		s.LameDuckShutdown() // has no effect
+	}
+	check("before Start")
+	s.Start()
+	if !s.Running() {
+		t.Fatalf("start: %v", s.StartError())
+	}
+	s.Shutdown()
+	check("after Shutdown")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // Pid and ports files take the place of those that an earlier process has left, and of
@@ -65,5 +66,30 @@ func TestOthersFilesAreNotReplaced(t *testing.T) {
 	write(pid, "listen: 4222")
 	if err := run(func() {}); err == nil || !strings.Contains(err.Error(), "is not a pid file") || read(pid) != "listen: 4222" {
 		t.Errorf("a configuration named as pid file holds %q, %v", read(pid), err)
+	}
+}
+
+// A reload writes the pid and ports files at their new paths, and removes the old ports file. [C-13]
+func TestReloadMovesPidAndPortsFiles(t *testing.T) {
+	before, after := t.TempDir(), t.TempDir()
+	opts := server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, PortsFileDir: before, PidFile: filepath.Join(before, "pid")}
+	s := harness.Run(t, &opts)
+	opts.PortsFileDir, opts.PidFile = after, filepath.Join(after, "pid")
+	if err := s.ReloadOptions(&opts); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(opts.PidFile); err != nil || string(text) != fmt.Sprint(os.Getpid()) {
+		t.Errorf("the new pid file holds %q, %v", text, err)
+	}
+	name := fmt.Sprintf("%s_%d.ports", filepath.Base(os.Args[0]), os.Getpid())
+	if text, err := os.ReadFile(filepath.Join(after, name)); err != nil || !strings.Contains(string(text), s.ClientURL()) {
+		t.Errorf("the new ports file holds %q, %v", text, err)
+	}
+	if _, err := os.Stat(filepath.Join(before, name)); !os.IsNotExist(err) {
+		t.Errorf("the old ports file was not removed: %v", err)
+	}
+	s.Shutdown()
+	if _, err := os.Stat(filepath.Join(after, name)); !os.IsNotExist(err) {
+		t.Errorf("the new ports file was not removed at shutdown: %v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
@@ -95,5 +97,59 @@ func TestReloadChangesLogFormat(t *testing.T) {
 	isJSON := func(line string) bool { return strings.HasPrefix(line, "{") }
 	if !slices.ContainsFunc(strings.Split(string(text), "\n"), isJSON) {
 		t.Errorf("no JSON line in\n%s", text)
+	}
+}
+
+// A server does not start if any of its ports is taken, and the error names the address. [E-5]
+func TestStartFailsOnTakenPort(t *testing.T) {
+	const host = "127.0.0.1"
+	taken, err := net.Listen("tcp", host+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	port := taken.Addr().(*net.TCPAddr).Port
+	for name, opts := range map[string]server.Options{
+		"monitoring":             {Port: -1, HTTPHost: host, HTTPPort: port},
+		"profiling":              {Port: -1, ProfPort: port},
+		"websocket":              {Port: -1, Websocket: server.WebsocketOpts{Host: host, Port: port, NoTLS: true}},
+		"cluster":                {Port: -1, Cluster: server.ClusterOpts{Name: "C", Host: host, Port: port}},
+		"gateway":                {Port: -1, Gateway: server.GatewayOpts{Name: "C", Host: host, Port: port}},
+		"leafnode":               {Port: -1, LeafNode: server.LeafNodeOpts{Host: host, Port: port}},
+		"client, with JetStream": {Port: port, JetStream: true, StoreDir: t.TempDir()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			opts.Host, opts.NoSigs = host, true
+			s, err := server.NewServer(&opts)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Shutdown()
+			s.Start()
+			if err := s.StartError(); err == nil || !strings.Contains(err.Error(), taken.Addr().String()) || s.Running() {
+				t.Errorf("running: %v, start error: %v", s.Running(), err)
+			}
+		})
+	}
+}
+
+// A server that has been shut down cannot be started again, and StartError says why.
+func TestStartAfterShutdown(t *testing.T) {
+	s := newUnstartedServer(t, server.Options{})
+	s.Start()
+	s.Shutdown()
+	s.Start()
+	if err := s.StartError(); err == nil || !strings.Contains(err.Error(), "started before") || s.Running() {
+		t.Errorf("running: %v, start error: %v", s.Running(), err)
+	}
+}
+
+// A program that configures otlp without linking the exporter is warned that no spans are exported.
+func TestOTLPWithoutExporterWarns(t *testing.T) {
+	for off, want := range map[bool]int{false: 1, true: 0} {
+		lines := warned(t, &server.Options{DontListen: true, OTLP: &conf.OTLP{Off: off}})
+		if len(lines) != want || want == 1 && !strings.Contains(lines[0], "No spans are exported") {
+			t.Errorf("off: %v, warnings: %q", off, lines)
+		}
 	}
 }

@@ -346,3 +346,68 @@ func TestOwnLog(t *testing.T) {
 		}
 	}
 }
+
+// GenTLSConfig refuses files that it cannot use, and says which. [embedded.md 2]
+func TestGenTLSConfigRefusals(t *testing.T) {
+	ca := harness.NewAuthority(t)
+	cert, key := ca.Issue(t, "server", "")
+	_, otherKey := ca.Issue(t, "other", "")
+	for want, opts := range map[string]server.TLSConfigOpts{
+		"missing 'cert_file'":                     {KeyFile: key},
+		"error parsing X509 certificate/key pair": {CertFile: cert, KeyFile: otherKey},
+		"certificate authority: ":                 {CaFile: filepath.Join(t.TempDir(), "missing.pem")},
+		"failed to parse root ca certificate":     {CaFile: key},
+	} {
+		if _, err := server.GenTLSConfig(&opts); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// A reload that is refused applies none of its changes, not even the valid ones. [C-17]
+func TestRefusedReloadChangesNothing(t *testing.T) {
+	opts := test.DefaultTestOptions
+	opts.Port, opts.MaxPayload = -1, 100
+	s := harness.Run(t, &opts)
+	invalid := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"a..b"}}}
+	for want, change := range map[string]func(*server.Options){
+		`user "ann"`:       func(o *server.Options) { o.Users = []*server.User{{Username: "ann", Permissions: invalid}} },
+		"client_advertise": func(o *server.Options) { o.ClientAdvertise = "127.0.0.1:port" },
+		"default sentinel": func(o *server.Options) { o.DefaultSentinel = "token" },
+	} {
+		next := opts.Clone()
+		next.MaxPayload = 200
+		change(next)
+		if err := s.ReloadOptions(next); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		if got := connect(t, s).MaxPayload(); got != 100 {
+			t.Errorf("%s: max_payload is %d after the refused reload", want, got)
+		}
+	}
+}
+
+// A client without credentials is logged in as no_auth_user also if that user is an nkey. [A-6]
+func TestNoAuthUserIsNkey(t *testing.T) {
+	user, err := nkeys.CreateUser()
+	if err != nil {
+		t.Fatal(err)
+	}
+	public, err := user.PublicKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv := harness.StartEmbedded(t, fmt.Sprintf(`
+		accounts { GUESTS { users: [{nkey: %s}] } }
+		no_auth_user: %[1]s
+		websocket { listen: "127.0.0.1:-1", no_tls: true, no_auth_user: %[1]s }`, public))
+	for _, url := range []string{srv.URL(), srv.WebURL()} {
+		var response struct {
+			Data struct{ User, Account string }
+		}
+		harness.RequestJSON(t, harness.ConnectTo(t, url), "$SYS.REQ.USER.INFO", "", &response)
+		if response.Data.User != public || response.Data.Account != "GUESTS" {
+			t.Errorf("%s: logged in as %+v", url, response.Data)
+		}
+	}
+}

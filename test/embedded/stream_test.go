@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -218,5 +219,43 @@ func TestAccountWithStreams(t *testing.T) {
 	}
 	if err := shop.EnableJetStream(nil, nil); err == nil {
 		t.Error("an account of no server has streams")
+	}
+}
+
+// The limits that a program gives to Account.EnableJetStream are enforced, and survive a reload. The call fails while
+// the server has JetStream disabled. [embedded.md 2]
+func TestAccountLimitsFromProgram(t *testing.T) {
+	shop := server.NewAccount("SHOP")
+	opts := test.DefaultTestOptions
+	opts.Port, opts.StoreDir = -1, t.TempDir()
+	opts.Accounts, opts.Users = []*server.Account{shop}, []*server.User{{Username: "shop", Password: "p", Account: shop}}
+	s := harness.Run(t, &opts)
+	acc, err := s.LookupAccount("SHOP")
+	if err != nil {
+		t.Fatal(err)
+	}
+	limits := map[string]server.JetStreamAccountLimits{"": {MaxMemory: 1 << 20, MaxStore: -1, MaxStreams: 1, MaxConsumers: -1}}
+	if err := acc.EnableJetStream(limits, nil); err == nil || err.Error() != "jetstream not enabled" {
+		t.Errorf("on a server without JetStream: %v", err)
+	}
+	opts.JetStream = true
+	if err := s.ReloadOptions(&opts); err != nil {
+		t.Fatal(err)
+	}
+	if err := acc.EnableJetStream(limits, nil); err != nil {
+		t.Fatal(err)
+	}
+	js := jetStream(t, connect(t, s, nats.UserInfo("shop", "p")))
+	if _, err := js.AddStream(&nats.StreamConfig{Name: "FIRST", Storage: nats.MemoryStorage}); err != nil {
+		t.Fatal(err)
+	}
+	for _, when := range []string{"before", "after"} {
+		_, err := js.AddStream(&nats.StreamConfig{Name: "SECOND", Storage: nats.MemoryStorage})
+		if err == nil || !strings.Contains(err.Error(), "maximum number of streams") {
+			t.Errorf("a second stream %s a reload: %v", when, err)
+		}
+		if err := s.ReloadOptions(&opts); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

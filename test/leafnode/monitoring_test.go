@@ -3,6 +3,7 @@ package leafnode_test
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -71,5 +72,22 @@ func TestMonitoringOfLeafnodeTLS(t *testing.T) {
 		if _, text := harness.Get(t, hub, "/leafz"); !regexp.MustCompile(`"leafs":\s*\[\]`).Match(text) {
 			t.Errorf("/leafz without leafnodes: %s", text)
 		}
+	}
+}
+
+// /varz shows the subjects that a remote denies. [M-1]
+func TestMonitoringOfDeniedSubjects(t *testing.T) {
+	hub := harness.StartEmbedded(t, hubConfig("HUB", "", ""))
+	spoke := harness.StartEmbedded(t, spokeConfig("SPOKE", at(hub, ""), `deny_exports: [out], deny_imports: [in]`, ""))
+	var page struct {
+		Leaf struct {
+			Remotes []struct {
+				Deny struct{ Exports, Imports []string }
+			}
+		}
+	}
+	harness.GetJSON(t, spoke, "/varz", &page)
+	if r := page.Leaf.Remotes; len(r) != 1 || !slices.Equal(r[0].Deny.Exports, []string{"out"}) || !slices.Equal(r[0].Deny.Imports, []string{"in"}) {
+		t.Errorf("/varz has the remotes %+v", r)
 	}
 }

@@ -72,3 +72,16 @@ func TestProxy(t *testing.T) {
 		logs(t, stranger, "refused: 407 Proxy Authentication Required")
 	})
 }
+
+// The proxy's URL may hold the user and password. The username and password options take precedence over it.
+func TestProxyCredentialsInURL(t *testing.T) {
+	for inURL, options := range map[string]string{"u:pw": "", "u:wrong": "username: u, password: pw"} {
+		hub, p := harness.StartEmbedded(t, hubConfig("HUB", "", "")), newProxy(t)
+		remote := fmt.Sprintf(`proxy: {url: "http://%s@%s", %s}`, inURL, p.Listener.Addr(), options)
+		spoke := harness.StartEmbedded(t, spokeConfig("SPOKE", at(hub, ""), remote, ""))
+		harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "down")
+		if p.passed.Load() == 0 {
+			t.Errorf("%s: the connection did not go through the proxy", inURL)
+		}
+	}
+}

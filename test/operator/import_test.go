@@ -1,6 +1,7 @@
 package operator_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -161,4 +163,22 @@ func TestOwnExportUnderAnotherName(t *testing.T) {
 	news := harness.Subscribe(t, nc, "news.*")
 	harness.Publish(t, nc, "ev.1", "x")
 	harness.Expect(t, news, "news.1", "x")
+}
+
+// A program cannot add an export to an account that a JWT defines, or look up an account that the resolver lacks.
+// [embedded.md 2]
+func TestProgramCannotAddExports(t *testing.T) {
+	r := newRealm(t)
+	opts, _, err := conf.Parse(r.config(t, "MEMORY"), "server.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	opts.DontListen = true
+	srv := harness.Run(t, opts)
+	if err := srv.SystemAccount().AddStreamExport("news", nil); err == nil || !strings.Contains(err.Error(), "are in its claims") {
+		t.Errorf("export: %v", err)
+	}
+	if _, err := srv.LookupAccount(r.app.public); err == nil || err.Error() != "account missing" {
+		t.Errorf("unknown account: %v", err)
+	}
 }

@@ -89,3 +89,20 @@ func TestRenewedAtURL(t *testing.T) {
 	all.Store(r.app.public, r.account(t, r.app, "APP", nil))
 	harness.Connect(t, srv, asApp)
 }
+
+// Without a configured resolver, accounts are fetched from the account_server_url of the operator's JWT. A reload does
+// not take that resolver for a change.
+func TestAccountServerURLOfOperator(t *testing.T) {
+	r, all := newRealm(t), new(tokens)
+	all.Store(r.system.public, r.account(t, r.system, "SYS", nil))
+	all.Store(r.app.public, r.account(t, r.app, "APP", nil))
+	web := httptest.NewServer(all)
+	defer web.Close()
+	c := jwt.NewOperatorClaims(r.operator.public)
+	c.SystemAccount, c.AccountServerURL = r.system.public, web.URL+"/jwt/v1"
+	config := "operator: " + encode(t, c, r.operator)
+	srv := harness.StartEmbedded(t, config)
+	srv.Reload(t, config)
+	asApp, _ := user(t, r.app, nil)
+	harness.Connect(t, srv, asApp)
+}
