@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -40,13 +41,13 @@ func Check(opt Options, progress Progress) (*CheckReport, error) {
 		return nil, err
 	}
 	defer c.close()
+	c.checkCheckpoint()
 	for i, g := range c.r.segments {
 		if err := c.checkSegment(i, g); err != nil {
 			return nil, err
 		}
 		c.checkIndex(g)
 	}
-	c.checkCheckpoint()
 	c.report.Problems = append(c.r.report.Damage, c.report.Problems...)
 	return c.report, nil
 }
@@ -118,7 +119,9 @@ func (c *checker) checkSegment(i int, g *segment) error {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	sc := g.codec.Scan(b, format.DataStart)
-	if c.previousSeg != 0 && g.header.Previous > c.previousSeg {
+	// For the part of the log that the checkpoint covers, checkCheckpoint has reported the missing segments. Any other
+	// gap in that part is a loss that is already on record.
+	if c.previousSeg != 0 && g.header.Previous > max(c.previousSeg, c.s.checkpoint.segment) {
 		c.reportProblem(Damage{File: format.SegmentName(g.header.Previous), What: "segment is missing"})
 	}
 	c.previousSeg = g.header.Last
@@ -200,7 +203,7 @@ func (c *checker) checkIndex(g *segment) {
 	}
 }
 
-// checkCheckpoint checks the checkpoint file.
+// checkCheckpoint checks the checkpoint file, and that the segments that it lists exist.
 func (c *checker) checkCheckpoint() {
 	h := &cachedFile{Name: format.CheckpointName}
 	f, err := c.s.files.Acquire(h)
@@ -214,13 +217,32 @@ func (c *checker) checkCheckpoint() {
 		if size, err = f.Size(); err == nil {
 			b := make([]byte, size)
 			if _, err = f.ReadAt(b, 0); err == nil || errors.Is(err, io.EOF) {
-				_, _, err = format.OpenCheckpoint(b, c.s.opt.keys())
+				err = c.checkListedSegments(b)
 			}
 		}
 	}
 	if err != nil {
 		c.report.Notes = append(c.report.Notes, fmt.Sprintf("checkpoint: %v: it will be rebuilt", err))
 	}
+}
+
+// checkListedSegments reports each segment that has messages according to the checkpoint, but has no file.
+func (c *checker) checkListedSegments(checkpoint []byte) error {
+	stream, body, err := format.OpenCheckpoint(checkpoint, c.s.opt.keys())
+	if err != nil {
+		return err
+	}
+	if c.s.streamID != 0 && c.s.streamID != stream {
+		return fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
+	}
+	v := &store.Varints{Rest: body}
+	c.s.decodeTotals(v)
+	for _, g := range decodeSegments(v) {
+		if g.numLive > 0 && c.r.findCoveringSegment(g.id) == nil {
+			c.reportProblem(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
+		}
+	}
+	return nil
 }
 
 // readOnlyFS is a file system that refuses to create, remove or rename files, so that Check cannot change the stream.
@@ -253,6 +275,10 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
 	}
+	missing, err := prepareRepair(opt)
+	if err != nil {
+		return nil, err
+	}
 	if err := metafile.RemoveOwnFile(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
 		return nil, fmt.Errorf("repair: %w", err)
 	}
@@ -261,6 +287,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 		return nil, err
 	}
 	report := &RepairReport{Recovery: s.Recovery()}
+	report.Recovery.Damage = append(missing, report.Recovery.Damage...)
 	total := int64(len(s.segs))
 	for i, g := range slices.Clone(s.segs) {
 		if err := s.rewriteDamagedSegment(g); err != nil {
@@ -282,4 +309,24 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 		}
 	}
 	return report, nil
+}
+
+// prepareRepair makes it safe to remove the checkpoint. It fails without changing anything if the stream is in use or
+// cannot be opened. If the newest segment is missing, only the checkpoint knows its sequences, so prepareRepair records
+// their loss in the log and returns the damage. [J-67]
+func prepareRepair(opt Options) ([]Damage, error) {
+	c, err := newChecker(opt, nil)
+	if err != nil {
+		return nil, err
+	}
+	c.checkCheckpoint()
+	c.close()
+	if n := len(c.r.segments); c.s.checkpoint.segment == 0 || n > 0 && c.r.segments[n-1].header.Last >= c.s.checkpoint.segment {
+		return nil, nil
+	}
+	s, err := Open(opt)
+	if err != nil {
+		return nil, err
+	}
+	return s.Recovery().Damage, errors.Join(s.logLost(0, math.MaxUint64), s.Close())
 }

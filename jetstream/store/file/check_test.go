@@ -1,11 +1,18 @@
 package file
 
 import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"slices"
+	"strings"
 	"testing"
 	"testing/cryptotest"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // TestCheckAndRepair: check finds a flipped bit in any segment and says so
@@ -65,5 +72,161 @@ func TestCheckAndRepair(t *testing.T) {
 		if repairs < 10 {
 			t.Errorf("only %d repairs in %d bytes", repairs, used(disk.Bytes(name)))
 		}
+	}
+}
+
+// checkUnchanged fails the test if disk does not have the same files with the same contents as before.
+func checkUnchanged(t *testing.T, disk, before *vfs.Mem) {
+	t.Helper()
+	if got, want := disk.Files(), before.Files(); !slices.Equal(got, want) {
+		t.Fatalf("the files are %q, want %q", got, want)
+	}
+	for _, name := range before.Files() {
+		if !bytes.Equal(disk.Bytes(name), before.Bytes(name)) {
+			t.Errorf("%s has changed", name)
+		}
+	}
+}
+
+// Check names the file that is missing or damaged, and changes nothing. A file that Open rebuilds gets only a note.
+// [J-64] [J-66]
+func TestCheckNamesTheFile(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 2)
+	healthy, _ := smallStore(t, Options{}, true)
+	flip := func(d *vfs.Mem, name string) error { d.Bytes(name)[40] ^= 1; return nil }
+	cut := func(d *vfs.Mem, name string) error { d.Cut(name, format.DataStart+100); return nil }
+	for _, c := range []struct {
+		name, file      string
+		damage          func(d *vfs.Mem, name string) error
+		problems, notes int
+	}{
+		{"missing segment", format.SegmentName(2), (*vfs.Mem).Remove, 1, 0},
+		{"missing first segment", format.SegmentName(1), (*vfs.Mem).Remove, 1, 0},
+		{"missing last segment", format.SegmentName(4), (*vfs.Mem).Remove, 1, 0},
+		{"truncated segment", format.SegmentName(2), cut, 1, 0},
+		{"damaged index", format.IndexName(2), flip, 0, 1},
+		{"damaged checkpoint", format.CheckpointName, flip, 0, 1},
+		{"missing checkpoint", format.CheckpointName, (*vfs.Mem).Remove, 0, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			disk := healthy.Clone()
+			if err := c.damage(disk, "x/"+c.file); err != nil {
+				t.Fatal(err)
+			}
+			before := disk.Clone()
+			report, err := Check(Options{FS: disk, Dir: "x"}, nil)
+			if err != nil || report.Healthy() != (c.problems == 0) || len(report.Notes) != c.notes {
+				t.Fatalf("%+v, %v; %q", report, err, disk.Files())
+			}
+			for _, d := range report.Problems {
+				if d.File != c.file {
+					t.Errorf("the problem %+v is not in %s", d, c.file)
+				}
+			}
+			for _, note := range report.Notes {
+				if !strings.HasPrefix(note, c.file) {
+					t.Errorf("the note %q is not about %s", note, c.file)
+				}
+			}
+			checkUnchanged(t, disk, before)
+		})
+	}
+}
+
+// Open, Check and Repair refuse a stream that is in use, that has another key, or that a later release has written.
+// They do not take it for damaged, and leave its files as they are. [J-127]
+func TestRefusedStreamIsUnchanged(t *testing.T) {
+	healthy, _ := smallStore(t, variants["aes"], true)
+	for name, prepare := range map[string]func(t *testing.T, disk *vfs.Mem, opt *Options) (want error){
+		"in use": func(t *testing.T, disk *vfs.Mem, opt *Options) error {
+			if _, err := disk.Lock(opt.Dir); err != nil {
+				t.Fatal(err)
+			}
+			_, err := disk.Lock(opt.Dir)
+			return err
+		},
+		"another key": func(_ *testing.T, _ *vfs.Mem, opt *Options) error {
+			opt.Key = []byte("another key")
+			return store.ErrKey
+		},
+		"no key": func(_ *testing.T, _ *vfs.Mem, opt *Options) error {
+			opt.Cipher, opt.Key = NoCipher, nil
+			return store.ErrKey
+		},
+		"later version": func(_ *testing.T, disk *vfs.Mem, _ *Options) error {
+			for head := range slices.Chunk(disk.Bytes("x/" + format.SegmentName(2))[:format.DataStart], format.HeaderBytes) {
+				const versionAt, checksumAt = 8, format.HeaderBytes - 4
+				head[versionAt]++
+				binary.LittleEndian.PutUint32(head[checksumAt:], crc32.Checksum(head[:checksumAt], crc32.MakeTable(crc32.Castagnoli)))
+			}
+			return format.ErrVersion
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk, opt := healthy.Clone(), variants["aes"]
+			opt.FS, opt.Dir = disk, "x"
+			want := prepare(t, disk, &opt)
+			before := disk.Clone()
+			if _, err := Open(opt); err == nil || !errors.Is(err, want) {
+				t.Errorf("open: %v, want %v", err, want)
+			}
+			if _, err := Check(opt, nil); err == nil || !errors.Is(err, want) {
+				t.Errorf("check: %v, want %v", err, want)
+			}
+			if _, err := Repair(opt, nil); err == nil || !errors.Is(err, want) {
+				t.Errorf("repair: %v, want %v", err, want)
+			}
+			checkUnchanged(t, disk, before)
+		})
+	}
+}
+
+// Repair records the messages of a missing segment as lost, and does not reuse their sequences. [J-66] [J-67]
+func TestRepairOfMissingSegment(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 2)
+	healthy, m := smallStore(t, Options{}, true)
+	for _, id := range []uint64{1, 2, 3, 4} {
+		disk := healthy.Clone()
+		if err := disk.Remove("x/" + format.SegmentName(id)); err != nil {
+			t.Fatal(err)
+		}
+		opt := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
+		for range 2 { // the second repair must not forget the loss
+			if report, err := Repair(opt, nil); err != nil || report.Lost.Count == 0 {
+				t.Errorf("segment %d: repair %+v, %v", id, report, err)
+			}
+		}
+		if report, err := Check(opt, nil); err != nil || !report.Healthy() {
+			t.Errorf("segment %d: after repair %+v, %v", id, report, err)
+		}
+		if _, err := inspect(disk, opt, m); err != nil {
+			t.Errorf("segment %d: %v", id, err)
+		}
+	}
+}
+
+// Repair of a stream that has no messages left keeps its last sequence. [J-67]
+func TestRepairOfEmptiedStream(t *testing.T) {
+	disk, m := smallStore(t, Options{}, true)
+	opt := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
+	s, err := Open(opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = s.Purge(store.Purge{})
+	if err = errors.Join(err, s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if report, err := Repair(opt, nil); err != nil || report.Lost.Count > 0 || len(report.Recovery.Damage) > 0 {
+		t.Fatalf("repair: %+v, %v", report, err)
+	}
+	if s, err = Open(opt); err != nil {
+		t.Fatal(err)
+	}
+	if st := s.State(); st.Messages != 0 || st.LastSeq != m.Next-1 {
+		t.Errorf("after the repair: %+v, want no messages and the last sequence %d", st, m.Next-1)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

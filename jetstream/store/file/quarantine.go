@@ -20,26 +20,9 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 	if err := s.keepSegmentCopy(g); err != nil {
 		return err
 	}
-	s.wmu.Lock()
-	err := s.prepareToStage(batchReserveBytes)
-	if err == nil {
-		// Log the lost sequences first, because the damaged regions are the evidence of the loss, and the rewrite
-		// removes them.
-		s.mu.Lock()
-		for _, x := range s.lost.Ranges {
-			if x.Last >= g.base && x.First <= g.lastSeq {
-				s.batch.lost.Add(max(x.First, g.base), min(x.Last, g.lastSeq))
-			}
-		}
-		s.beginBatch()
-		s.mu.Unlock()
-		err = s.commit(s.applied, s.opt.Sync)
-	}
-	if err == nil {
-		err = s.sync()
-	}
-	s.wmu.Unlock()
-	if err != nil {
+	// Log the lost sequences first, because the damaged regions are the evidence of the loss, and the rewrite removes
+	// them.
+	if err := s.logLost(g.base, g.lastSeq); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -61,6 +44,27 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 		return err
 	}
 	return c.replaceSegments(run, tmp)
+}
+
+// logLost writes the lost sequences in [first, last] to the log, and syncs it.
+func (s *Store) logLost(first, last uint64) error {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	if err := s.prepareToStage(batchReserveBytes); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	for _, x := range s.lost.Ranges {
+		if x.Last >= first && x.First <= last {
+			s.batch.lost.Add(max(x.First, first), min(x.Last, last))
+		}
+	}
+	s.beginBatch()
+	s.mu.Unlock()
+	if err := s.commit(s.applied, s.opt.Sync); err != nil {
+		return err
+	}
+	return s.sync()
 }
 
 // keepSegmentCopy saves a copy of a segment's file in the same directory, under an unused lost-* name.
