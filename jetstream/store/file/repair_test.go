@@ -104,3 +104,48 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 			want.Messages, want.Bytes, leader.SubjectState("a"))
 	}
 }
+
+// A replica that has lost a segment file still counts its messages. It reads them from another replica, and writes
+// the file again. [JC-114]
+func TestMissingSegmentIsRepairedFromAReplica(t *testing.T) {
+	disk, m := smallStore(t, Options{Replicated: true}, true)
+	open := func(disk *vfs.Mem) *Store {
+		t.Helper()
+		s, err := Open(Options{FS: disk, Dir: "x", SegmentBytes: 4096, Replicated: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	other := open(disk.Clone())
+	if err := disk.Remove("x/" + format.SegmentName(2)); err != nil {
+		t.Fatal(err)
+	}
+	s := open(disk)
+	s.RepairFrom(other.LoadCommitted)
+	if d := s.Recovery().Damage; len(d) == 0 || d[0].File != format.SegmentName(2) {
+		t.Errorf("the damage is %+v", d)
+	}
+	var r store.Record
+	for _, want := range m.Msgs {
+		if err := s.Load(want.Seq, &r); err != nil || string(r.Payload) != want.Payload {
+			t.Fatalf("message %d before the repair: %q, %v", want.Seq, r.Payload, err)
+		}
+	}
+	for more := true; more; {
+		var err error
+		if more, err = s.Maintain(0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(s.Close(), other.Close()); err != nil {
+		t.Fatal(err)
+	}
+	s = open(disk)
+	if d, lost := s.Recovery().Damage, s.State().Lost; len(d) > 0 || lost.Count > 0 {
+		t.Errorf("after the repair: damage %+v, lost %+v", d, lost)
+	}
+	if err := errors.Join(m.Check(s), s.Close()); err != nil {
+		t.Errorf("after the repair: %v", err)
+	}
+}

@@ -2,6 +2,8 @@ package storetest
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/midge-nats/midge/jetstream/store"
@@ -27,6 +29,7 @@ func Run(t *testing.T, o Options) {
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
 	t.Run("ByTime", func(t *testing.T) { testByTime(t, o) })
 	t.Run("Errors", func(t *testing.T) { testErrors(t, o) })
+	t.Run("ManySubjects", func(t *testing.T) { testManySubjects(t, o) })
 }
 
 // testRandom compares a store with the model over random operations. [J-13]
@@ -270,6 +273,13 @@ func testErrors(t *testing.T, o Options) {
 	if n, _ := s.Append(recs, false); n != 0 || recs[0].Err != store.ErrSequence {
 		t.Errorf("old sequence: %v", recs[0].Err)
 	}
+	if err := s.Skip(2); err != store.ErrSequence {
+		t.Errorf("skip to an old sequence: %v", err)
+	}
+	recs[0] = msg(strings.Repeat("a", 1<<16), "x", 4)
+	if n, _ := s.Append(recs, false); n != 0 || recs[0].Err != store.ErrTooLarge {
+		t.Errorf("subject of 64 KiB: %v", recs[0].Err)
+	}
 	closeStore(t, s)
 	if err := s.Load(1, &r); err != store.ErrClosed {
 		t.Errorf("load after close: %v", err)
@@ -277,4 +287,65 @@ func testErrors(t *testing.T, o Options) {
 	if _, err := s.Append([]store.Record{msg("a", "", 1)}, false); err == nil {
 		t.Error("append after close must fail")
 	}
+}
+
+// testManySubjects checks reads with a filter that matches many subjects, before and after most subjects lose their
+// messages. A store then drops those subjects from its table and renumbers the others, while the filter is in use.
+// [J-75]
+func testManySubjects(t *testing.T, o Options) {
+	s := o.Open(t, "subjects", store.Limits{}, 1)
+	defer closeStore(t, s)
+	kinds := []string{"gone", "gone", "gone", "wanted", "gone", "other"}
+	subjectOf := func(seq uint64) string { return fmt.Sprintf("%s.%d", kinds[seq%6], seq) }
+	var last uint64
+	var want []uint64
+	fill := func(batches int) {
+		for range batches {
+			recs := make([]store.Record, 60)
+			for i := range recs {
+				last++
+				recs[i] = msg(subjectOf(last), "", int64(last))
+				if kinds[last%6] == "wanted" {
+					want = append(want, last)
+				}
+			}
+			mustAppend(t, s, recs...)
+		}
+	}
+	f := store.NewFilter("wanted.*")
+	check := func(when string) {
+		var r store.Record
+		var got []uint64
+		seq, err := s.Next(f, 0, &r)
+		for ; err == nil; seq, err = s.Next(f, seq+1, &r) {
+			got = append(got, seq)
+		}
+		if n := s.NumPending(f, 0); err != store.ErrNotFound || !slices.Equal(got, want) || n != uint64(len(want)) {
+			t.Fatalf("%s: read %v, then %v, with %d pending; want %v", when, got, err, n, want)
+		}
+		for _, seq := range want {
+			if err := s.LastFor(subjectOf(seq), 0, &r); err != nil || r.Seq != seq {
+				t.Fatalf("%s: the last message of %s is %d, %v", when, subjectOf(seq), r.Seq, err)
+			}
+		}
+	}
+	fill(20)
+	check("at first")
+	if n, err := s.Purge(store.Purge{Filter: "gone.*"}); n != 800 || err != nil {
+		t.Fatalf("purge: %d, %v", n, err)
+	}
+	if err := s.Commit(0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Maintain(0); err != nil {
+		t.Fatal(err)
+	}
+	check("after the purge")
+	fill(3)
+	check("with new subjects")
+	if n, err := s.Purge(store.Purge{Filter: "wanted.*"}); n != uint64(len(want)) || err != nil {
+		t.Fatalf("second purge: %d, %v; want %d", n, err, len(want))
+	}
+	want = nil
+	check("after the second purge")
 }
