@@ -290,12 +290,14 @@ func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 		"cut":     {`"deliver_policy":"all"`, ""},
 		"damaged": {`"deliver_policy":"by_start_sequence","opt_start_seq":100`, "damaged"},
 		"new":     {`"deliver_policy":"new"`, ""},
+		"last":    {`"deliver_policy":"last"`, ""},
+		"time":    {`"deliver_policy":"by_start_time","opt_start_time":"1970-01-01T00:00:00.0000002Z"`, ""},
 	} {
 		config := fmt.Sprintf(`{"Created":"1970-01-01T00:00:00.0000003Z","Name":%q,"durable_name":%q,"ack_policy":"explicit",%s}`, name, name, c.config)
 		samples.AddConsumer(root, "A", "ORDERS", name, config, []byte(c.state))
 	}
 	disk := vfs.NewMem()
-	if r := importFrom(t, disk, root, Options{}); r.Err != nil || strings.Count(strings.Join(r.Notes, "\n"), "starts over") != 3 {
+	if r := importFrom(t, disk, root, Options{}); r.Err != nil || strings.Count(strings.Join(r.Notes, "\n"), "starts over") != 5 {
 		t.Fatalf("notes %q, %v; want one for each consumer", r.Notes, r.Err)
 	}
 	s, err := file.Open(file.Options{FS: disk, Dir: path.Join(ordersDir, layout.MsgsDir)})
@@ -303,7 +305,7 @@ func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = s.Close() }()
-	for name, want := range map[string]uint64{"cut": 0, "damaged": 99, "new": 299} { // made when message 300 was stored
+	for name, want := range map[string]uint64{"cut": 0, "damaged": 99, "new": 299, "last": 599, "time": 199} { // "new" was made when message 300 was stored
 		c, err := s.Consumer(name)
 		if err != nil {
 			t.Fatal(err)
@@ -374,6 +376,9 @@ func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 		"a full disk":              {full, original(), "no space for a copy"},
 		"another user's directory": {locked, original(), "user has to be allowed to read and write there"},
 		"an unknown setting":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`},
+		"another stream's name":    {vfs.NewMem(), config(`{"name":"OTHER","subjects":["a"],"storage":"file"}`), `that of stream "OTHER"`},
+		"memory storage":           {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"memory"}`), "a stream in memory"},
+		"an invalid subject":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a..b"],"storage":"file"}`), "subject"},
 		"a damaged configuration":  {vfs.NewMem(), config(`{"name":"ORD`), "--config FILE"},
 	} {
 		r := importFrom(t, c.disk, c.root, Options{})
@@ -388,4 +393,55 @@ func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 	if r := importFrom(t, vfs.NewMem(), config(`{"name":"ORD`), Options{Configs: named}); r.Err != nil {
 		t.Errorf("with a configuration: %v", r.Err)
 	}
+}
+
+// An unknown setting that is empty or zero changes nothing, so it does not prevent the migration.
+func TestImportIgnoresEmptyUnknownSettings(t *testing.T) {
+	root, disk := original(), vfs.NewMem()
+	samples.AddStream(root, "A", "ORDERS", `{"a":null,"b":false,"c":0,"d":"","e":[],"f":{},`+ordersConfig[1:])
+	if r := importFrom(t, disk, root, Options{}); r.Err != nil || !checkCopy(t, disk) {
+		t.Errorf("%+v", r)
+	}
+}
+
+// A stream is not migrated if one of midge's streams already has one of its subjects.
+func TestImportRefusesOverlappingSubjects(t *testing.T) {
+	first, disk := fstest.MapFS{}, vfs.NewMem()
+	samples.AddStream(first, "A", "WORDS", `{"name":"WORDS","subjects":["orders","words"],"storage":"file"}`)
+	must(t, importFrom(t, disk, first, Options{}).Err)
+	r := importFrom(t, disk, original(), Options{})
+	if r.Err == nil || !strings.Contains(r.Err.Error(), `"WORDS" has its subject "orders"`) || checkCopy(t, disk) {
+		t.Errorf("%+v", r)
+	}
+}
+
+// A consumer whose configuration cannot be used is left out with a note. The stream and its other consumers are
+// migrated.
+func TestImportLeavesOutUnusableConsumers(t *testing.T) {
+	root, disk := original(), vfs.NewMem()
+	for name, setting := range map[string]string{
+		"good":     `"max_deliver":3`,
+		"damaged":  `"max_deliver":3`,
+		"unknown":  `"keeps_secrets":true`,
+		"sampling": `"sample_freq":"often"`,
+	} {
+		config := fmt.Sprintf(`{"Created":"2024-01-02T03:04:05Z","durable_name":%q,"ack_policy":"explicit",%s}`, name, setting)
+		samples.AddConsumer(root, "A", "ORDERS", name, config, nil)
+	}
+	root["A/streams/ORDERS/obs/damaged/meta.inf"].Data[0] ^= 1
+	r := importFrom(t, disk, root, Options{})
+	if r.Err != nil || !checkCopy(t, disk) {
+		t.Fatalf("%+v", r)
+	}
+	for _, name := range []string{"damaged", "unknown", "sampling"} {
+		if !strings.Contains(strings.Join(r.Notes, "\n"), fmt.Sprintf("consumer %q is left out", name)) {
+			t.Errorf("no note says that %s is left out: %q", name, r.Notes)
+		}
+	}
+	s, err := file.Open(file.Options{FS: disk, Dir: path.Join(ordersDir, layout.MsgsDir)})
+	must(t, err)
+	if names := s.Consumers(); !slices.Equal(names, []string{"good"}) {
+		t.Errorf("the consumers are %q", names)
+	}
+	must(t, s.Close())
 }
