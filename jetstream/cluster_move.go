@@ -206,7 +206,9 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	a := acc.assignment(s.Name)
-	if a == nil || a.Origin == nil || !acc.isMoving(s, a) {
+	// Scaling is not a move. Returning to the previous servers would leave the stream with another number of replicas
+	// than its configuration states.
+	if a == nil || a.Origin == nil || len(a.Origin.Members) != len(a.Members) || !acc.isMoving(s, a) {
 		return api.ErrStreamReconfigureNotInProgress
 	}
 	c := *s.Config()

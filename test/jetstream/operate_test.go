@@ -192,7 +192,12 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.NONE", "", 10059)
 	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.S", `{"server":"N9"}`, 10044)
 	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.ALL", "", 10005)
+	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.S", fmt.Sprintf(`{"server":"N%d"}`, (indexOf(from)+1)%3+1), 10040)
 	s.expectCode(sys, "ACCOUNT.STREAM.CANCEL_MOVE.A.S", "", 10129)
+	s.expectCode(sys, "ACCOUNT.STREAM.CANCEL_MOVE.A.NONE", "", 10059)
+	for _, subject := range []string{"ACCOUNT.STREAM.MOVE.A.S", "SERVER.EVACUATE", "META.LEADER.STEPDOWN"} {
+		s.expectCode(sys, subject, `{"server":`, 10025)
+	}
 
 	d := s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.S", "", 0).Cluster.Desired
 	if d == nil || d.Name != "C" || d.Origin.Replicas != 1 || len(d.Replicas) != 1 || d.Replicas[0].Name == from {
@@ -214,6 +219,42 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 			return page.Streams == 0
 		})
 	}
+}
+
+// A move to a server that is offline cannot finish. No other move is accepted meanwhile, and canceling it restores the
+// stream's servers and placement. Scaling cannot be canceled, but can be undone by an update. [JC-38] [JC-39]
+func TestCancelMove(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.more = "server_tags: [old]"
+	s.add()
+	s.awaitMetaSize(4)
+	s.awaitHealth(3, "?js-meta-only=1", http.StatusOK, "ok")
+	s.stop(2)
+	s.await("N3 is offline for all", func() error {
+		for _, i := range []int{0, 1, 3} {
+			if g := s.describeMeta(i); !slices.Contains(g.Replicas, metaReplica{Offline: true}) {
+				return fmt.Errorf("N%d has %+v", i+1, g)
+			}
+		}
+		return nil
+	})
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+
+	nc := s.conns[0]
+	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["!old"]}}`, 0)
+	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"cluster":"C"}}`, 10124)
+	s.expectCode(s.system(0), "ACCOUNT.STREAM.MOVE.A.S", "", 10124)
+	s.expectCode(nc, "STREAM.CANCEL_MOVE.S", "", 0)
+	s.awaitPeers("S", 3, "N3")
+	if info := must[jetstream.Stream](t)(s.clients[0].Stream(t.Context(), "S")).CachedInfo(); info.Config.Placement != nil || info.State.Msgs != 2 {
+		t.Errorf("the stream has %d messages and the placement %+v", info.State.Msgs, info.Config.Placement)
+	}
+	s.expectCode(nc, "STREAM.CANCEL_MOVE.S", "", 10129)
+
+	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":4}`, 0)
+	s.expectCode(nc, "STREAM.CANCEL_MOVE.S", "", 10129)
+	s.scale(jetstream.StreamConfig{Name: "S"}, 3)
 }
 
 // The leader of a stream with two replicas loses its follower. It continues serving direct gets, and after a restart
