@@ -117,3 +117,20 @@ func TestRestoredStreamGetsItsReplicas(t *testing.T) {
 	s.stop(s.leaderOf("S", 3))
 	s.expectMessages("S", 100)
 }
+
+// A stream may be restored with fewer replicas than one of its consumers had. The consumer then inherits the stream's
+// number. [J-121] [JC-33]
+func TestRestoreWithFewerReplicasKeepsConsumers(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+	s.expectCode(s.conns[0], "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","num_replicas":3}}`, 0)
+	about, chunks := backup(t, s.conns[s.leaderOf("S", 3)], "S")
+
+	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))
+	about.Config = json.RawMessage(`{"name":"S","num_replicas":1}`)
+	restore(t, js.Conn(), "S", about, chunks)
+	if info := must[jetstream.Consumer](t)(js.Consumer(ctx, "S", "C")).CachedInfo(); info.Config.Replicas != 0 || info.NumPending != 2 {
+		t.Errorf("the consumer has %d replicas and %d pending messages", info.Config.Replicas, info.NumPending)
+	}
+}

@@ -1,9 +1,11 @@
 package jetstream_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -180,6 +182,30 @@ func TestAccountRemovedByReload(t *testing.T) {
 			t.Errorf("%s is left", name)
 		}
 	}
+}
+
+// A stream that cannot be opened makes its health check fail. A purge of the account deletes it too, and frees its
+// name. [J-57] [J-68] [JC-63]
+func TestPurgeDeletesOfflineStreams(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	srv := harness.StartEmbedded(t, configOfAccounts(dir, "A"))
+	s := &jsCluster{t: t, servers: []harness.Server{srv}, dirs: []string{dir}}
+	s.expectCode(harness.Connect(t, srv, nats.UserInfo("A", "x")), "STREAM.CREATE.S", `{"name":"S"}`, 0)
+	srv.Stop(t)
+	// The stream is offline because a standalone server cannot open a replica.
+	replica := s.metaOf(0, "S")
+	replica.Group, replica.Config.Replicas = "G", 3
+	check(t, metafile.Write(vfs.OS{}, s.streamDir(0, "S"), layout.StreamFile, must[[]byte](t)(json.Marshal(replica))))
+
+	s.servers[0] = harness.StartEmbedded(t, configOfAccounts(dir, "A"))
+	s.awaitHealth(0, "?account=A&stream=S", http.StatusServiceUnavailable, "could not be recovered")
+	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
+	if !isGone(s.streamDir(0, "S")) {
+		t.Error("the stream's directory is left")
+	}
+	s.awaitHealth(0, "", http.StatusOK, "ok")
+	s.expectCode(harness.Connect(t, s.servers[0], nats.UserInfo("A", "x")), "STREAM.CREATE.S", `{"name":"S"}`, 0)
 }
 
 // A changed compression applies to the next message, on every replica. [J-77]

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -35,6 +36,44 @@ func TestSnapshotIsSentInSmallParts(t *testing.T) {
 	}
 	if got := into.State().Messages; got != messages {
 		t.Errorf("the replica has %d messages of %d", got, messages)
+	}
+}
+
+// A message that is larger than a piece reaches the replica whole. [JC-95]
+func TestLargeMessageIsSentInPieces(t *testing.T) {
+	from, into := openStore(t), openStore(t)
+	payload := bytes.Repeat([]byte("1234567"), maxPieceBytes/3)
+	commitMessages(t, from, []byte("before"), payload, []byte("after"))
+	var sender Sender
+	var receiver Receiver
+	var request []byte
+	for first := true; first || request != nil; first = false {
+		part, err := sender.Snapshot(from, 1, request)
+		if err != nil || len(part) > maxPieceBytes {
+			t.Fatalf("a piece has %d bytes: %v", len(part), err)
+		}
+		if request, err = receiver.InstallSnapshot(into, 1, part, first, func(*store.Record) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got store.Record
+	if err := into.LoadCommitted(2, &got); err != nil || !bytes.Equal(got.Payload, payload) || into.State().Messages != 3 {
+		t.Errorf("the replica has %d messages, and the second differs or is unreadable: %v", into.State().Messages, err)
+	}
+}
+
+// A replica that has more messages than the snapshot refuses it, and keeps its messages. [JC-36]
+func TestReplicaThatIsAheadRefusesTheSnapshot(t *testing.T) {
+	from, into := openStore(t), openStore(t)
+	commitMessages(t, from, []byte("one"))
+	commitMessages(t, into, []byte("one"), []byte("two"))
+	part, err := new(Sender).Snapshot(from, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = new(Receiver).InstallSnapshot(into, 1, part, true, func(*store.Record) {})
+	if n := into.State().Messages; !errors.Is(err, errReplicaAhead) || n != 2 {
+		t.Errorf("the replica has %d messages, and the error is %v", n, err)
 	}
 }
 
@@ -98,6 +137,21 @@ func appendMessages(t *testing.T, s *file.Store, n, size int) {
 		records[i] = store.Record{Subject: []byte("s"), Time: 1, Payload: make([]byte, size)}
 	}
 	if _, err := s.Append(records, false); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// commitMessages stores a message for each payload, as the entry at index 1.
+func commitMessages(t *testing.T, s *file.Store, payloads ...[]byte) {
+	t.Helper()
+	var records []store.Record
+	for _, payload := range payloads {
+		records = append(records, store.Record{Subject: []byte("s"), Time: 1, Payload: payload})
+	}
+	if _, err := s.Append(records, false); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Commit(1); err != nil {
 		t.Fatal(err)
 	}
 }

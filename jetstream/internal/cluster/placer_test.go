@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
 // A create that is sent twice goes to the same server, but only while that server is present, the request
@@ -120,6 +121,42 @@ func TestPlacementAvoidsFullDisks(t *testing.T) {
 	expect("new placement", "")(p.ChooseForUpdate(st, newAssignment("A"), ssd, "A"))
 	expect("scale to three", "ABC")(p.ChooseForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
 	expect("scale to four", "")(p.ChooseForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
+}
+
+// A stream is scaled up onto offline servers only while they are fewer than half of its servers. [JC-32]
+func TestScalingUpNeedsAMajorityOnline(t *testing.T) {
+	for _, c := range []struct{ members, offline, want string }{
+		{members: "A", offline: "CDE", want: "ABC"},
+		{members: "A", offline: "BCDE"},
+		{members: "AB", offline: "BCDE"},
+	} {
+		var p Placer
+		p.ClusterOf(newState("", "", ""), nil) // the placer learns of the servers while they are online
+		got, err := p.ChooseForUpdate(newState(c.offline, "", ""), newAssignment(c.members), &api.StreamConfig{Replicas: 3}, "A")
+		if strings.Join(got, "") != c.want || c.want == "" && (err == nil || err.ErrCode != 10005) {
+			t.Errorf("from %s while %s are offline: placed on %v, want %q: %v", c.members, c.offline, got, c.want, err)
+		}
+	}
+}
+
+// A step-down that no replica can satisfy is refused with the reason, and transfers nothing. [JC-41]
+func TestStepDownRefusals(t *testing.T) {
+	st, replicas := newState("", "", ""), []raft.Progress{{Member: raft.Member{Server: "B"}}, {Member: raft.Member{Server: "C"}}}
+	for preferred, want := range map[string]string{
+		"A": `preferred server "A" is already leader`,
+		"D": `preferred server "D" not known`, // it is online, but has no replica
+		"Z": `preferred server "Z" not known`,
+	} {
+		var q api.StepDownRequest
+		q.Placement.Preferred = preferred
+		err := st.TransferStream("A", replicas, &q, func(server string) error {
+			t.Errorf("with %s preferred, leadership is transferred to %s", preferred, server)
+			return nil
+		})
+		if err == nil || err.ErrCode != 10005 || !strings.HasSuffix(err.Description, want) {
+			t.Errorf("with %s preferred: %v, want %s", preferred, err, want)
+		}
+	}
 }
 
 // Servers that a rescue has left out are listed until they are removed, and do not count for the majority. [JC-100]

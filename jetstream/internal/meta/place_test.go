@@ -50,6 +50,7 @@ func TestPlace(t *testing.T) {
 		{name: "no server has enough memory", config: api.StreamConfig{MaxBytes: 2500, Storage: api.MemoryStorage}, err: ", insufficient storage"},
 		{name: "one in each zone", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTagPrefix = "az:" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
 		{name: "not enough kinds of disks", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTagPrefix = "disk:" }, err: ", server tag not unique"},
+		{name: "servers without a unique tag", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.UniqueTagPrefix = "rack:" }, err: ", server tag not unique"},
 		{name: "a placement that names the kind overrides it", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Tags: []string{"Disk:ssd"}}},
 			change: func(s *Server) { s.UniqueTagPrefix = "disk:" }, want: []string{"WEST-a", "WEST-b"}},
 		{name: "one that excludes a tag does not", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Cluster: "WEST", Tags: []string{"!disk:hdd"}}},

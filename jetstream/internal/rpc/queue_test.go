@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"slices"
 	"sync"
 	"testing"
 )
@@ -66,5 +67,31 @@ func TestRequestQueueIsBounded(t *testing.T) {
 	q.Work(func(int) {})
 	if q.count != 0 {
 		t.Errorf("%d requests are counted when all are done", q.count)
+	}
+}
+
+// Dropping some requests frees their space, and keeps the other requests of each caller in order. [J-128]
+func TestRequestQueueDropsUnwantedRequests(t *testing.T) {
+	q := NewQueue[int](7)
+	push := func(inbox string, requests ...int) {
+		t.Helper()
+		for _, request := range requests {
+			if !q.Push(Caller{inbox: inbox}, request) {
+				t.Fatalf("no space for request %d", request)
+			}
+		}
+	}
+	push("loses its first", -1, 1, -2, 2)
+	push("loses all", -3, -4)
+	push("loses none", 3)
+	if n := q.Drop(func(request int) bool { return request < 0 }); n != 4 || q.Len() != 3 {
+		t.Fatalf("%d requests are dropped and %d are left, want 4 and 3", n, q.Len())
+	}
+	push("loses all", 4, 5, 6, 7)
+	q.Close()
+	var done []int
+	q.Work(func(request int) { done = append(done, request) })
+	if !slices.Equal(done, []int{1, 2, 3, 4, 5, 6, 7}) || q.Len() != 0 {
+		t.Errorf("done: %v, and %d requests are left", done, q.Len())
 	}
 }
