@@ -35,6 +35,8 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	var from *meta.Origin
 	if !slices.Equal(servers, a.Members) {
 		from = &meta.Origin{Members: a.Members, Placement: s.Config().Placement}
+	} else if acc.isMoving(s, a) {
+		from = a.Origin // the move can still be canceled after an unrelated update
 	}
 	if err := acc.assignToServers(s, a, next, servers, from); err != nil {
 		return err

@@ -245,6 +245,7 @@ func TestCancelMove(t *testing.T) {
 	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["!old"]}}`, 0)
 	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"cluster":"C"}}`, 10124)
 	s.expectCode(s.system(0), "ACCOUNT.STREAM.MOVE.A.S", "", 10124)
+	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["!old"]},"max_msgs":10}`, 0)
 	s.expectCode(nc, "STREAM.CANCEL_MOVE.S", "", 0)
 	s.awaitPeers("S", 3, "N3")
 	if info := must[jetstream.Stream](t)(s.clients[0].Stream(t.Context(), "S")).CachedInfo(); info.Config.Placement != nil || info.State.Msgs != 2 {
