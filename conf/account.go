@@ -11,12 +11,12 @@ type Account struct {
 	Imports            []*Import
 	Limits             *AccountLimits
 	DefaultPermissions *Permissions
-	TraceDest          string // subject that receives the traces of sampled messages
-	TraceSampling      int    // percentage of the messages with a sampled traceparent header that are traced
+	TraceDest          string // subject for the traces of messages that a traceparent header selects
+	TraceSampling      int    // percentage to trace of the messages whose traceparent has the sampled flag
 	JetStream          *JetStreamLimits
 	Pos                Pos
 
-	running RunningAccount // set by Bind; nil for an account that is only configured
+	running RunningAccount // the live account in a running server; nil until the server calls Bind
 }
 
 // AccountLimits limits an account's connections; -1 means unlimited.
@@ -34,8 +34,8 @@ type JetStreamLimits struct {
 	MaxStreams           int
 	MaxConsumers         int
 	MaxAckPending        int
-	MemoryMaxStreamBytes int64  // largest max_bytes of a memory stream
-	StoreMaxStreamBytes  int64  // largest max_bytes of a file stream
+	MemoryMaxStreamBytes int64  // upper limit for the max_bytes of a memory stream
+	StoreMaxStreamBytes  int64  // upper limit for the max_bytes of a file stream
 	MaxBytesRequired     bool   // every stream must set max_bytes
 	ClusterTraffic       string // account for replication traffic; ignored, because midge always uses the system account
 }
@@ -58,17 +58,17 @@ type MapDest struct {
 type Export struct {
 	Stream, Service   string        // the exported subject; only one of the two is set
 	Accounts          []string      // accounts that may import it; nil means all
-	TokenPosition     int           // position of the subject token that must equal the importer's name; 0 for none
+	TokenPosition     int           // which subject token (from 1) must be the importing account's name; 0 for none
 	ResponseType      string        // "" for one response per request; "stream" or "chunked" for several
-	ResponseThreshold time.Duration // how long a response may take
+	ResponseThreshold time.Duration // how long the service may take to respond to a request
 	Latency           *Latency
-	AllowTrace        bool // services only: an importer's trace may continue in this account
+	AllowTrace        bool // services only: a traced request from an importer is traced here too
 	Pos               Pos
 }
 
 // Latency configures the latency measurements of a service.
 type Latency struct {
-	Sampling int    // percentage of requests to measure; 0 means that each request's tracing headers decide
+	Sampling int    // percentage of requests to measure; 0 measures those whose tracing headers ask for it
 	Subject  string // subject on which the measurements are published
 }
 
@@ -76,10 +76,10 @@ type Latency struct {
 type Import struct {
 	Stream, Service string // the subject in the exporting account; only one of the two is set
 	Account         string // name of the exporting account
-	To              string // the subject in the importing account, if it differs
+	To              string // the subject in the importing account; empty to keep the exported subject
 	Prefix          string // streams only: prepended to the subject in the importing account
 	Share           bool   // services only: give the exporter details about the requesting client
-	AllowTrace      bool   // streams only: the exporter's trace may continue in this account
+	AllowTrace      bool   // streams only: a traced message from the exporter is traced in this account too
 	Pos             Pos
 }
 
@@ -88,8 +88,8 @@ type User struct {
 	Username string
 	Password string
 	Account  *Account // nil means the global account
-	// AccountName names the account of a user in the leafnodes block. That account may be absent from the
-	// configuration, in which case Account is nil.
+	// AccountName is set only for users in the leafnodes block, and is the name of the user's account. If the
+	// configuration defines no account with that name, Account is nil.
 	AccountName            string
 	Permissions            *Permissions
 	AllowedConnectionTypes []string

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// describeChanges returns the log lines for a reload that replaces the options old with the options next. The lines are
+// describeChanges returns the log lines that describe what a reload changes, from old to next. The lines are
 // in the order in which nats-server logs them. [C-20]
 func describeChanges(old, next *Options) *Changes {
 	c := new(Changes)
@@ -66,8 +66,8 @@ func (c *Changes) compareLimits(old, next *Options) {
 	c.addIf(old.MaxPayload != next.MaxPayload, "max_payload", next.MaxPayload)
 }
 
-// compareLinks adds the log lines for routes and gateways. It also covers JetStream and the log, PID and ports files,
-// to keep nats-server's order.
+// compareLinks adds a log line for each changed option of routes, gateways, JetStream, log output, and the PID and
+// ports files. These options are grouped because nats-server logs their changes in this order.
 func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(optionsDiffer(old.Cluster, next.Cluster), "cluster")
 	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
@@ -82,7 +82,7 @@ func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(optionsDiffer(old.Routes, next.Routes), "cluster routes")
 }
 
-// compareOther adds the log lines for TLS, OCSP and the other options that the compare methods above do not cover.
+// compareOther adds a log line for each change to TLS, OCSP, OTLP and miscellaneous options such as tags.
 func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.TLSTimeout != next.TLSTimeout, "tls timeout", next.TLSTimeout)
 	state := "disabled"

@@ -5,16 +5,16 @@ import "slices"
 // authBlock holds the values of an authorization block that is being decoded.
 type authBlock struct {
 	user, password, token string
-	timeout               float64
+	timeout               float64 // seconds
 	users                 []*User
 	nkeys                 []*NkeyUser
 	hasUsers              bool // the block has a users option, even if the list is empty
 	proxyRequired         bool // the user must connect through a trusted proxy
 	defaultPermissions    *Permissions
 	callout               *AuthCallout
-	account, nkey         string     // leafnodes only
-	passwords             []string   // routes and gateways only: the value of password if it is a list
-	otherUsers            []LinkUser // routes and gateways only: further accepted credentials
+	account, nkey         string     // can be set only in the leafnodes block
+	passwords             []string   // routes and gateways only: set if the password option is a list
+	otherUsers            []LinkUser // routes and gateways only: credentials accepted besides user and password
 }
 
 // The decoders for authorization blocks. Each kind of listener accepts a different set of options.
@@ -183,8 +183,8 @@ func init() {
 	calloutFields.alias("xkey", "key")
 }
 
-// finish runs the checks that are possible only after the whole file has been decoded, and links leafnode users to
-// their accounts.
+// finish runs the checks that are possible only after the whole file has been decoded, and sets the Account field
+// of each leafnode user.
 func (d *decoder) finish() {
 	o := d.o
 	if !d.accountsHaveErrors {

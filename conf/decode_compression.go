@@ -89,8 +89,8 @@ const (
 	WriteRetry   = "retry"
 )
 
-// linkWriteTimeoutOption returns the decoder of write_timeout for routes, gateways and leafnodes. The value "close" has no
-// effect on these connections, so the decoder adds a note for it.
+// linkWriteTimeoutOption returns the decoder of write_timeout for routes, gateways and leafnodes. The decoder accepts
+// the value "close", but reports that it has no effect on these connections.
 func linkWriteTimeoutOption[T any](target func(*T) *string) decodeField[T] {
 	decode := writeTimeoutOption(target)
 	return func(d *decoder, to *T, f *field) {

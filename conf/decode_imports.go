@@ -12,7 +12,7 @@ type importSource struct{ account, subject string }
 // importEntry holds the state of an import that is being decoded.
 type importEntry struct {
 	Import
-	prefixPos, toPos, tracePos position
+	prefixPos, toPos, tracePos position // positions of the keys "prefix", "to" and "allow_trace"; zero if absent
 }
 
 var importFields block[importEntry]

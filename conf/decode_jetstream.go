@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
-// jetStreamEntry is the target into which the jetstream block is decoded.
+// jetStreamEntry wraps Options for decoding the jetstream block, whose settings are stored directly in Options.
 type jetStreamEntry struct{ *Options }
 
 var jetStreamFields block[jetStreamEntry]
@@ -26,7 +26,7 @@ func init() {
 		"unique_tag":       stringOption(func(j *J) *string { return &j.JetStreamUniqueTag }),
 		"key": func(d *decoder, j *J, f *field) {
 			if v, ok := typedValue[string](d, f); ok {
-				// The key can be empty by accident, for example if it comes from an unset variable.
+				// Reject an empty encryption key. It may be an accident, such as an unset environment variable.
 				if j.JetStreamKey = v; v == "" {
 					d.fail(f.Pos, "%q is empty: streams would be stored unencrypted; set a key, or remove the option", f.Key)
 				}

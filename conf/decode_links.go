@@ -20,7 +20,8 @@ var (
 	proxyFields         block[ProxyOpts]
 )
 
-// tlsTargets points to the fields that a tls block sets.
+// tlsTargets holds pointers to the TLSConfig, TLSTimeout and TLSBlock fields of an options struct, so that one decoder
+// can store a tls block in any such struct.
 type tlsTargets struct {
 	config  **tls.Config
 	timeout *float64 // seconds

@@ -118,8 +118,8 @@ func decodePreload(d *decoder, o *Options, f *field) {
 	}
 }
 
-// checkJWT returns an error for a malformed JWT. The server verifies signature and claims
-// later.
+// checkJWT returns an error for a malformed JWT. It checks only the format: the server verifies the signature and the
+// claims later.
 func checkJWT(token string) error {
 	chunks := strings.Split(strings.TrimSpace(token), ".")
 	if len(chunks) != 3 {

@@ -224,7 +224,7 @@ func decodeCurves(d *decoder, t *tlsEntry, f *field) {
 }
 
 // decodeTLSNames decodes a list of cipher suite or curve names and returns their crypto/tls identifiers. The known
-// argument maps each valid name to its identifier.
+// argument maps each valid name to its identifier, and the what argument names the kind of entry in error messages.
 func decodeTLSNames[T any](d *decoder, f *field, known map[string]T, what string) (ids []T) {
 	list := d.stringsWithPos(f)
 	if len(list) == 0 {

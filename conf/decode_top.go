@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Reasons that the decoder gives when it notes that an option is accepted but has no effect.
+// Explanations for the note that tells the user that an option is accepted but has no effect.
 const (
 	whyNotApplicable = "it tunes something that midge does not have"
 )
@@ -205,7 +205,8 @@ func (d *decoder) boolMap(f *field) map[string]bool {
 	return m
 }
 
-// decodeTraceFlag decodes a boolean option that, if true, also enables protocol logging (Options.Trace).
+// decodeTraceFlag decodes trace_verbose or trace_headers into *to. Enabling either option also enables protocol
+// logging (Options.Trace).
 func (d *decoder) decodeTraceFlag(o *Options, f *field, to *bool) {
 	if v, ok := typedValue[bool](d, f); ok {
 		*to = v

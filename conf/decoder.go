@@ -16,7 +16,7 @@ type (
 	tree     = conflang.Tree
 	field    = conflang.Field
 	node     = conflang.Node
-	position = conflang.Pos // converted to Pos in the exported API
+	position = conflang.Pos // a place in a configuration file; the exported equivalent is conf.Pos
 )
 
 // decoder converts a parsed configuration file into Options and collects the problems that it finds.
@@ -26,7 +26,7 @@ type decoder struct {
 	problems []Problem // errors, which make the file invalid
 
 	accountsPos        position        // position of the accounts block, where import and export errors are reported
-	accountsHaveErrors bool            // decoding the accounts block failed, so imports are not checked
+	accountsHaveErrors bool            // the accounts block has errors, so the check of imports is skipped
 	accountUsersPos    position        // position of the first users list inside an account; zero if there is none
 	accountNames       map[string]bool // account names seen so far
 	users              map[string]bool // user names seen so far
@@ -270,8 +270,9 @@ func (d *decoder) stringsWithPos(f *field) []stringWithPos {
 	}
 }
 
-// mapList returns the elements of f, whose value must be a list of maps. Error messages about the list begin with
-// listPrefix, such as "Exports should". Error messages about an element call it entryName.
+// mapList returns the elements of f, whose value must be a list of maps. The other arguments are parts of error
+// messages: listPrefix, such as "Imports should", precedes "be an array", and entryName, such as "import entry",
+// names an element that is not a map.
 func (d *decoder) mapList(f *field, listPrefix, entryName string) []*node {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {

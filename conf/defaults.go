@@ -15,11 +15,11 @@ const (
 	DefaultWriteDeadline       = 10 * time.Second
 	DefaultAuthTimeout         = 2.0    // seconds
 	DefaultTLSTimeout          = 2.0    // seconds
-	DefaultMaxClosed           = 10_000 // closed connections that are remembered for /connz
+	DefaultMaxClosed           = 10_000 // number of closed connections that /connz remembers
 	DefaultLameDuckDuration    = 2 * time.Minute
 	DefaultLameDuckGracePeriod = 10 * time.Second
 	DefaultSystemAccount       = "$SYS"
-	DefaultPoolSize            = 3 // connections between two servers of a cluster
+	DefaultPoolSize            = 3 // number of pooled route connections between two servers
 
 	DefaultConnectErrorReports   = 3600 // one in this many failed connection attempts is logged
 	DefaultReconnectErrorReports = 1    // every failed attempt to reconnect is logged

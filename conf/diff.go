@@ -28,8 +28,8 @@ var nonReloadableJetStreamOptions = []string{
 	"SyncInterval", "SyncAlways", "JetStreamRequestQueueLimit", "JetStreamInfoQueueLimit", "StreamMaxBufferedMsgs", "StreamMaxBufferedSize",
 }
 
-// reloadableBlockFields maps the name of a struct in Options to the only fields of that struct that a reload may
-// change.
+// reloadableBlockFields lists the fields that a reload may change in the nested structs of Options, such as Gateway.
+// The other fields of these structs cannot be reloaded.
 var reloadableBlockFields = map[string][]string{
 	"Gateway": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Gateways", "Username", "Password", "OtherUsers"},
 	"LeafNode": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Compression", "CompressionRTT", "Remotes",

@@ -14,14 +14,15 @@ type ineffectiveOptions struct {
 	errs, warnings []Problem
 }
 
-// refuseIf records an error for the option at path if the given condition is true.
+// refuseIf records an error if cond is true. The error says that the option named by path, such as "tls.verify", would
+// be ignored, and why.
 func (f *ineffectiveOptions) refuseIf(cond bool, path, why string) {
 	if cond {
 		f.errs = append(f.errs, Problem{Pos: f.positions[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
 	}
 }
 
-// warnIf records a warning for the option at path if the given condition is true.
+// warnIf records a warning if cond is true. The warning says that the option named by path is not used, and why.
 func (f *ineffectiveOptions) warnIf(cond bool, path, why string) {
 	if cond {
 		f.warnings = append(f.warnings, Problem{Pos: f.positions[path], Text: fmt.Sprintf("%q is not used: %s", path, why)})
@@ -131,8 +132,8 @@ func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 func (f *ineffectiveOptions) checkClientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
-		// TLS, TLSCert and TLSKey cause warnings rather than errors, because some programs written for nats-server set
-		// these three fields without TLSConfig and then connect in plain text. [embedded.md]
+		// Setting the field TLS, TLSCert or TLSKey without TLSConfig causes only a warning. Some programs that embed
+		// nats-server do that and then connect in plain text, and an error would break them. [embedded.md]
 		f.warnIf(o.TLS, "TLS", remedy)
 		f.warnIf(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
 		f.refuseIf(o.TLSCaCert != "", "TLSCaCert", remedy)
@@ -163,7 +164,7 @@ func (f *ineffectiveOptions) checkOtherTLS(o *Options) {
 		path   string
 		block  *TLS
 		config *tls.Config
-		peers  bool // true for the route and gateway listeners
+		peers  bool // the listener accepts routes or gateways
 	}{
 		{"cluster.tls", o.Cluster.TLSBlock, o.Cluster.TLSConfig, true}, {"gateway.tls", o.Gateway.TLSBlock, o.Gateway.TLSConfig, true},
 		{"leafnodes.tls", o.LeafNode.TLSBlock, o.LeafNode.TLSConfig, false}, {"websocket.tls", o.Websocket.TLSBlock, o.Websocket.TLSConfig, false},
@@ -179,8 +180,8 @@ func (f *ineffectiveOptions) checkOtherTLS(o *Options) {
 	l := &o.LeafNode
 	if l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "" {
 		const remedy = `list the certificates' users in leafnodes.authorization.users, or write "verify"`
-		// If client users are configured, ignoring verify_and_map would let the holder of any certificate log in as
-		// any of those users, so it is an error rather than a warning.
+		// The leafnodes block has no users to map certificates to, so verify_and_map has no effect. That is an error if
+		// users are configured for clients, because a leafnode with any certificate could log in as any of them.
 		hasClientUsers := len(o.Users) > 0 || o.Username != ""
 		f.refuseIf(hasClientUsers, "leafnodes.tls.verify_and_map", remedy)
 		f.warnIf(!hasClientUsers, "leafnodes.tls.verify_and_map", remedy)

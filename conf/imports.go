@@ -30,7 +30,7 @@ func CheckImports(accounts []*Account) []Problem {
 	return c.problems
 }
 
-// importChecker is the state of CheckImports.
+// importChecker checks the accounts' imports and exports against each other and collects the problems.
 type importChecker struct {
 	byName       map[string]*Account
 	validImports map[string][]*Import // imports that passed the checks, by name of the importing account
@@ -166,9 +166,9 @@ func (e *Export) allowsImport(importer, subj string) bool {
 // maxImportDepth is the length of the longest chain of imports that the search for cycles follows.
 const maxImportDepth = 1024
 
-// findCycle checks whether newImport, an import of the account start, forms a cycle with the imports that were already
-// checked. A cycle is a chain of imports that leads back to that account on an overlapping subject. findCycle returns a
-// description of each import in the cycle, or nil if there is no cycle.
+// findCycle checks whether newImport forms a cycle with the imports that were already checked. The start argument is
+// the account that declares newImport. A cycle is a chain of imports that leads back to this account on an overlapping
+// subject. findCycle returns a description of each import in the cycle, or nil if there is no cycle.
 //
 // An import from the account itself is not a cycle: it only adds an alias for the subject.
 func (c *importChecker) findCycle(start *Account, newImport *Import) []string {

@@ -9,11 +9,11 @@ import (
 // TLS holds the settings of a tls block as they are written in the configuration file. [C-24]
 type TLS struct {
 	CertFile, KeyFile, CaFile string
-	Verify, Map               bool          // verify: require a client certificate; verify_and_map: also take the user from it
+	Verify, Map               bool          // Verify requires a client certificate; Map also takes the user name from it
 	Insecure                  bool          // do not verify the remote server's certificate
 	Timeout                   float64       // handshake timeout in seconds
-	KnownURLs                 bool          // verify_cert_and_check_known_urls
-	Pinned                    []string      // pinned_certs: SHA-256 hashes of public keys
+	KnownURLs                 bool          // the peer's certificate must name the host of a known route or gateway URL
+	Pinned                    []string      // SHA-256 hashes of the public keys that a peer may present (pinned_certs)
 	RateLimit                 int64         // handshakes per second; 0 means unlimited
 	HandshakeFirst            bool          // do the TLS handshake before INFO is sent
 	Fallback                  time.Duration // with HandshakeFirst, how long to wait for the client's handshake before sending INFO
@@ -27,7 +27,7 @@ func (t *TLS) CheckPinned(s tls.ConnectionState) error { return pinnedCertVerifi
 // ClusterOpts holds the options of the cluster block, which configures routes.
 type ClusterOpts struct {
 	Name           string
-	ListenStr      string // host and port as a URL, used if Port is 0
+	ListenStr      string // the listen address as a URL; used only if Port is 0
 	Host           string
 	Port           int
 	Username       string
@@ -36,11 +36,11 @@ type ClusterOpts struct {
 	AuthTimeout    float64    // seconds
 	TLSConfig      *tls.Config
 	TLSTimeout     float64 // seconds
-	TLSBlock       *TLS    // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock       *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	Advertise      string  // address to announce instead of Host and Port
 	NoAdvertise    bool
-	ConnectRetries int             // retries for a discovered server; configured routes are retried forever
-	PoolSize       int             // route connections to each server; -1 disables pooling
+	ConnectRetries int             // retry limit for dialing a discovered server; configured routes have none
+	PoolSize       int             // number of route connections to each server; -1 disables pooling
 	PinnedAccounts []string        // accounts that get a route connection of their own
 	Compression    string          // a mode such as "off", "accept" or "s2_auto"; empty for the default
 	CompressionRTT []time.Duration // round-trip times at which s2_auto changes the compression level
@@ -63,9 +63,9 @@ type GatewayOpts struct {
 	AuthTimeout    float64    // seconds
 	TLSConfig      *tls.Config
 	TLSTimeout     float64 // seconds
-	TLSBlock       *TLS    // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock       *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	Advertise      string  // address to announce instead of Host and Port
-	ConnectRetries int     // retries for a discovered cluster; configured ones are retried forever
+	ConnectRetries int     // retry limit for dialing a discovered cluster; those in Gateways have none
 	ConnectBackoff bool    // double the wait after each failed attempt to connect
 	WriteDeadline  time.Duration
 	WriteTimeout   string // WriteDefault, WriteClose or WriteRetry
@@ -78,7 +78,7 @@ type RemoteGatewayOpts struct {
 	Name       string
 	TLSConfig  *tls.Config
 	TLSTimeout float64 // seconds
-	TLSBlock   *TLS    // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock   *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	URLs       []*url.URL
 }
 
@@ -93,11 +93,11 @@ type LeafNodeOpts struct {
 	AuthTimeout       float64 // seconds
 	TLSConfig         *tls.Config
 	TLSTimeout        float64 // seconds
-	TLSBlock          *TLS    // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock          *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	Advertise         string  // address to announce instead of Host and Port
 	NoAdvertise       bool
 	Nkey              string // public key with which incoming leafnodes authenticate
-	ProxyRequired     bool   // the user in Username or Nkey must connect through a trusted proxy
+	ProxyRequired     bool   // a leafnode that logs in with Username or Nkey must use a trusted proxy
 	ReconnectInterval time.Duration
 	DialTimeout       time.Duration
 	WriteDeadline     time.Duration
@@ -116,17 +116,17 @@ type RemoteLeafOpts struct {
 	Credentials    string // path of a .creds file
 	Nkey           string // seed of the nkey to authenticate with
 	TLSConfig      *tls.Config
-	TLSTimeout     float64 // seconds
-	TLSBlock       *TLS    // the tls block, for settings that a tls.Config cannot hold
-	Hub            bool    // swap the roles: this server dials but acts as the hub
-	DenyImports    []string
-	DenyExports    []string
+	TLSTimeout     float64         // seconds
+	TLSBlock       *TLS            // the parsed tls block; has settings that TLSConfig cannot hold
+	Hub            bool            // this server acts as the hub, although it is the side that dials
+	DenyImports    []string        // subjects that this server does not receive from the hub
+	DenyExports    []string        // subjects that this server does not send to the hub
 	NoRandomize    bool            // try the URLs in the listed order
 	Compression    string          // a mode such as "off", "accept" or "s2_auto"; empty for the default
 	CompressionRTT []time.Duration // round-trip times at which s2_auto changes the compression level
 	Disabled       bool
 
-	FirstInfoTimeout time.Duration
+	FirstInfoTimeout time.Duration // how long to wait for the hub's INFO after connecting
 	DialTimeout      time.Duration
 	Isolate          bool // do not send other leafnodes' subscriptions over this connection
 	RequestIsolation bool // ask the hub not to send other leafnodes' subscriptions to this server
@@ -164,7 +164,7 @@ type WebsocketOpts struct {
 	NoTLS            bool
 	TLSConfig        *tls.Config
 	TLSTimeout       float64 // seconds
-	TLSBlock         *TLS    // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock         *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	Username         string
 	Password         string
 	Token            string
@@ -194,7 +194,7 @@ type MQTTOpts struct {
 	NoAuthUser        string
 	TLSConfig         *tls.Config
 	TLSTimeout        float64 // seconds
-	TLSBlock          *TLS    // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock          *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	AckWait           time.Duration
 	APITimeout        time.Duration
 	MaxAckPending     uint16
@@ -212,7 +212,7 @@ type JSLimitOpts struct {
 	MaxAckPending             int
 	MaxHAAssets               int           // a server with more Raft groups than this gets no new replicas
 	MaxRequestBatch           int           // maximum number of messages per pull request
-	Duplicates                time.Duration // longest duplicate_window of a stream
+	Duplicates                time.Duration // upper limit for the duplicate_window of a stream
 	DefaultMaxConsumers       int           // consumer limit for streams that do not set their own
 	MaxBatchInflightPerStream int           // maximum number of open atomic batches per stream
 	MaxBatchInflightTotal     int           // maximum number of open atomic batches on the server
@@ -222,22 +222,25 @@ type JSLimitOpts struct {
 
 // AuthCallout delegates authentication to a service.
 type AuthCallout struct {
-	Issuer          string   // public key that signs the service's responses
-	Account         string   // account in which the service runs
-	AuthUsers       []string // users that bypass the callout, such as the service's own
-	XKey            string   // public key to which requests are encrypted; optional
-	AllowedAccounts []string // accounts whose configured users go through the callout; empty means all
+	Issuer    string   // public key that verifies the service's signed responses
+	Account   string   // account in which the service runs
+	AuthUsers []string // users that bypass the callout, such as the service's own
+	XKey      string   // public key to which requests are encrypted; optional
+
+	// AllowedAccounts lists the accounts to which the service may assign users, besides its own; empty means all.
+	// Users that the configuration defines in any other account bypass the callout, unless that is the global account.
+	AllowedAccounts []string
 }
 
 // Resolver configures the account resolver, from which the server gets account JWTs.
 type Resolver struct {
-	Type        string // memory, url, full or cache
+	Type        string // "memory", "url", "full" or "cache"
 	URL         string
 	Dir         string
 	AllowDelete bool
 	HardDelete  bool              // remove a deleted account's file instead of renaming it
-	Interval    time.Duration     // type full: time between synchronizations with other servers
-	TTL         time.Duration     // type cache: how long a JWT is kept
+	Interval    time.Duration     // for Type "full": time between synchronizations with other servers
+	TTL         time.Duration     // for Type "cache": how long a JWT is kept
 	Timeout     time.Duration     // timeout for fetching an account
 	Limit       int64             // maximum number of stored JWTs
 	Preload     map[string]string // account JWTs from resolver_preload, by public key

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// LinkUser is a user name and password with which another server authenticates a route or gateway connection.
+// LinkUser is a user name and password with which a server logs in on a route or gateway connection.
 type LinkUser struct{ Username, Password string }
 
 // Users returns the credentials that this server accepts on incoming routes. An empty result means that no
@@ -116,9 +116,11 @@ func hasCredentials(urls []*url.URL) bool {
 	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u != nil && u.User != nil })
 }
 
-// checkLinkPasswords checks the passwords of routes and gateways. It rejects an empty password in a list, and warns if the
-// server may have to present a bcrypt hash as its own password, which other servers would reject. A configuration
-// with only hashes is normal as long as the URLs contain the credentials.
+// checkLinkPasswords checks the passwords of routes and gateways. An empty password in a list is an error.
+//
+// When the server dials a URL that has no credentials, it sends the first configured password. If that is a bcrypt hash,
+// the other server rejects it, so checkLinkPasswords warns where this is likely. Configuring only hashes is fine as long
+// as the URLs contain credentials.
 func (f *ineffectiveOptions) checkLinkPasswords(o *Options) {
 	checkUsers := func(path string, users []LinkUser, inURLs, needed bool) {
 		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {

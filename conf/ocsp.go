@@ -11,7 +11,7 @@ import (
 const (
 	DefaultOCSPTimeout      = 2.0
 	DefaultOCSPClockSkew    = 30.0
-	DefaultOCSPTTL          = 3600.0
+	DefaultOCSPTTL          = 3600.0 // cache lifetime of a response without a NextUpdate time
 	DefaultOCSPSaveInterval = 300.0
 	DefaultOCSPCacheDir     = "_rc_"
 )
@@ -19,8 +19,8 @@ const (
 // OCSPPeer is the ocsp_peer option of a tls block. Times are in seconds. [V-1]
 type OCSPPeer struct {
 	Verify                 bool
-	Timeout                float64 // ca_timeout; 0 for the default
-	ClockSkew              float64 // 0 allows no skew; the decoder sets the default if the file omits the option
+	Timeout                float64 // how long to wait for the OCSP responder (ca_timeout); 0 for the default
+	ClockSkew              float64 // tolerated offset from the responder's clock; 0 means none, not the default
 	TTLUnsetNextUpdate     float64 // cache lifetime of a response without a NextUpdate time; 0 for the default
 	WarnOnly               bool    // log a failed check but accept the peer
 	UnknownIsGood          bool    // accept a certificate that the responder does not know
@@ -35,10 +35,10 @@ type OCSPMode uint8
 
 // The OCSP stapling modes.
 const (
-	OCSPModeAuto   OCSPMode = iota // staple only Must-Staple certificates
-	OCSPModeAlways                 // staple all certificates; the server stops if one is revoked
+	OCSPModeAuto   OCSPMode = iota // staple a response only to certificates with the Must-Staple extension
+	OCSPModeAlways                 // staple a response to every certificate, and stop the server if one is revoked
 	OCSPModeNever                  // never staple
-	OCSPModeMust                   // staple only Must-Staple certificates; the server stops if one is revoked
+	OCSPModeMust                   // staple to Must-Staple certificates only, and stop the server if one is revoked
 )
 
 // OCSPConfig is the ocsp option. [V-10]
@@ -53,7 +53,7 @@ const (
 	OCSPCacheNone  = "none"
 )
 
-// OCSPResponseCacheConfig is the ocsp_cache option. Zero means the default. [V-5]
+// OCSPResponseCacheConfig is the ocsp_cache option. A zero field selects the default. [V-5]
 type OCSPResponseCacheConfig struct {
 	Type            string
 	LocalStore      string  // directory in which the cache is saved
@@ -61,7 +61,8 @@ type OCSPResponseCacheConfig struct {
 	SaveInterval    float64 // seconds
 }
 
-// checkOCSP returns an error if the OCSP options are invalid or could not be enforced.
+// checkOCSP returns an error if the OCSP options are invalid, or if a tls block enables ocsp_peer without the
+// certificate verification that ocsp_peer needs.
 func (o *Options) checkOCSP() error {
 	if c := o.OCSPConfig; c != nil {
 		if c.Mode > OCSPModeMust {

@@ -17,15 +17,15 @@ type Options struct {
 	ConfigFile      string          // path of the loaded file, which a reload reads again
 	CheckConfig     bool            // has no effect; exists for compatibility with nats-server
 	Digest          string          // hash of the configuration file; empty if there is no file
-	Notes           []Problem       // notes on tuning options in the file that have no effect; see also the Unused method
+	Notes           []Problem       // one for each tuning option that the file sets and midge ignores
 	positions       optionPositions // positions of the options in the file
-	base            *Options        // options that an embedding program set before the file was read, or nil
-	fileOperatorIDs []string        // ids of the TrustedOperators that come from the file
+	base            *Options        // what an embedding program had set before the file was read, or nil
+	fileOperatorIDs []string        // JWT IDs of the TrustedOperators that were read from the file
 	// Override, if not nil, is called on each reload to apply the flags and environment variables again, on top of
 	// the options from the file.
 	Override func(*Options) error
 
-	// Clients.
+	// The following fields configure the server's identity and its connections, mainly those of clients.
 	Host                  string
 	Port                  int  // 0 means 4222; -1 picks a free port
 	DontListen            bool // open no client port; clients can only connect in process
@@ -40,20 +40,20 @@ type Options struct {
 	MaxControlLine        int32 // bytes
 	MaxPayload            int32 // bytes
 	MaxPending            int64 // bytes that may be buffered for one connection
-	MaxClosedClients      int   // closed connections that are remembered for /connz
+	MaxClosedClients      int   // number of closed connections that /connz remembers
 	PingInterval          time.Duration
 	MaxPingsOut           int
 	DisableShortFirstPing bool // omit the early ping that measures a new client's round-trip time
 	WriteDeadline         time.Duration
 	WriteTimeout          string // WriteDefault, WriteClose or WriteRetry
 	NoHeaderSupport       bool
-	NoFastProducerStall   bool // never slow a publisher down for a slow subscriber or stream
-	NoSublistCache        bool // has no effect
-	AlwaysEnableNonce     bool // send a nonce in INFO even if no user needs one
+	NoFastProducerStall   bool // never make a publisher wait for a slow subscriber or stream
+	NoSublistCache        bool // has no effect; exists for compatibility with nats-server
+	AlwaysEnableNonce     bool // send a nonce in INFO even if no user authenticates with an nkey or JWT
 	LameDuckDuration      time.Duration
 	LameDuckGracePeriod   time.Duration
-	ConnectErrorReports   int // log one in this many failed attempts at a first connection to a server
-	ReconnectErrorReports int // log one in this many failed attempts to reconnect to a server
+	ConnectErrorReports   int // log every nth failed attempt to connect to a server for the first time
+	ReconnectErrorReports int // log every nth failed attempt to reconnect to a server
 
 	// ProxyProtocol allows a client connection to begin with a PROXY protocol header. The source address in the
 	// header is then used as the client's address. If ProxyProtocolTrusted is not empty, only connections from those
@@ -61,13 +61,13 @@ type Options struct {
 	ProxyProtocol        bool
 	ProxyProtocolTrusted []netip.Prefix
 
-	// Accounts and users.
+	// The following fields configure accounts, users and authentication.
 	Username           string
 	Password           string
 	Authorization      string   // authentication token
 	AuthTimeout        float64  // seconds
 	AuthorizationBlock bool     // the file has an authorization block, so clients need credentials
-	ProxyRequired      bool     // clients that use Username or Authorization must connect through a trusted proxy
+	ProxyRequired      bool     // a client that logs in as Username or with the token must use a trusted proxy
 	TrustedProxies     []string // public keys of the trusted proxies
 	Users              []*User
 	Nkeys              []*NkeyUser
@@ -86,10 +86,10 @@ type Options struct {
 	TrustedOperators []*jwt.OperatorClaims
 	AccountResolver  AccountResolver
 	ResolverTLS      *tls.Config // for connections to a URL resolver
-	DefaultSentinel  string      // bearer JWT for clients that present no JWT
+	DefaultSentinel  string      // bearer user JWT that is assumed for a client that presents no JWT
 	PinnedAccounts   []string    // if set, only users of these accounts and of the system account may connect
 
-	// TLS of the client listener.
+	// The following fields configure TLS for the client listener.
 	TLS                       bool
 	TLSVerify                 bool
 	TLSMap                    bool // take the user from the client's certificate
@@ -98,7 +98,7 @@ type Options struct {
 	TLSCaCert                 string
 	TLSTimeout                float64 // seconds
 	TLSConfig                 *tls.Config
-	TLSBlock                  *TLS  // the tls block, for settings that a tls.Config cannot hold
+	TLSBlock                  *TLS  // the parsed tls block; has settings that TLSConfig cannot hold
 	TLSRateLimit              int64 // handshakes per second; 0 means unlimited
 	TLSHandshakeFirst         bool
 	TLSHandshakeFirstFallback time.Duration // how long to wait for the client's handshake before sending INFO
@@ -109,11 +109,11 @@ type Options struct {
 	OCSPConfig      *OCSPConfig
 	OCSPCacheConfig *OCSPResponseCacheConfig
 
-	// Logging, process files and profiling.
+	// The following fields configure logging, signals, the PID and ports files, and profiling.
 	NoLog           bool
 	NoSigs          bool // do not handle signals
 	Debug           bool
-	Trace           bool // log the protocol; unrelated to message tracing
+	Trace           bool // log the protocol traffic (-V); unrelated to message tracing
 	TraceVerbose    bool // with Trace, also log the system account's traffic
 	TraceHeaders    bool // with Trace, log headers but no payloads
 	Logtime         bool
@@ -133,7 +133,7 @@ type Options struct {
 	// OTLP configures the export of traced messages as OpenTelemetry spans. It is nil if the file has no otlp option.
 	OTLP *OTLP
 
-	// Monitoring.
+	// The following fields configure the HTTP monitoring listener.
 	HTTPHost     string
 	HTTPPort     int // 0 disables the listener; -1 picks a free port
 	HTTPBasePath string
@@ -145,10 +145,10 @@ type Options struct {
 	// failures in tests.
 	Network Network
 
-	// Connections to other servers, JetStream, WebSocket and MQTT.
+	// The remaining fields configure routes, gateways, leafnodes, JetStream, WebSocket and MQTT.
 	Cluster            ClusterOpts
 	Routes             []*url.URL
-	RoutesStr          string // comma-separated route URLs; the server reads only Routes
+	RoutesStr          string // comma-separated route URLs; has no effect unless parsed into Routes
 	Gateway            GatewayOpts
 	LeafNode           LeafNodeOpts
 	JetStream          bool
@@ -158,9 +158,11 @@ type Options struct {
 	JsAccDefaultDomain map[string]string // default JetStream domain, by account name
 	JetStreamStrict    bool              // refuse API requests with unknown fields
 	JetStreamLimits    JSLimitOpts
-	JetStreamUniqueTag string // tag prefix in which the servers of a stream's replicas must differ
-	// JetStreamClusterSize is the number of servers with JetStream in the system. If it is 0, the number is derived
-	// from the configured routes and gateways.
+	// JetStreamUniqueTag is a prefix of server tags, such as "az:". The replicas of a stream are placed on servers
+	// that each have a different tag with this prefix.
+	JetStreamUniqueTag string
+	// JetStreamClusterSize is the number of JetStream servers in the cluster or supercluster. If it is 0, the number
+	// is derived from the configured routes and gateways.
 	JetStreamClusterSize int
 	JetStreamKey         string // key for encryption at rest
 	JetStreamOldKey      string // the previous JetStreamKey, during a key rotation

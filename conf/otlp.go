@@ -29,7 +29,7 @@ type OTLP struct {
 	// account are exported.
 	Accounts []string
 
-	// Limit is the maximum number of messages exported per second and account. Negative means unlimited.
+	// Limit is the maximum number of messages per second that are exported for each account. Negative means unlimited.
 	Limit int
 
 	Interval time.Duration // maximum time that a span waits before it is sent
@@ -38,8 +38,11 @@ type OTLP struct {
 
 	RedactSubjects bool // keep only the first token of each subject
 	RedactNames    bool // leave out client names
-	Adhoc          bool // also export messages that have Nats-Trace-Dest but no traceparent
-	Collector      bool // "midge trace export" is running and exports the spans of the other servers
+	Adhoc          bool // also export messages traced with a Nats-Trace-Dest header alone, without traceparent
+
+	// Collector declares that the command "midge trace export" exports spans for the other servers on a message's
+	// path. This server then makes its spans children of the span that the command exports for the previous server.
+	Collector bool
 }
 
 // The values of OTLP.Compression.
@@ -90,8 +93,8 @@ func (o *OTLP) Check() error {
 	}
 	for name, value := range o.Headers {
 		if !isHeaderName(name) {
-			// The error omits the name: if the user wrote "name: value" instead of "name=value", the name contains
-			// the secret value.
+			// The error does not quote the invalid name, because it may contain a secret. That happens if the user
+			// wrote "name: value" instead of "name=value".
 			return errors.New("headers: a key is not the name of an HTTP header: give name and value apart, without blanks or a colon in the name")
 		}
 		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {

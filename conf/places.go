@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// optionPositions maps the path of an option, such as "cluster.tls.verify", to its position in the configuration file. It lets
-// the checks that run on the final options, after flags and embedding programs have changed them, still report
-// positions.
+// optionPositions maps the path of an option, such as "cluster.tls.verify", to its position in the configuration file.
+// Some checks run only after the file has been decoded and the flags have been applied. They use this map to report
+// where an option was set.
 type optionPositions map[string]Pos
 
 // canonicalNames maps the aliases of options to the canonical names that option paths use.
@@ -17,7 +17,8 @@ var canonicalNames = map[string]string{
 	"permissions": "default_permissions", "default_permission": "default_permissions",
 }
 
-// maxOptionPathDepth is the number of components in the longest option path whose position is ever looked up.
+// maxOptionPathDepth is how many levels of nested options have their positions recorded. No check looks up a path
+// with more parts than "cluster.tls.verify".
 const maxOptionPathDepth = 3
 
 // add records the positions of the fields of t and of its nested fields. The depth argument limits the number of

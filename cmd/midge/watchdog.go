@@ -17,14 +17,14 @@ func watchdogInterval(getenv func(string) string, pid int) time.Duration {
 		return 0
 	}
 	if of := getenv("WATCHDOG_PID"); of != "" && of != strconv.Itoa(pid) {
-		return 0 // the variables were inherited and are meant for another process
+		return 0 // the WATCHDOG_ environment variables were inherited and are meant for another process
 	}
 	return max(time.Duration(micros)*time.Microsecond/2, time.Millisecond)
 }
 
-// runWatchdog sends keep-alive notifications to the service manager as long as the server is responsive. It tests that
-// by calling Varz, which takes the locks of all server components and so blocks if a component hangs. It does not check
-// the health of streams: they fail when a disk fails, and a restart would not repair the disk.
+// runWatchdog sends keep-alive notifications to the service manager as long as the server is responsive. Before each
+// notification it calls Varz, which takes the locks of all server components and so blocks if a component hangs. The
+// health of streams is not checked: they fail when a disk fails, and a restart would not repair the disk.
 func (h *signalHandler) runWatchdog(every time.Duration, stopped <-chan struct{}) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

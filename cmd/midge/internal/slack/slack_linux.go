@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	defaultSlack = 50 * time.Microsecond  // the Linux default
-	wideSlack    = 500 * time.Microsecond // the slack that Widen sets
+	defaultSlack = 50 * time.Microsecond  // Linux's default timer slack
+	wideSlack    = 500 * time.Microsecond // the timer slack that Widen sets
 )
 
 // Widen lets the kernel end the timed sleeps of all threads up to half a millisecond late (prctl(2),
@@ -17,7 +17,7 @@ const (
 // and a server that waits for its disk on every message spends a fifth of its CPU time on those wake-ups. Wake-ups by
 // socket and disk I/O are not delayed.
 //
-// Widen does nothing if the operator has set a non-default slack. It also does nothing if the system call is not
+// Widen does nothing if the administrator has set a non-default timer slack. It also does nothing if the system call is not
 // available, as in a binary linked with cgo. The server then works as usual but uses more CPU time.
 func Widen() {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)

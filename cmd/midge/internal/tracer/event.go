@@ -10,7 +10,7 @@ import (
 // consumer. A server configured with trace { jetstream: lifecycle } sends these events to the trace destination.
 type StreamEvent struct {
 	Server struct{ Name string }
-	JS     struct {
+	JS     struct { // the details of the JetStream event
 		Type       string
 		Time       time.Time `json:"ts"`
 		Stream     string

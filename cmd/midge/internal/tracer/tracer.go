@@ -19,17 +19,18 @@ import (
 )
 
 const (
-	// firstProbeWait is the delay between the first two probes (see Tracer.Trace). The delay doubles with each probe.
+	// firstProbeWait is how long to wait for the traces of the first probe before sending another. The wait doubles
+	// with each probe. A probe is a trace-only copy of the message, sent to test that every server's trace arrives.
 	firstProbeWait = 50 * time.Millisecond
 
 	// propagationDelay is the typical time for a new subscription to propagate across gateways. [trace.md 15]
 	propagationDelay = 250 * time.Millisecond
 
-	// maxProbeTime limits the time spent on probes if the real message is to be sent after them.
+	// maxProbeTime is the longest time that probes (trace-only copies of a message) may delay the real message.
 	maxProbeTime = time.Second
 )
 
-// Request is the message to trace.
+// Request describes a message to trace and how to send it. It need not be a NATS request.
 type Request struct {
 	Subject, Reply string
 	Payload        []byte
@@ -45,10 +46,10 @@ func (r *Request) HasSideEffects() bool {
 	return strings.HasPrefix(r.Subject, "$JS.") || strings.HasPrefix(r.Subject, "$SYS.")
 }
 
-// Message is one message that was sent, with its traces.
+// Message is a message that the Tracer published, together with the traces received for it.
 type Message struct {
-	dest       string // trace destination, used for this message only
-	Published  time.Time
+	dest       string                   // trace destination, used for this message only
+	Published  time.Time                // when the message was published
 	Collector  link.Collector           // links the servers' traces into a tree
 	RoundTrips map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
 	Raw        []json.RawMessage        // the JSON of each trace; compressed traces are left out
@@ -77,10 +78,10 @@ type Tracer struct {
 	traces      chan *nats.Msg
 	asyncErrors <-chan error // asynchronous errors of the connection
 
-	// Accessed only by the method that is currently running.
+	// The following fields need no lock, because only one method runs at a time.
 	sent          []*Message          // all messages sent so far, including probes
 	byDest        map[string]*Message // the messages in sent, by trace destination
-	permissionErr error               // the server's refusal to publish the message; reported if no trace arrives
+	permissionErr error               // permission violation caused by the publish; reported if no trace arrives
 }
 
 // New returns a Tracer that is subscribed to a new inbox. The channel asyncErrors must deliver the connection's
@@ -89,7 +90,7 @@ func New(nc *nats.Conn, request Request, asyncErrors <-chan error) (*Tracer, err
 	if err := checkTracingSupport(nc); err != nil {
 		return nil, err
 	}
-	const backlog = 1024 // each probe yields one trace per server
+	const backlog = 1024 // number of traces to buffer; every server on the path sends one per message
 	t := &Tracer{nc: nc, request: request, inbox: nc.NewInbox(), traces: make(chan *nats.Msg, backlog),
 		asyncErrors: asyncErrors, byDest: make(map[string]*Message)}
 	if _, err := nc.ChanSubscribe(t.inbox+".*", t.traces); err != nil {
@@ -104,8 +105,8 @@ func New(nc *nats.Conn, request Request, asyncErrors <-chan error) (*Tracer, err
 // The inbox subscription must have propagated to each server before the message arrives there, or that server's trace
 // is lost. A fixed delay would be too long for a single server and too short for a slow gateway. Trace therefore
 // first sends probes: trace-only copies of the message, each with its own trace destination. It stops when a probe
-// has a trace from every server that it reached. That probe is returned as the result, unless the message is to be
-// delivered or has a reply subject; then the real message is sent next.
+// has a trace from every server that it reached. If the message is to be delivered or has a reply subject, Trace then
+// sends the real message. Otherwise it returns the complete probe as the result.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	if t.request.HasSideEffects() {
 		if err := t.receiveUntil(ctx, propagationDelay, func() bool { return false }); err != nil {
@@ -168,9 +169,9 @@ func (t *Tracer) Follow(d time.Duration, done func() bool) error {
 // Conn returns the connection that was passed to New.
 func (t *Tracer) Conn() *nats.Conn { return t.nc }
 
-// sendProbes sends probes until one of them has all its traces. If the real message is to be sent afterwards,
-// sendProbes also stops after two consecutive incomplete probes with the same pathSignature, so that a server that
-// never responds does not delay the message.
+// sendProbes sends probes (trace-only copies of the message) until all traces of one probe have arrived. A server that
+// never sends a trace must not delay the real message, if one is to follow. In that case sendProbes also stops when two
+// consecutive probes took the same path and lack the traces of the same servers.
 func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	limited := ctx
 	if t.request.Deliver || t.request.Reply != "" {
@@ -229,7 +230,7 @@ func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
 	m := &nats.Msg{Subject: t.request.Subject, Reply: reply, Data: t.request.Payload, Header: nats.Header{}}
 	for k, v := range t.request.Header {
 		if !deliver && t.request.Deliver && strings.EqualFold(k, "traceparent") {
-			continue // only the real message, not its probes, should appear in the caller's OpenTelemetry trace
+			continue // omit traceparent from probes, so that OpenTelemetry shows only the real message
 		}
 		m.Header[k] = v
 	}
