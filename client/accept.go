@@ -91,7 +91,8 @@ func (c *Conn) startTransport(nc net.Conn) error {
 		peeked, isTLS, err := netx.PeekTLS(nc, s.TLSTimeout)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// A TLS client would have started its handshake by now, so continue without TLS.
+			// The client has sent nothing. A TLS client would have started its handshake by now, so continue without
+			// TLS.
 			return nil
 		case err != nil:
 			return err

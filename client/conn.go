@@ -29,7 +29,7 @@ type Conn struct {
 	mappedSubjectBuf []byte // reusable buffer for the subject that a mapping produces
 
 	// Safe to read from any goroutine.
-	proxy         *netx.ProxyConn            // the socket, if the listener accepts the PROXY protocol; otherwise nil
+	proxy         *netx.ProxyConn            // the socket; nil unless the listener accepts the PROXY protocol
 	firstPongSent atomic.Bool                // whether the client has been sent the PONG for its first PING after CONNECT
 	authTimer     atomic.Pointer[time.Timer] // enforces the authentication timeout
 }

@@ -104,9 +104,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// parseConnect parses CONNECT on a separate goroutine, to keep the read loop's stack small. encoding/json grows a stack
-// to 8 KiB, twice what the read loop needs for its other work, and the read loop of a mostly idle client would keep the
-// larger stack.
+// parseConnect parses CONNECT on a separate goroutine, to keep the read loop's stack small. encoding/json would grow
+// that stack from 4 KiB to 8 KiB, and for a mostly idle client it would not shrink again.
 func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 	done := make(chan struct{})
 	c.server.broker.Go("connect", func() {

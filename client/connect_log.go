@@ -33,7 +33,8 @@ func redactConnect(arg []byte) string {
 	}))
 }
 
-// isCredential reports whether the given JSON key has a secret value in the CONNECT options o.
+// isCredential reports whether key names a CONNECT field whose value is secret. For "user", that depends on the value,
+// which is taken from o.
 func isCredential(key string, o *protocol.Connect) bool {
 	// Fold the key's case as encoding/json does when it matches keys to fields.
 	switch key = strings.ToLower(strings.ToUpper(key)); key {

@@ -7,9 +7,9 @@ const (
 	// bytes if it has no header. nats-server uses the same timeout. [V-21]
 	proxyHeaderTimeout = 5 * time.Second
 
-	// refusedHeaderTimeout replaces proxyHeaderTimeout for a connection that is being refused. The header is still
-	// read, because closing a socket with unread data resets the connection, and the load balancer may then drop the
-	// error message.
+	// refusedHeaderTimeout is how long the server waits for the PROXY header of a connection that it is refusing. The
+	// server reads the header because closing a socket with unread data resets the connection. After a reset, the load
+	// balancer may not pass the server's error message on to the client.
 	refusedHeaderTimeout = 100 * time.Millisecond
 )
 

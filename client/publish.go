@@ -10,10 +10,12 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// publish processes PUB and HPUB. If the client is in pedantic mode and the subject is invalid before any mapping, the
-// client is sent an error first. [P-10] Tracing starts before all other checks, so that a refused publish is traced
-// too. If the client may not publish to the trace destination, the message is discarded and is not counted as received.
-// [T-53]
+// publish processes PUB and HPUB.
+//
+// A client in pedantic mode is first sent an error if the subject that it published to is invalid. [P-10]
+//
+// Tracing starts before the remaining checks, so that a refused publish is traced too. If the message names a trace
+// destination that the client may not publish to, the message is discarded and is not counted as received. [T-53]
 func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if c.pedantic && !subject.ValidLiteral(p.Subject) {
 		c.conn.ReplyErr(protocol.ErrInvalidPublishSubject)
@@ -100,7 +102,8 @@ func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
 }
 
 // isReservedSubject reports whether s is a reserved subject, to which the client may not publish regardless of its
-// permissions. Nearly all subjects are ruled out by their first bytes. [P-20] [P-32]
+// permissions. The check is cheap, because the first bytes of nearly any subject show that it is not reserved. [P-20]
+// [P-32]
 func (c *Conn) isReservedSubject(s []byte) bool {
 	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false

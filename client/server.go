@@ -41,8 +41,8 @@ func (s *Server) Apply(next *Settings) {
 }
 
 // SendInfo sends the current INFO to every client that supports asynchronous INFO. It is called when the server URLs
-// change or lame duck mode begins. Clients that are still connecting are skipped, because they expect a PONG next;
-// they get an INFO after that PONG. [P-27]
+// change or lame duck mode begins. A client that is still waiting for its first PONG is skipped, because it does not
+// expect an INFO yet; it is sent one after that PONG. [P-27]
 func (s *Server) SendInfo() {
 	s.eachConn(func(c *Conn) {
 		if o := c.conn.Connect(); o != nil && o.Protocol >= 1 && c.firstPongSent.Load() {

@@ -23,7 +23,7 @@ type Settings struct {
 	NoHeaders      bool // disable support for message headers
 	AuthRequired   bool // CONNECT must carry credentials
 	HasNoAuthUser  bool // no_auth_user is configured: clients without credentials log in as that user
-	AllowAnonymous bool // clients without credentials are admitted, although INFO asks for them
+	AllowAnonymous bool // admit clients without credentials, even though INFO says auth_required
 	AuthTimeout    time.Duration
 	SendNonce      bool // INFO carries a nonce for the client to sign
 	TLS            *tls.Config
@@ -32,7 +32,7 @@ type Settings struct {
 	// HandshakeFirst makes the TLS handshake precede INFO. If TLSFallback is set, the server waits only that long for
 	// the handshake to begin, and then sends INFO unencrypted. [P-25]
 	HandshakeFirst      bool
-	TLSFallback         time.Duration
+	TLSFallback         time.Duration     // how long HandshakeFirst waits before sending INFO unencrypted
 	MaxTLSHandshakeRate int64             // maximum TLS handshakes per second; 0 means unlimited
 	ProtocolLog         *core.ProtocolLog // how operations are logged; nil disables the protocol log
 }

@@ -16,8 +16,9 @@ func (c *Conn) startTrace(m *core.Msg) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{ShouldSample: shouldSample, MayTrace: c.mayTrace})
 }
 
-// mayTrace reports whether the client may itself publish to the trace destination dest, and sends the client an error
-// if not. The check keeps clients from using traces to bypass their permissions. [T-14] [T-15]
+// mayTrace reports whether the client has permission to publish to the trace destination dest, and sends the client an
+// error if not. Without this check, a client could make the server publish trace messages to a subject that is denied
+// to the client. [T-14] [T-15]
 func (c *Conn) mayTrace(dest string) bool {
 	if c.isReservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
@@ -26,9 +27,9 @@ func (c *Conn) mayTrace(dest string) bool {
 	return true
 }
 
-// Refused is called when the parser rejects input from the client, and logs the error. A message that exceeds the
-// maximum payload is also traced, if enough of its header arrived together with the control line. Its payload is never
-// read. [T-23]
+// Refused logs the error when the parser rejects input from the client. If the input is a message that exceeds the
+// maximum payload, Refused also traces that message, provided that its tracing headers arrived together with the
+// control line. The payload is never read. [T-23]
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.logRefused(err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || c.conn.Grant() == nil {

@@ -24,9 +24,9 @@ type auditFlags struct {
 
 // auditResult is the output of midge interest-audit.
 type auditResult struct {
-	Servers     []string                     `json:"servers"`
+	Servers     []string                     `json:"servers"`  // servers that reported their interest
 	Unsupported []string                     `json:"silent"`   // servers that respond to PING but not to INTERESTZ
-	Compared    int                          `json:"compared"` // number of links compared, counting each direction
+	Compared    int                          `json:"compared"` // number of server-to-server links compared, once per direction
 	Differences []monitor.InterestDifference `json:"differences"`
 }
 

@@ -98,9 +98,9 @@ func (p *program) check(file string) error {
 
 // problemFormatter formats the problems of a configuration file, each with the source line that caused it.
 type problemFormatter struct {
-	file                 string // file name to show for problems that have no position
-	text                 strings.Builder
-	numErrorsAndWarnings int                 // number of errors and warnings
+	file                 string              // file name to show for problems that have no position
+	text                 strings.Builder     // the output so far
+	numErrorsAndWarnings int                 // problems formatted so far, excluding notes
 	lines                map[string][]string // cached lines of configuration files, by file name
 }
 
@@ -223,7 +223,8 @@ func problemFromParseError(file string, err error) conf.Problem {
 	return problem
 }
 
-// remedies maps phrases that may occur in a problem's text to the advice to print for that problem.
+// remedies lists the advice for common configuration problems. An entry applies if the problem's message contains the
+// entry's text.
 var remedies = []struct{ text, remedy string }{
 	{"Unexpected EOF processing map", "a { further up is not closed by a }"},
 	{"Unexpected EOF processing array", "a [ further up is not closed by a ]"},

@@ -23,13 +23,13 @@ import (
 type connectFlags struct {
 	server, user, password, token string
 	creds, nkey                   string // file names
-	tls, tlsFirst                 bool
+	tls, tlsFirst                 bool   // tls requires TLS; tlsFirst does the handshake before INFO
 	tlsCert, tlsKey, tlsCA        string // file names
 }
 
-// register adds the connection flags to a command. Their defaults come from environment variables. Where the server
-// has a variable with the same meaning, such as MIDGE_USER, that variable is used, so that a command run inside the
-// server's container needs no flags.
+// register adds the connection flags to a command. Their defaults come from environment variables. Some of these
+// variables, such as MIDGE_USER, are the same ones that configure the server, so that a command run inside the server's
+// container needs no flags.
 func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string) {
 	text := func(v *string, name, variable, fallback, help string) {
 		if env := getenv(variable); env != "" {

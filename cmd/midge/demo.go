@@ -30,7 +30,7 @@ type demoServer struct {
 type demoClient struct {
 	server, user   string
 	name           string // connection name, as shown in the trace
-	subject, queue string
+	subject, queue string // the client's subscription; queue may be empty
 }
 
 // demoTimeout is the timeout for each step of the demo. It can be short because all servers and clients run in this
@@ -63,8 +63,8 @@ accounts {
 }
 `
 
-// demoClusterServer returns a demo server that belongs to one of the two clusters, EAST or WEST. The server has a route
-// to the server named seed, and a server in WEST also has a gateway to EAST. extraConfig is appended to its
+// demoClusterServer returns a demo server that belongs to one of the two clusters, EAST or WEST. A server in WEST has a
+// gateway to EAST. The seed argument names the server to open a route to, and extraConfig is appended to the
 // configuration.
 func demoClusterServer(name, cluster, seed, extraConfig string) demoServer {
 	return demoServer{name, func(running map[string]*server.Server) string {
@@ -129,8 +129,8 @@ type demoSystem struct {
 
 // demoFlags are the flags of midge demo.
 type demoFlags struct {
-	pages       pageFlags
-	fault       string // name of the demoFault to show; empty for the normal demo
+	pages       pageFlags // --html and --svg
+	fault       string    // name of the demoFault to show; empty for the normal demo
 	keepRunning bool
 	otlp        string // URL of an OpenTelemetry collector
 }
@@ -218,7 +218,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 	if fault != nil {
 		fault.printStory(p.stdout)
 		f.connect.user = fault.user
-		// midge explain cannot explain why a stream rejects a message, so it is not used for stream faults.
+		// Turn on --explain, unless the fault is that a stream rejects the message, which --explain does not cover.
 		if fault.stream == nil {
 			f.explain = strings.Replace(first, "://", "://admin:demo@", 1)
 		}

@@ -12,13 +12,13 @@ import (
 )
 
 // demoFault is a scenario for midge demo --fault, in which a message does not reach its receiver, for example because
-// of a rule in demoAccounts.
+// of a rule in the demo's account configuration.
 type demoFault struct {
 	name          string
 	story         string                  // one sentence that introduces the scenario in the output
 	user, subject string                  // the publishing user and the message's subject
 	client        demoClient              // the subscriber that expects the message
-	stream        *jetstream.StreamConfig // if set, the intended receiver is this stream, and the client field is unused
+	stream        *jetstream.StreamConfig // if not nil, the intended receiver is this stream rather than a subscriber
 }
 
 // demoFaults are the faults that the demo can show, in the order of docs/tutorial/faults.md.

@@ -19,7 +19,7 @@ import (
 // demoSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
 type demoSpan struct {
 	sender  *otlp.Sender
-	warning *firstWarningLog
+	warning *firstWarningLog // the sender's first warning, shown if the export fails
 	trace   trace.TraceID
 	id      trace.SpanID
 }

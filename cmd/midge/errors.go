@@ -29,7 +29,8 @@ func (e exitError) Error() string {
 	return fmt.Sprintf("exit status %d", int(e))
 }
 
-// statusError wraps an error with the status that the program exits with. Unlike an exitError, it is printed.
+// statusError is an error together with the status that the program exits with. The program prints the error before it
+// exits.
 type statusError struct {
 	error
 	status int

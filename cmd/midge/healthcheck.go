@@ -72,8 +72,8 @@ clients. With --server it connects as a client and sends a PING.`,
 // checkLocalServer locates the server that runs on this host and checks its health. If the server's options cannot be
 // determined, it uses the default ports.
 //
-// If nothing listens on the monitoring port, checkLocalServer checks instead that the client port sends INFO. A closed
-// monitoring port is not a failure, because it may have been added to the configuration file after the server started.
+// If nothing listens on the monitoring port, checkLocalServer checks instead that the client port sends INFO. A healthy
+// server can be in that state, if the monitoring port was added to its configuration file after it started.
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 	o, err := p.runningOptions(h.procDir)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 // uses the server's command line and configuration file, and the environment of this process, which in a container is
 // the same as the server's. proc is the path of /proc.
 //
-// The health check needs the options to find the server's ports. It would otherwise report a server as unhealthy if
-// monitoring is disabled or on a non-default port.
+// The health check needs the options to find the server's ports. Without them it would report a healthy server as
+// unhealthy if monitoring is disabled or on a non-default port.
 func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	exe, err := os.Executable()
 	if err != nil {

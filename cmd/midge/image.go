@@ -34,8 +34,8 @@ func (p *program) trimImageProgramName(args []string) []string {
 	return args
 }
 
-// addEnvAndImageFlags adds to the command-line flags in values the flags that are set by environment variables. In the
-// container image it also adds the defaults of the image.
+// addEnvAndImageFlags extends values, the flags from the command line, with the flags that environment variables set.
+// When midge runs in its container image, it also adds the image's defaults.
 func (p *program) addEnvAndImageFlags(values flagValues) error {
 	bare := len(values) == 0
 	if err := values.addEnvironment(p.getenv); err != nil {
@@ -45,8 +45,9 @@ func (p *program) addEnvAndImageFlags(values flagValues) error {
 	if len(files) == 0 {
 		return nil
 	}
-	// Use a mounted configuration file unless --config names a different one. The file is used even if other flags are
-	// given, so that adding a flag such as -js does not start the server without the passwords in the file.
+	// Use the configuration file that the user has mounted into the container, unless --config names another file.
+	// Other flags do not change this: otherwise, adding a flag such as -js would start the server without the passwords
+	// in the mounted file.
 	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaultConfig)) {
 		file, err := mountedConfigFile(files)
 		if err != nil {
@@ -63,9 +64,9 @@ func (p *program) addEnvAndImageFlags(values flagValues) error {
 	return nil
 }
 
-// mountedConfigFile returns the path, among the image's default configuration files, at which the user has mounted a
-// file. It returns "" if there is none. An unreadable file counts as mounted, so that the server reports the error and
-// does not start.
+// mountedConfigFile takes the paths of the container image's default configuration files, and returns the path of the
+// one that the user has replaced with a mount, or "" if there is none. An unreadable file counts as replaced, so that
+// the server reports the error and does not start.
 func mountedConfigFile(files []string) (string, error) {
 	mounted := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		_, err := os.Lstat(file)

@@ -23,8 +23,8 @@ func (v flagValues) override(o *conf.Options) error {
 	return v.overrideTLS(o)
 }
 
-// devSyncInterval is how often JetStream syncs to disk under the --dev flag. A power failure may lose messages that
-// were acknowledged since the last sync, as with nats-server's default. [J-62]
+// devSyncInterval is how often JetStream syncs to disk when the server runs with --dev. A power failure may then lose
+// the messages acknowledged since the last sync. nats-server takes the same risk by default. [J-62]
 const devSyncInterval = 2 * time.Minute
 
 // overrideSimpleOptions applies the flags that set one option each.

@@ -23,7 +23,7 @@ import (
 type rescueFlags struct {
 	connect        connectFlags
 	account        string
-	dryRun, yes    bool
+	dryRun, yes    bool // dryRun only prints the plan; yes skips the confirmation prompt
 	timeout        time.Duration
 	maxResponseGap time.Duration // stop collecting responses after this long without one
 }
@@ -79,7 +79,7 @@ type survivor struct {
 // stuckGroup describes a Raft group that may need a rescue: its surviving replicas, and the servers that did not
 // respond.
 type stuckGroup struct {
-	account, name  string
+	account, name  string     // the group's account, and its Raft group name
 	survivors      []survivor // replicas that responded, most up-to-date first
 	missingServers []string
 	sinceLastSeen  time.Duration // time since the most recent contact with any of the missing servers
@@ -169,8 +169,8 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	return slices.Collect(maps.Values(groups)), err
 }
 
-// resolveAccount converts the account name given with --account to the public key of that account. In operator mode the
-// name comes from the account JWT, but RAFTZ lists Raft groups by public key.
+// resolveAccount converts the value of --account to the ID under which RAFTZ lists the account's Raft groups. In
+// operator mode that ID is the account's public key, whereas the user may have given the name from the account JWT.
 func (f *rescueFlags) resolveAccount(nc *nats.Conn) (string, error) {
 	var accounts []*api.AccountDetail
 	q := fmt.Appendf(nil, `{"accounts":true,"limit":%d}`, math.MaxInt32)
@@ -247,8 +247,8 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 	return n
 }
 
-// whyNoRescue returns the reason why the group needs no rescue, or "" if it needs one. It also sorts the surviving
-// replicas, most up-to-date first, and records the missing servers of a group that needs a rescue.
+// whyNoRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the
+// surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers are missing.
 func (g *stuckGroup) whyNoRescue() (why string) {
 	slices.SortFunc(g.survivors, func(a, b survivor) int {
 		whole := func(c survivor) int {

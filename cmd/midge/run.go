@@ -51,8 +51,8 @@ func (p *program) runServer(args []string) int {
 	return p.serve(values)
 }
 
-// badUsage reports an invalid flag and returns the exit status. The status is 0, as in nats-server, because scripts
-// that probe for supported flags rely on that. [C-11]
+// badUsage reports an invalid flag and returns the exit status. The status is 0 despite the error, because nats-server
+// exits with 0 and scripts that probe for supported flags rely on that. [C-11]
 //
 // If the command line has --ready-json, badUsage instead returns 1 and writes nothing to standard output, so that a
 // parent process that waits for the JSON line notices the failure.

@@ -17,12 +17,12 @@ import (
 	"github.com/midge-nats/midge/server/otel"
 )
 
-// version is the NATS protocol version, which -v prints.
+// version is the nats-server version that midge presents itself as. The -v flag prints it.
 const version = server.Version
 
-// testConfig implements -t. It returns exit status 0 if a server would start with the configuration file and flags
-// without an error or warning. It does not start a server or open any port. With --test_reload it also checks whether
-// a running server could reload the file given by that flag. [C-6] [C-7]
+// testConfig implements -t. It returns exit status 0 if the configuration file and flags would cause no error or
+// warning at startup. It does not start a server or open any port. With --test_reload it also checks whether a running
+// server could reload the file given by that flag. [C-6] [C-7]
 func (p *program) testConfig(values flagValues) int {
 	file, _ := values.text("config")
 	if file == "" {
@@ -35,8 +35,8 @@ func (p *program) testConfig(values flagValues) int {
 	if err == nil {
 		err = validateStartup(opts, values)
 	}
-	// A missing system account is printed but does not fail -t, because nats-server's -t does not report it and scripts
-	// may rely on that.
+	// A missing system account is reported but does not fail -t, because it passes nats-server's -t and scripts may
+	// rely on that.
 	if errors.Is(err, conf.ErrNoSystemAccount) {
 		fmt.Fprintf(p.stderr, "%s: a start with this file fails: %v\n", p.name, err)
 		err = nil
@@ -44,8 +44,8 @@ func (p *program) testConfig(values flagValues) int {
 	if err != nil {
 		return p.failConfig(err)
 	}
-	// Options that midge does not use make midge check fail. Here they are only printed, because nats-server's -t
-	// accepts them.
+	// Options that midge ignores are printed but do not fail -t, because nats-server's -t accepts them. midge check, in
+	// contrast, fails on them.
 	for _, w := range opts.Unused() {
 		fmt.Fprintln(p.stderr, w)
 	}

@@ -30,8 +30,8 @@ type signalHandler struct {
 	// Immutable after construction.
 	server       serverControl
 	log          signalLogger
-	notifySocket string // the service manager's socket, or empty if there is none
-	group        *group.Group
+	notifySocket string       // the service manager's socket, or empty if there is none
+	group        *group.Group // tracks the goroutines that the handler starts
 
 	// Accessed only by the run method.
 	lameDuck bool // lame duck mode has begun

@@ -199,7 +199,7 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	return nil
 }
 
-// streamDirOf returns the directory of the stream whose messages are in dir.
+// streamDirOf takes the directory that holds a stream's messages, and returns the directory of the stream itself.
 func streamDirOf(dir string) string {
 	if filepath.Base(dir) == "msgs" {
 		return filepath.Dir(dir)

@@ -188,9 +188,9 @@ func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) 
 	return names
 }
 
-// readConfig reads a file given with --config. If the file contains stream configurations as JSON, readConfig adds them
-// to the streams map and returns nil. Otherwise it loads the file as a server configuration, copies the encryption
-// settings to f, and returns the server options.
+// readConfig reads a file given with --config, which holds either stream configurations as JSON or a server
+// configuration. For stream configurations, it adds them to the streams map and returns nil. For a server
+// configuration, it copies the encryption settings to f and returns the server options.
 func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -212,9 +212,9 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 	return o, nil
 }
 
-// addStreamConfigs adds the stream configurations in the JSON text to the streams map, keyed by stream name. The text may be
-// a configuration, an object with a configuration in its "config" field, or an array of either. addStreamConfigs returns
-// false for any other text.
+// addStreamConfigs parses text as JSON and adds the stream configurations in it to the streams map, keyed by stream
+// name. It accepts a configuration, an object with a configuration in its "config" field, or an array of either, and
+// returns false for anything else.
 func addStreamConfigs(text []byte, streams map[string][]byte) bool {
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) == nil {
@@ -241,8 +241,9 @@ func addStreamConfigs(text []byte, streams map[string][]byte) bool {
 	return true
 }
 
-// locateNATSServerStream reports whether the directory msgs belongs to a stream stored by nats-server. It also returns a
-// reference to that stream, and the root directory that contains the account directories.
+// locateNATSServerStream reports whether the path in the msgs argument is the message directory of a stream stored by
+// nats-server. It also returns the root directory, which contains the account directories, and the stream's account and
+// name.
 func locateNATSServerStream(msgs string) (root string, ref natsstore.Ref, ok bool) {
 	if full, err := filepath.Abs(msgs); err == nil {
 		msgs = full

@@ -20,15 +20,15 @@ import (
 // traceFlags are the flags of midge trace.
 type traceFlags struct {
 	connect     connectFlags
-	pages       pageFlags
-	header      []string // each in the form "key:value"
+	pages       pageFlags // --html and --svg
+	header      []string  // each in the form "key:value"
 	reply       string
 	deliver     bool // deliver the message as well as tracing it
 	json        bool
 	mermaid     bool
 	timeout     time.Duration
-	follow      time.Duration // how long to keep showing stream events after the trace
-	explain     string        // source of the rules for --explain: a configuration file or a server URL
+	follow      time.Duration // how long to keep showing what happens to the message in streams
+	explain     string        // value of --explain: the configuration file or server URL to get the rules from
 	inboxPrefix string
 }
 
@@ -201,8 +201,8 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 	return why, unexplained
 }
 
-// fetchExplanation returns the rules that determine whether the message is delivered, according to the configuration
-// file or server named by --explain. It returns nil if that flag is not set.
+// fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
+// the configuration file or server that --explain names, and returns nil if that flag is not set.
 func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
 	if f.explain == "" {
 		return nil, nil

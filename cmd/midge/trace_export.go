@@ -64,7 +64,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 		Args: func(_ *cobra.Command, args []string) error { return f.checkArgs(args) },
 		RunE: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("limit") && f.otlp.Limit == 0 || f.stream != "" && !c.Flags().Changed("limit") {
-				f.otlp.Limit = -1 // unlimited, which is also the default with --stream
+				f.otlp.Limit = -1 // no limit: either --limit is 0, or --stream was given without --limit
 			}
 			return p.exportTraces(f, args)
 		},
@@ -81,8 +81,8 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 	return c
 }
 
-// register adds the flags that correspond to the otlp block of a server's configuration.
-// [otel.md 3]
+// register adds the OTLP export flags, which mirror the options in the otlp block of a server's configuration. [otel.md
+// 3]
 func (f *exportFlags) register(flags *pflag.FlagSet) {
 	o := &f.otlp
 	flags.StringVar(&o.URL, "otlp", "", "`url` of the collector (default http://localhost:4318)")

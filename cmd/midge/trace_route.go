@@ -79,9 +79,10 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 	return r.print(p.stdout, topic)
 }
 
-// routeServerStats holds the statistics for one server at one position in the tree of message paths.
+// routeServerStats holds the statistics for one server in the tree of message paths. A server that messages reach by
+// several paths has one routeServerStats for each path.
 type routeServerStats struct {
-	name, ingressKind string
+	name, ingressKind string          // ingressKind is the kind of connection that the messages arrived on
 	numSent           int             // messages sent to this server, whether or not their traces arrived
 	roundTrips        []time.Duration // round-trip times of the traces that arrived
 	children          []*routeServerStats
@@ -93,7 +94,7 @@ type memberCounts map[string]int
 // routeReport aggregates the paths of many messages.
 type routeReport struct {
 	numMessages int
-	root        routeServerStats        // dummy root; its children are the servers that received messages from the publisher
+	root        routeServerStats        // dummy node; its children are the servers that the publisher sent to
 	groups      map[string]memberCounts // deliveries to queue groups, keyed by queue name and subscription subject
 }
 
@@ -107,7 +108,7 @@ func (r *routeReport) add(s *tracer.Message) {
 	}
 }
 
-// visit adds the trace node n and its descendants to the statistics, below the given parent.
+// visit records the server of the trace node n as a child of parent, and then visits the children of n.
 func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Message) {
 	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
 	i := slices.IndexFunc(parent.children, func(other *routeServerStats) bool { return other.name == name && other.ingressKind == by })

@@ -22,13 +22,13 @@ const (
 	// specifies another name.
 	exportConsumer = "midge-trace-export"
 
-	// exportAckWait is the AckWait of the durable consumer. It is extended for a message whose spans the collector has
-	// not yet accepted. maxUnacked is the consumer's MaxAckPending.
+	// exportAckWait and maxUnacked are the AckWait and MaxAckPending of the durable consumer. The command keeps
+	// extending a message's ack wait until the collector has accepted the message's spans.
 	exportAckWait = 30 * time.Second
 	maxUnacked    = 1024
 )
 
-// traceSource passes trace messages from subjects or a stream to an exporter.
+// traceSource receives trace messages, from subscriptions or from a stream, and passes them to an exporter.
 type traceSource struct {
 	// Immutable after construction.
 	nc       *nats.Conn
@@ -36,9 +36,9 @@ type traceSource struct {
 	log      *lineLog
 
 	// Set by subscribe or readStream.
-	name  string // the subjects or the stream, for log messages
-	stop  func() // stops receiving trace messages
-	group group.Group
+	name  string      // the subjects or the stream, for log messages
+	stop  func()      // stops receiving trace messages
+	group group.Group // tracks the goroutine that extends ack waits
 
 	mu      sync.Mutex // guards unacked
 	unacked map[jetstream.Msg]bool
