@@ -42,8 +42,8 @@ func (o *Options) checkLimits() error {
 	return nil
 }
 
-// checkMonitoring calls CheckMonitoring if the options come from a configuration file. A program that embeds the
-// server without a file gets the error later, when the server starts, as it would with nats-server.
+// checkMonitoring validates the monitoring ports, but only if the options come from a configuration file. Options that
+// an embedding program has built are checked later, when the server starts, as in nats-server.
 func (o *Options) checkMonitoring() error {
 	if o.ConfigFile == "" {
 		return nil

@@ -47,13 +47,13 @@ type Account struct {
 	importingHandlers map[*Subscription]struct{} // internal subscriptions that also receive from stream imports
 
 	remoteQueueMembers atomic.Int64   // number of queue group members on other servers
-	singleResponseSubs atomic.Int64   // number of subscriptions to individual service responses; see matchesSingleResponses
+	singleResponseSubs atomic.Int64   // number of subscriptions to the reply subject of one particular service request
 	measuredReplies    latencyReplies // reply subjects of the account's pending requests whose latency is measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu sync.Mutex
-	// mappingSources has one subscription for the source subject of each mapping. These subscriptions only announce
-	// interest, and are not in subs.
+	// mappingSources has a dummy subscription for the source subject of each mapping, so that leafnodes forward the
+	// messages to be mapped. These subscriptions receive nothing, and are not in subs.
 	mappingSources []*Subscription
 
 	connMu    sync.Mutex // guards the fields below
@@ -131,8 +131,8 @@ func (a *Account) Mappings() *subject.Mappings { return a.mappings.Load() }
 // SetTracing sets how messages with a sampled traceparent header are traced; nil removes the setting.
 func (a *Account) SetTracing(t *Tracing) { a.tracing.Store(t) }
 
-// Tracing returns the configuration set by SetTracing. If none is set, the result is nil, unless the server exports
-// spans: then it is an empty configuration, so that messages are still traced.
+// Tracing returns the configuration set by SetTracing. If none is set, it normally returns nil. But while the server
+// exports spans it returns an empty configuration instead, so that the account's messages are still traced.
 func (a *Account) Tracing() *Tracing {
 	if t := a.tracing.Load(); t != nil {
 		return t

@@ -34,8 +34,8 @@ var audience = [kindCount]kindSet{
 	KindLeafSpoke: allKinds &^ kindSetOf(KindRoute),
 }
 
-// queueRedirects lists the kinds of connection to which a queue group's message may be redirected when the group has
-// no member on this server. It is indexed by the kind of the message's sender. [route.md 12.2]
+// queueRedirects lists the kinds of connection to which a message for a queue group may be passed on when the group has
+// no member on this server. The index is the kind of the message's sender. [route.md 12.2]
 var queueRedirects = [kindCount]kindSet{
 	KindRoute: kindSetOf(KindRoute),
 }
@@ -54,8 +54,8 @@ var leafnodeKinds = kindSetOf(KindLeafHub, KindLeafSpoke)
 // advertisedToRoutes lists the kinds of link whose subscriptions this server announces to its routes. [L-12]
 var advertisedToRoutes = kindSetOf(KindLeafHub)
 
-// alwaysGetReplies lists the kinds of link that receive the responses to their service requests even if the audience
-// table excludes the sender of the response. [L-11]
+// alwaysGetReplies lists the kinds of link to which the response to a service import is always forwarded, even if the
+// forwarding rules in the audience table forbid it. [L-11]
 var alwaysGetReplies = kindSetOf(KindLeafSpoke)
 
 // advertisedToLeafnodes lists the kinds of subscriber whose interest is announced over a leafnode connection, indexed
@@ -70,8 +70,8 @@ var advertisedToLeafnodes = [kindCount]kindSet{
 // [L-12]
 func (k Kind) AdvertisedToRoutes() bool { return advertisedToRoutes&(1<<k) != 0 }
 
-// ReceivesInterestFrom reports whether the interest of a subscriber of the given kind is announced over a leafnode connection of
-// kind k.
+// ReceivesInterestFrom reports whether a leafnode connection of kind k is told about the subscriptions of the given
+// kind of subscriber.
 func (k Kind) ReceivesInterestFrom(subscriber Kind) bool {
 	return advertisedToLeafnodes[k]&(1<<subscriber) != 0
 }

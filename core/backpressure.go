@@ -23,9 +23,10 @@ const (
 	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
-// stallLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled, and only until
-// their stalls in this batch add up to stallBudget (maxLinkStall for a full link). The result is a trace.NotDelivered
-// reason if the message must not be queued, and "" otherwise. c.outbound.mu is released during the wait.
+// stallLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled. Their stalls in
+// one batch are limited to stallBudget in total, or to maxLinkStall if c is a link that has reached max_pending. The
+// result is a trace.NotDelivered reason if the message must not be queued, and "" otherwise. c.outbound.mu is released
+// during the wait.
 func (p *Publisher) stallLocked(c *Conn) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {

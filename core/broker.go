@@ -18,13 +18,13 @@ type Broker struct {
 	subscriptionObservers []SubscriptionObserver
 	gateways              Gateways
 	events                Events
-	requesterInfo         func(c *Conn, service string) []byte // see SetRequesterInfo
+	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfo
 	latencies             Latencies
 	limitsChanged         func(acc *Account)
 	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
 
 	goroutines     *group.Group
-	processorCount int
+	processorCount int // GOMAXPROCS when the broker was created
 	nextID         atomic.Uint64
 	conns          sync.Map      // uint64 -> *Conn
 	routes         sync.Map      // set of route connections (*Conn), which AwaitRoutes pings
@@ -41,10 +41,10 @@ type Broker struct {
 	stalls                    atomic.Int64            // how often a slow receiver has stalled a publisher
 	drops                     *drops.Ledger           // dropped messages that belong to no account; the pointer never changes
 	dropExamples              drops.Examples
-	noStall                   atomic.Bool                 // see SetNoStall
+	noStall                   atomic.Bool                 // drop messages for slow consumers instead of stalling publishers
 	maxPayload, maxSubjectLen atomic.Int64                // bytes; see SetSizeLimits
 	protocolLog               atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
-	streams                   atomic.Pointer[Streams]     // nil unless JetStream is clustered
+	streams                   atomic.Pointer[Streams]     // finds the stream that captures a subject; nil unless JetStream is clustered
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]
@@ -70,9 +70,9 @@ func (b *Broker) SetEvents(e Events) { b.events = e }
 // created.
 func (b *Broker) SetGateways(g Gateways) { b.gateways = g }
 
-// SetRequesterInfo sets the function that describes a requester in JSON, for service imports that have "share" set.
-// In a chain of imports, the function's service argument names the account that forwards the request; otherwise it is
-// empty. Call SetRequesterInfo before the first connection is created.
+// SetRequesterInfo sets the function that describes a requester in JSON, for service imports that have "share" set. The
+// function's service argument is usually empty. If the request passes through a chain of imports, it is the name of the
+// account that forwards the request. Call SetRequesterInfo before the first connection is created.
 func (b *Broker) SetRequesterInfo(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
 
 // OnLimitsChanged sets a function that is called whenever the limits of an account change. Call OnLimitsChanged

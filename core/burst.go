@@ -25,10 +25,10 @@ type burst struct {
 	account     *accountState
 	repeatCount uint64 // number of messages after the first
 
-	// result holds the matching subscriptions, which are looked up when the second message arrives. clientCount is how
-	// many of them belong to local clients. The links that receive the burst are in Publisher.links.
+	// result holds the subscriptions that match the subject. It is nil until the burst's second message arrives. The
+	// links that receive the burst are listed separately, in Publisher.links.
 	result      *sublist.Result[*Subscription]
-	clientCount int
+	clientCount int // number of subscriptions in result that belong to local clients
 
 	buffered      *[maxBurst][]byte // the buffered messages, each without the shared prefix; nil if there are none
 	count         int               // number of buffered messages
@@ -37,8 +37,8 @@ type burst struct {
 }
 
 // maxBurst is the maximum number of messages that a burst buffers. It is enough for all messages of one socket read,
-// unless they are very small; a lower limit would cost additional socket writes. Buffered messages are delivered before
-// this limit is reached if they would otherwise overflow one outbound block.
+// unless they are very small; a lower limit would cost additional socket writes. A burst buffers fewer messages if more
+// would not fit into one outbound block.
 const maxBurst = 1024
 
 // controlLineOverhead is the estimated length, in bytes, of a delivery's control line without its subject and size fields.
@@ -49,9 +49,10 @@ const controlLineOverhead = 32
 var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 
 // StartBurst begins a burst with m, which has just been published. Later messages join the burst if their control line
-// begins with linePrefix. Both m and linePrefix point into the read buffer. No burst begins if linePrefix is nil, which
-// means that the sender expects a response to each message. Nor does a burst begin if the account has mappings or m
-// names queue groups, since each message may then go to different receivers.
+// begins with linePrefix. Both m and linePrefix point into the read buffer.
+//
+// No burst begins if linePrefix is nil, as it is for a message with a reply subject. Nor does one begin if the account
+// has mappings or m names queue groups, because each message may then go to different receivers.
 func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
 	if linePrefix == nil || len(m.Queues) > 0 || m.Account.Mappings() != nil {
 		return

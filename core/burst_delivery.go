@@ -55,7 +55,8 @@ func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 	return true
 }
 
-// sendBurstToLink is like deliverBurstToClient, but queues the buffered messages for a link.
+// sendBurstToLink queues the buffered messages for a link. It returns false, having done nothing, if they have to be
+// delivered one by one.
 func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	b, c := &p.burst, t.conn
 	if b.hasHeaders && c.remoteAccount != "" || c.sendDeniedReason(b.subject, "") != "" {
@@ -79,10 +80,9 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	return true
 }
 
-// fitsPayloadLimit reports whether each buffered message is certain to be within the max_payload of the link c. It
-// checks their total size first, which is usually within the limit. If the total is too large, it checks each message,
-// counting the few bytes of protocol around the message too. For a message just below the limit the result is therefore
-// false, and the caller falls back to individual deliveries, which check the exact size.
+// fitsPayloadLimit reports whether each buffered message is certain to be within the max_payload of the link c. The
+// check is conservative: it may count a few protocol bytes as payload, and so return false for a message just below the
+// limit. The caller then delivers the messages one by one, which checks their exact sizes.
 func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	if c.acceptsPayload(b.msgBytes) {
 		return true
@@ -98,7 +98,8 @@ func (b *burst) fitsPayloadLimit(c *Conn) bool {
 // maxSizeFieldsLen is the maximum length of the header size and total size fields of a control line.
 const maxSizeFieldsLen = len("999999999 999999999")
 
-// placeholderSize is a dummy header size. It makes a LinkStyle format the control line of a message with headers.
+// placeholderSize stands in for the header size when the control line of a burst is formatted. With any header size the
+// line gets the HMSG form; the placeholder is then cut off.
 var placeholderSize = []byte("0")
 
 // queueBurst queues the buffered messages for c, each preceded by line, and flushes c if its backlog reaches
@@ -126,7 +127,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 	for i, rest := range b.buffered[:b.count] {
 		if len(line)+len(rest) > cap(to)-len(to) {
 			o.tail = to
-			// growLocked records sent.Msgs with the full block, so count only the messages queued so far.
+			// growLocked labels the full block with sent.Msgs, so first add the i messages that are already queued.
 			o.sent.Msgs = before + int64(i)
 			to = o.growLocked(len(line) + len(rest))
 		}

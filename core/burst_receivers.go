@@ -31,10 +31,11 @@ func (p *Publisher) findBurstReceivers() bool {
 	return true
 }
 
-// The classes of a match result's receivers. classifyReceivers caches the class in the result's Memo field.
+// These classes describe the subscriptions that match a subject, and decide whether a burst can be delivered to them as
+// a whole. classifyReceivers caches the class in sublist.Result.Memo.
 const (
 	onlyClients         uint32 = iota + 1 // only local clients, each with one matching subscription
-	hasLinks                              // like onlyClients, but there are links too
+	hasLinks                              // links, and possibly local clients with one matching subscription each
 	needsSingleDelivery                   // messages have to be delivered one by one
 )
 
@@ -78,7 +79,8 @@ func (p *Publisher) findBurstLinks() {
 	p.Pop()
 }
 
-// pushBurstFrame pushes a frame and fills in the fields that all messages of the burst share.
+// pushBurstFrame pushes a Msg onto the publisher's message stack, and fills in the fields that all messages of the
+// burst share.
 func (p *Publisher) pushBurstFrame() *Msg {
 	b, m := &p.burst, p.Push()
 	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.skipQueues

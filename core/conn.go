@@ -41,7 +41,7 @@ type Conn struct {
 	closeReason         atomic.Uint32 // close reason + 1; 0 while open
 	grant               atomic.Pointer[Grant]
 	writeDeadline       atomic.Int64                       // nanoseconds; 0 means none
-	retriesWrites       atomic.Bool                        // see SetRetryWrites
+	retriesWrites       atomic.Bool                        // whether a write that made progress is retried after a timeout
 	drainDeadline       atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
 	maxPayload          atomic.Int64                       // bytes; negative for unlimited
 	maxControlLine      atomic.Int64                       // bytes
@@ -52,7 +52,7 @@ type Conn struct {
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
 	peerSupportsIntents atomic.Bool                        // whether the other server of a link understands intent marks
-	forwardsAPI         atomic.Bool                        // see SetForwardsAPI
+	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetForwardsAPI
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
 	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
@@ -66,7 +66,7 @@ type Conn struct {
 	ping pinger
 
 	gatewayReplies   gatewayReplies                   // gateway reply subjects of requests delivered to this client
-	requestTimes     atomic.Pointer[requestTimes]     // nil until the client gets a request whose latency another server measures
+	requestTimes     atomic.Pointer[requestTimes]     // delivery times of requests whose latency another server measures; may be nil
 	writtenPositions atomic.Pointer[writtenPositions] // stream positions of acknowledged writes; nil until the first one
 
 	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu. A
@@ -134,7 +134,7 @@ func (c *Conn) Kind() Kind { return Kind(c.kind.Load()) }
 // Peer returns the protocol-specific half of the connection.
 func (c *Conn) Peer() Peer { return c.peer }
 
-// Broker returns the server that the connection belongs to.
+// Broker returns the broker that the connection belongs to.
 func (c *Conn) Broker() *Broker { return c.broker }
 
 // Publisher returns the publisher that delivers the messages read from this connection. Only the read loop may use it.
@@ -201,7 +201,7 @@ func (c *Conn) Reply(bytes []byte) {
 	}
 }
 
-// ReplyErr queues an error's -ERR text, if it has one.
+// ReplyErr queues an -ERR line with the text of e, unless that text is empty. It must be called on the read loop.
 func (c *Conn) ReplyErr(e *protocol.Error) {
 	if e.Text != "" {
 		c.Reply(protocol.AppendErr(nil, e.Text))

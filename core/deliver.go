@@ -19,8 +19,8 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	}
 	reserved := mayBeReserved(m.Subject)
 	if reserved && !p.admitReserved(m) {
-		// The message is refused. If this server created it, report it as delivered anyway, because a JetStream
-		// consumer would otherwise retry forever.
+		// The message may not be published to this reserved subject. If this server created the message, report it as
+		// delivered anyway, because a JetStream consumer would otherwise retry forever.
 		return m.intent != intentPeer
 	}
 	dropped := p.dropCount
@@ -64,8 +64,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	return delivered
 }
 
-// offerPlain delivers m to one plain subscription and reports whether it was accepted. If the subscription belongs to
-// a link, offerPlain only adds the link to the message's targets, p.links[first:].
+// offerPlain delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription
+// belongs to a link, offerPlain only adds the link to p.links, and m is sent later. The parameter named first is the
+// index in p.links at which m's links begin.
 func (p *Publisher) offerPlain(sub *Subscription, m *Msg, first int) bool {
 	c := sub.conn
 	if c == nil {

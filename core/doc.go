@@ -13,7 +13,7 @@
 //	interest      the subscriptions of an account, including those that links announce
 //	link          a connection to another server: a route, gateway or leafnode
 //	publisher     a producer of messages: a read loop, a stream, the system client
-//	frame         one message on a publisher's stack; an import pushes a second frame
+//	frame         a slot of a publisher's message stack, holding one Msg; an import pushes another
 //	batch         the operations of one read from a socket; their output is flushed together
 //	grant         the result of authentication: a connection's account, permissions and limits
 //	audience      the kinds of connection that may receive a message, given the kind that sent it

@@ -45,9 +45,9 @@ func (a *Account) dropLedger() *drops.Ledger {
 	return a.drops.Load()
 }
 
-// Drop counts m as dropped, in the ledger of m's account, or of the broker if m has no account. The last argument is
-// the intended receiver, or nil if there is no particular receiver. A trace-only message is not meant to be delivered,
-// so it is counted only if it cannot be forwarded because the next server does not support tracing.
+// Drop counts m as dropped, in the ledger of m's account, or in the broker's ledger if m has no account. The last
+// argument is the intended receiver, or nil if there is none in particular. A trace-only message is not meant to be
+// delivered, so it is counted only for the reason drops.NoTraceSupport.
 func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
@@ -70,7 +70,8 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	p.Pop()
 }
 
-// keepDropExample records a dropped message as an example in l, if l needs a new example for the reason r.
+// keepDropExample stores the subject, sender and receiver of a dropped message in the ledger l, for diagnostics. It
+// does so only if l needs a new example of a drop with the reason r.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
 	if now := p.batchStart(); l.WantsExample(r, now) {
 		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.describeForDrop(), To: to.describeForDrop()})

@@ -20,20 +20,20 @@ type Exporter interface {
 	// Export exports the trace r of a message that Admit has accepted. The server argument describes the server that
 	// recorded r. The exporter may keep both arguments, but must not modify them.
 	Export(r *trace.Recorder, server *trace.Server)
-	// ExportLife exports a lifecycle event of a message that a stream has stored.
+	// ExportLife exports an event in the life of a stored message, such as its delivery, acknowledgement or expiry.
 	ExportLife(server *trace.Server, l *trace.Life)
 }
 
 // spanExportState is the current span exporter, with the defaults that apply while spans are exported.
 type spanExportState struct {
 	Exporter
-	server  *trace.Server // describes this server if it has no system account
+	server  *trace.Server // identifies this server in spans when Broker.Server is nil (no system account)
 	tracing *Tracing      // used by accounts that have no trace destination
 }
 
 // SetExporter sets the exporter of traced messages; nil disables the export. While there is an exporter, a sampled
-// traceparent header activates tracing in all accounts. The server argument describes this server in spans if SetServer
-// has set no description. [O-2]
+// traceparent header activates tracing in all accounts. The server argument identifies this server in spans when
+// Broker.Server returns nil, as it does without a system account. [O-2]
 func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
 	if e == nil {
 		b.spanExport.Store(nil)
@@ -69,9 +69,9 @@ func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.
 // because anybody with a user's credentials can run one.
 func (c *Conn) isTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
-// removeParentHeader removes trace.ParentHeader from a client's or leafnode's message for which this server exports no
-// spans. Servers downstream would take that header as proof that Exporter.Admit had accepted the message, and would
-// export spans for it. [O-6]
+// removeParentHeader removes trace.ParentHeader from m if m comes from a client or leafnode. It is called when this
+// server exports no spans for m. If the header stayed, servers downstream would take it as proof that Exporter.Admit
+// had accepted the message, and would export spans for it. [O-6]
 func (c *Conn) removeParentHeader(m *Msg) {
 	if c.broker.spanExport.Load() == nil || c.isTrustedServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
@@ -94,7 +94,7 @@ func isFromStream(reply []byte) bool {
 
 // pushHop pushes a copy of the traced message m for sending over one link. The copy has a header with the hop number
 // and, if this server exports a span for the message, a header that identifies that span. pushHop returns nil if the
-// frame stack is full. [T-28] [O-15]
+// publisher's message stack is full. [T-28] [O-15]
 func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	e := m.Trace.Export()
 	if e == nil {

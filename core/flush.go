@@ -50,9 +50,9 @@ func (p *Publisher) batchStart() int64 {
 	return time.Now().UnixNano()
 }
 
-// flush writes the queued data, or starts a writer goroutine that does. If inline is set, flush first tries a
-// non-blocking write itself and leaves only the remainder to the writer goroutine. If another goroutine is already
-// writing, there is nothing to do, because that goroutine continues until the queue is empty.
+// flush starts a writer goroutine to write the queued data. If inline is set, flush first tries a non-blocking write
+// itself, and starts the goroutine only if data remains. If another goroutine is already writing, there is nothing to
+// do, because that goroutine continues until the queue is empty.
 //
 // The now argument is the approximate current time, which is recorded as the connection's last activity. The result
 // reports whether another goroutine is writing and more than maxBacklog bytes are still queued.

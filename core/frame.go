@@ -2,12 +2,12 @@ package core
 
 // Hot path.
 
-// maxFrames is the capacity of a publisher's frame stack. It limits the length of a chain of imports, each of which
-// pushes a frame. A longer chain causes a refused delivery, not a stack overflow.
+// maxFrames is the number of messages that a publisher's message stack can hold. It limits the length of a chain of
+// imports, because each import pushes a copy of the message. A message that would need a longer chain is not delivered.
 const maxFrames = 8
 
-// Push pushes a frame on the publisher's stack and returns it, or returns nil if the stack is full. Only the frame's
-// optional fields are cleared; the caller must set all others.
+// Push pushes a reused Msg onto the publisher's message stack and returns it, or returns nil if the stack is full. Only
+// the optional fields of the Msg are cleared; the caller must set all others.
 func (p *Publisher) Push() *Msg {
 	if p.depth == maxFrames {
 		return nil
@@ -24,8 +24,8 @@ func (p *Publisher) Push() *Msg {
 	return m
 }
 
-// PushCopy pushes a frame with a copy of m, which the caller can modify and deliver. It returns nil if the stack is
-// full.
+// PushCopy pushes a copy of m onto the publisher's message stack and returns the copy, which the caller can modify and
+// deliver. It returns nil if the stack is full.
 func (p *Publisher) PushCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n == nil {
@@ -37,8 +37,8 @@ func (p *Publisher) PushCopy(m *Msg) *Msg {
 	return n
 }
 
-// Pop removes the top frame. If the stack is then empty and the message was traced, Pop queues the trace for
-// publication, unless a stream still has a reference to the trace.
+// Pop removes the top message from the publisher's message stack. If that was the last message and it was traced, Pop
+// queues the trace for publication, unless a stream still has a reference to the trace.
 func (p *Publisher) Pop() {
 	p.depth--
 	m := &p.frames[p.depth]

@@ -54,7 +54,7 @@ type gatewayReplies struct {
 }
 
 type gatewayReplyEntry struct {
-	subject string
+	subject string // the full reply subject, with its gateway prefix
 	expires time.Time
 }
 
@@ -160,9 +160,9 @@ func (p *Publisher) ForwardTo(c *Conn, m *Msg, reply []byte) bool {
 	return p.sendToLinks(first, m)
 }
 
-// HasRecentSubscription reports whether a client or leafnode of this server has a subscription that matches subject and
-// is younger than the given duration. If subject is a reply subject, other clusters may not know of so new a
-// subscription when they send the response. [G-26]
+// HasRecentSubscription reports whether a client or leafnode of this server has subscribed to subject, or to a matching
+// wildcard, within the given duration. This matters for reply subjects: another cluster may send its response before it
+// has learned of the new subscription. [G-26]
 func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within time.Duration) bool {
 	r := p.match(acc, subject)
 	since := time.Now().Add(-within).UnixNano()

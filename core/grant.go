@@ -15,7 +15,7 @@ type Grant struct {
 	Permissions *access.Permissions // nil allows everything
 	Limits      UserLimits
 	Expires     time.Time // zero if the grant never expires
-	// UserName is the user's human-readable name, for cases where User is a public key.
+	// UserName is a human-readable name for a user who is identified by a public key.
 	UserName string
 	// Token is the user's JWT, nil for a user from the configuration.
 	Token *UserToken
@@ -74,7 +74,8 @@ func (c *Conn) Admit(g *Grant) error {
 	return nil
 }
 
-// NotifyOpened notifies the Events observer that the connection has its grant and is in use. For clients, Admit calls it.
+// NotifyOpened calls Events.Opened, to report that the connection is authenticated and in use. Client connections need
+// not call it, because Admit does.
 func (c *Conn) NotifyOpened() {
 	if e := c.broker.events; e != nil {
 		e.Opened(c)
@@ -117,8 +118,8 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// updateNeedsFilter recomputes whether each message for s has to be checked against the permissions p. It also updates
-// the shadow subscriptions that stream imports have created for s.
+// updateNeedsFilter recomputes whether each message for s has to be checked against the permissions p. It stores the
+// result in s, and in the copies of s that stream imports have added to other accounts.
 func (c *Conn) updateNeedsFilter(s *Subscription, p *access.Permissions) {
 	filtered := p.NeedsFilter(s.subject, s.queue)
 	c.mu.Lock()

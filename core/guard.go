@@ -40,7 +40,8 @@ func withPanicRecovery(h MsgHandler) MsgHandler {
 	}
 }
 
-// stackPosition records the depths of a publisher's stacks.
+// stackPosition records how many messages, target links and served queue groups a Publisher holds, so that the
+// Publisher can be reset to that state after a panic.
 type stackPosition struct{ frames, links, queues int }
 
 func (p *Publisher) stackPosition() stackPosition {
@@ -50,8 +51,8 @@ func (p *Publisher) stackPosition() stackPosition {
 	return stackPosition{p.depth, len(p.links), len(p.servedQueues)}
 }
 
-// recoverTo recovers from a panic, logs it, sets *err, and unwinds the publisher's stacks to the given position. It
-// calls recover, so it must be deferred directly.
+// recoverTo recovers from a panic, logs it, and sets *err to ErrInternal. It also discards the delivery state that the
+// publisher has built up since the position was recorded. It calls recover, so it must be deferred directly.
 func (p *Publisher) recoverTo(at stackPosition, what, subject string, err *error) {
 	value := recover()
 	if value == nil {

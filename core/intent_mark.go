@@ -9,23 +9,23 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // as a mark: the name of a queue group that has no members. (A header would be visible to subscribers.) A mark can
 // only restrict where a message goes, so it is safe to accept one from any peer. [P-31]
 
-// intentMarks maps an intent to the queue group name that represents it on links. intentPeer and IntentServer have no
-// mark.
+// intentMarks maps an intent to the special queue group name that encodes it in messages to other servers. intentPeer
+// and IntentServer are not encoded.
 var intentMarks = [IntentServer + 1]string{
 	IntentUserSubject: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
 }
 
-// unmarkedPrefixes lists the subject prefixes for which no intent mark is sent: inboxes, responses to service imports,
-// and deliveries to mirrors and sources. These prefixes cover most of the server's own messages, and they need no mark
-// because nobody maps them to an API subject. API responses are marked even on these subjects, because their mark also
-// limits who receives them.
+// unmarkedPrefixes lists the subject prefixes of messages that are sent to other servers without their intent: inboxes,
+// responses to service imports, and deliveries to mirrors and sources. Most of the server's own messages use these
+// prefixes. The intent is not needed, because nobody maps these subjects to an API subject. API responses are the
+// exception: their intent also limits who receives them, so it is always sent.
 var unmarkedPrefixes = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
 // SetPeerSupportsIntents sets whether the server at the other end of the link understands intent marks.
 func (c *Conn) SetPeerSupportsIntents(on bool) { c.peerSupportsIntents.Store(on) }
 
-// markIntent adds the queue group name that represents m's intent to the target's queue groups, if m needs such a
-// mark.
+// markIntent passes m's intent to the other server if that server needs it. The intent is encoded as an extra queue
+// group name in the control line.
 func (t *linkTarget) markIntent(m *Msg) {
 	if m.intent == intentPeer || m.intent == IntentServer {
 		return
@@ -38,8 +38,8 @@ func (t *linkTarget) markIntent(m *Msg) {
 	t.addQueue(intentMarks[m.intent])
 }
 
-// SetQueues sets the queue group names that another server sent with m. If any of the names is an intent mark or a
-// position mark, it also sets m's intent or stream position. m.Account and m.Subject must already be set.
+// SetQueues sets the queue group names that another server sent with m. Some special names encode metadata instead of a
+// group; SetQueues decodes them into m's intent and stream position. m.Account and m.Subject must already be set.
 func (p *Publisher) SetQueues(m *Msg, names [][]byte) {
 	m.Queues, m.QueuesOnly = names, true
 	if len(names) > 0 {

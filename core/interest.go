@@ -25,8 +25,8 @@ func (a *Account) insertSubscription(s *Subscription) error {
 	return nil
 }
 
-// removeSubscription removes s from the account's index. If s matched the reply subject of a pending request whose
-// latency is measured, the requester may be gone, so endAbandonedMeasurements is started in the background.
+// removeSubscription removes s from the account's index. A requester may have been waiting on s for a response. If the
+// latency of that request is being measured, removeSubscription starts endAbandonedMeasurements in the background.
 func (a *Account) removeSubscription(s *Subscription) {
 	a.removeFromIndex(s)
 	if a.measuredReplies.HasPending() && a.measuredReplies.Matches(s.subject) {
@@ -89,8 +89,8 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	})
 }
 
-// Handle creates an internal subscription whose messages are passed to h; queue may be empty. It is matched and
-// announced to other servers like a client's subscription.
+// Handle creates an internal subscription whose messages are passed to h; queue may be empty. The subscription receives
+// messages, and is announced to other servers, in the same way as a client's.
 func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
 	s.handler = withPanicRecovery(h)
@@ -111,8 +111,8 @@ func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, er
 }
 
 // AddLoopProbe subscribes to the subject with which this server detects leafnode loops. This subscription is announced
-// to all other servers. Any other local subscription to a loop detection subject is marked private; see
-// newSubscription. [L-8]
+// to all other servers. It is an exception: other local subscriptions to loop detection subjects are not announced to
+// routes and gateways. [L-8]
 func (a *Account) AddLoopProbe(subject string) error {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
 	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false
@@ -179,8 +179,8 @@ func (c *Conn) unsubscribeLocked(s *Subscription) {
 	s.remove()
 }
 
-// remove marks s as closed and removes it, with its shadow subscriptions, from the account indexes. Call it only
-// once.
+// remove marks s as closed and removes it from its account. It also removes the copies of s that stream imports have
+// added to other accounts. Call it only once.
 func (s *Subscription) remove() {
 	s.removeShadows()
 	s.closed.Store(true)

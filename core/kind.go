@@ -23,7 +23,7 @@ const (
 var kindInfo = [kindCount]struct {
 	name   string
 	prefix string     // label of the connection id in log lines
-	web    string     // replaces prefix for WebSocket connections
+	web    string     // the same label for WebSocket connections
 	wire   trace.Kind // number that represents the kind in trace events
 	link   bool       // messages are forwarded once per connection, not once per subscription
 }{

@@ -28,7 +28,7 @@ const (
 
 // Measurement is the latency record of one completed request to a service. [ADR-3]
 type Measurement struct {
-	Export        *Export
+	Export        *Export         // the service that was requested
 	Exporter      *Account        // the account that exports the service
 	Requester     string          // the requester's description in JSON, as sent to the service
 	RequesterRTT  time.Duration   // 0 when it is not known
@@ -36,7 +36,7 @@ type Measurement struct {
 	Start         time.Time       // when the requester sent the request
 	Status        LatencyStatus
 	Responder     *Conn         // nil unless a client of this server responded
-	RemoteRequest string        // if the responder is on another server: the reply subject that identifies the request there
+	RemoteRequest string        // the request's reply subject, if the responder is on another server; otherwise empty
 	ServiceTime   time.Duration // from forwarding the request to receiving the response, including the responder's RTT
 	Total         time.Duration // from Start to the response; 0 if there was no response
 
@@ -44,8 +44,8 @@ type Measurement struct {
 	hadReplyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
-// measure starts a latency measurement for the request m, whose copy in the exporting account is n. It returns nil if
-// the request is not sampled.
+// measure starts a latency measurement for a request, or returns nil if the request is not sampled. The argument m is
+// the original request, and n is its copy in the exporting account.
 func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	l := im.Export.Latency
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
@@ -121,9 +121,9 @@ func (a *Account) endAbandonedMeasurements() {
 // latencyReplies counts an account's pending requests whose latency is being measured, by reply subject. With these
 // counts the server notices when a requester unsubscribes, and can report that to the service at once.
 type latencyReplies struct {
-	nonEmpty atomic.Bool // whether replies has entries; checked on every unsubscribe
-	mu       sync.Mutex  // guards the field below
-	replies  map[string]int
+	nonEmpty atomic.Bool    // whether replies has entries; checked on every unsubscribe
+	mu       sync.Mutex     // guards the field below
+	replies  map[string]int // number of pending requests, by reply subject
 }
 
 // HasPending reports whether any measured request is pending.

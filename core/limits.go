@@ -37,7 +37,7 @@ func (b *Broker) SubjectGrewTooLong(from, to []byte) bool {
 	return len(to) > len(from) && len(to) > b.MaxSubjectLen()
 }
 
-// Broker returns the server that the account belongs to.
+// Broker returns the broker that the account belongs to.
 func (a *Account) Broker() *Broker { return a.broker }
 
 // linkLimits are the size limits of the server at the other end of a link.
@@ -83,8 +83,8 @@ func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
 }
 
 // trimQueuesToFit removes queue groups from the control line l, longest name first, until l fits the link's limit or
-// only one group is left. It reports whether it removed any. The removed groups do not get the message. It cannot be
-// sent again for them, because the other server would then deliver it twice to its plain subscriptions.
+// only one group is left. It reports whether it removed any. The removed groups do not get the message: if the message
+// were sent a second time for them, the other server's plain subscriptions would receive it twice.
 func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	if len(l.Queues) < 2 {
 		return false

@@ -5,8 +5,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Msg is one message in one account. It is a frame on its publisher's stack; see Publisher.Push. Its slices mostly
-// point into the read buffer, and are valid only until the frame is popped.
+// Msg is a message that is being delivered within one account. Msgs are reused: Publisher.Push hands one out, and it is
+// valid only until the matching Publisher.Pop. Most of its slices point into the read buffer.
 type Msg struct {
 	Account *Account
 	Subject []byte
@@ -20,17 +20,17 @@ type Msg struct {
 	// HdrLen counts the bytes of the header block at the front of Wire; 0
 	// means none.
 	HdrLen int
-	// SizeText and HdrText are the total size and the header size, as the decimal text that was received. Subscribers
-	// are sent the same text. [P-3]
+	// SizeText is the size of header block plus payload, as the decimal text that was received. Subscribers are sent
+	// the same text. [P-3]
 	SizeText []byte
-	HdrText  []byte
-	// If QueuesOnly is set, only the queue groups named in Queues receive the message. A link may send an empty list,
-	// which excludes all queue groups. [P-17]
+	HdrText  []byte // size of the header block as decimal text; nil if there are no headers
+	// Queues names the queue groups that may receive the message. It applies only if QueuesOnly is set; an empty list
+	// then excludes all queue groups. [P-17]
 	Queues     [][]byte
-	QueuesOnly bool
+	QueuesOnly bool // queue groups that are not in Queues do not receive the message
 	// Origin is the leafnode cluster that the message came from, or empty if there is none.
 	Origin []byte
-	// From is the kind of the message's sender, which determines the message's audience.
+	// From is the kind of the message's sender. It determines which kinds of connection may receive the message.
 	From Kind
 	// ToGateways allows the message to be forwarded to other clusters, regardless of From.
 	ToGateways bool
@@ -40,13 +40,12 @@ type Msg struct {
 	marks
 	position Position // stream position; valid unless marks.role is noPosition
 
-	// These fields are set by imports. importedBy is the service import that pushed this frame. In a chain of
-	// imports, firstImport is the first import and request is the original message. traceDest, if set, overrides the
-	// destination in Trace.
+	// importedBy is the service import that forwarded the message into this account. A request may pass through a chain
+	// of imports, and firstImport is the first of them.
 	importedBy, firstImport *ServiceImport
-	request                 *Msg
-	traceDest               string
-	crossedAccount          bool // the message has crossed an account boundary, so stream imports skip it
+	request                 *Msg   // the original request, before any service import forwarded it
+	traceDest               string // if not empty, replaces the trace destination in Trace
+	crossedAccount          bool   // the message has crossed an account boundary, so stream imports skip it
 
 	frameMemory
 }
@@ -54,11 +53,11 @@ type Msg struct {
 // marks is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
 // messages have none.
 type marks struct {
-	intent Intent       // limits the reserved subjects that the message reaches
+	intent Intent       // the message's purpose, which decides which reserved subjects it may be published to
 	role   positionRole // why the message carries a stream position, if it does
 }
 
-// frameMemory holds the buffers that a frame reuses for its next message.
+// frameMemory holds the buffers that a Msg owns. They are kept when the Msg is reused for another message.
 type frameMemory struct{ subject, reply, header, wire, sizes []byte }
 
 // Size returns the number of bytes of header block and payload.
@@ -78,7 +77,7 @@ func (m *Msg) Payload() []byte { return m.Wire[m.HdrLen : len(m.Wire)-len(crlf)]
 
 const crlf = "\r\n"
 
-// ReplaceHeader replaces the message's header block with hdr. The message is copied to the frame's own buffer,
+// ReplaceHeader replaces the message's header block with hdr. Header and payload are copied to a buffer that m owns,
 // because the read buffer has no space for a different header block.
 func (m *Msg) ReplaceHeader(hdr []byte) { m.setWire(hdr, m.Payload()) }
 
@@ -91,7 +90,7 @@ func (m *Msg) SetRequestInfo(value string) {
 	m.appendPayload(payload)
 }
 
-// setWire copies hdr and payload to the frame's buffer and makes them the message's content.
+// setWire copies hdr and payload to a buffer that m owns, and makes them the message's content.
 func (m *Msg) setWire(hdr, payload []byte) {
 	m.wire = append(m.wire[:0], hdr...)
 	m.appendPayload(payload)

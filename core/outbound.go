@@ -34,15 +34,15 @@ type Outbound struct {
 	// The queue consists of the full blocks, in order, followed by tail, which is still being filled. All buffers
 	// come from bufpool.
 	blocks queue.Deque[block]
-	tail   []byte
-	// lastTailLen is the length of the last tail that was taken for writing.
+	tail   []byte // the last buffer of the queue, to which data is appended
+	// lastTailLen is the length that tail had when it was last taken for writing. A new tail starts with that capacity.
 	lastTailLen int
 
 	pendingBytes   int64 // bytes queued but not yet written to the socket
 	maxPending     int64 // if the backlog exceeds this, the connection is a slow consumer
 	stallThreshold int64 // if the backlog exceeds this, publishers are stalled
 
-	sent Traffic // total of the messages queued so far
+	sent Traffic // messages and bytes queued so far, whether or not they have been written yet
 	// takenMsgs is the total number of messages in all blocks that have been taken for writing. writtenMsgs is the
 	// total number in all blocks that have been written completely.
 	takenMsgs, writtenMsgs int64
@@ -52,11 +52,10 @@ type Outbound struct {
 	flushEnded             chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 
-// block is a full outbound buffer. Its msgs field is the total number of messages queued for the connection up to the
-// end of this block.
+// block is a full buffer in a connection's outbound queue.
 type block struct {
 	bytes []byte
-	msgs  int64
+	msgs  int64 // running count of the connection's messages, up to the end of this block
 }
 
 // setLimit sets the backlog, in bytes, above which the connection is a slow consumer. Publishers are stalled when the
@@ -96,8 +95,9 @@ func (o *Outbound) growLocked(need int) []byte {
 	return o.tail
 }
 
-// commitLocked makes b the tail and queues the bytes in wire after it. b must be the buffer that reserveLocked
-// returned, with a control line appended. oldLen is the length of b before that control line was appended.
+// commitLocked finishes queuing a message. The caller has obtained the buffer b from reserveLocked, when its length was
+// oldLen, and has appended the control line to it. commitLocked appends wire, the rest of the message, and adds further
+// blocks if b is too small.
 func (o *Outbound) commitLocked(b []byte, oldLen int, wire []byte) {
 	o.pendingBytes += int64(len(b) - oldLen + len(wire))
 	// A message that is larger than a block is split across several blocks.

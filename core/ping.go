@@ -170,7 +170,7 @@ func (c *Conn) HandlePong() {
 	p := &c.ping
 	p.mu.Lock()
 	p.outstanding = 0
-	// A PONG for a PING from Probe must not be timed, because p.sentAt belongs to a different PING.
+	// Do not measure the round-trip time if this PONG responds to Probe, because p.sentAt is the time of another PING.
 	probed := len(p.pongWaiters) > 0 && p.pongWaiters[0] != nil
 	if len(p.pongWaiters) > 0 {
 		p.endOldestLocked()
@@ -196,9 +196,9 @@ func (c *Conn) HandlePing() {
 // RTT returns the most recent round-trip time, or 0 if it is not known.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
-// AwaitRoutes waits, up to timeout, for a PING round trip on every route. Afterwards the other servers have received
-// all earlier subscriptions of this server, and this server has published all messages that they sent before their
-// PONG. [JC-40]
+// AwaitRoutes sends a PING on every route and waits, up to timeout, for the PONGs. Once they have arrived, the other
+// servers know of all subscriptions that this server made before the call. This server has also delivered all messages
+// that those servers sent before their PONG. [JC-40]
 func (b *Broker) AwaitRoutes(timeout time.Duration) { b.AwaitRoutesTo("", timeout) }
 
 // AwaitRoutesTo is like AwaitRoutes, but waits only for the routes to the named server. If server is empty, it waits

@@ -22,13 +22,13 @@ import (
 
 // Position is a point in the history of a stream. The zero value means no position.
 type Position struct {
-	Stream  uint64 `json:"stream"`  // see StreamKey
+	Stream  uint64 `json:"stream"`  // hash of the account and stream names; see StreamKey
 	Created int64  `json:"created"` // the stream's creation time in Unix nanoseconds; higher for a recreated stream
 	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
 }
 
-// Latest is a value for Position.Created or Position.Index that stands for the newest state. No replica's own position
-// is ever that high, so only the leader can serve a request for it.
+// Latest is a special value for Position.Created and Position.Index. It is higher than any real value, so a request
+// that requires it can be served only by the stream's leader.
 const Latest = math.MaxInt64
 
 // Before reports whether a is earlier than b. Both must refer to the same stream name.
@@ -50,8 +50,8 @@ type positionRole byte
 
 const (
 	noPosition      positionRole = 0
-	positionWritten positionRole = 'W' // the message acknowledges the writes up to the position
-	positionNeeded  positionRole = 'N' // the message is a direct get that must see the writes up to the position
+	positionWritten positionRole = 'W' // the message acknowledges a write, and carries the position of that write
+	positionNeeded  positionRole = 'N' // the message is a direct get; a replica must reach the position to serve it
 )
 
 // NeededPosition returns the stream position that a replica must have reached to serve the direct get m, or the zero
@@ -63,8 +63,9 @@ func (m *Msg) NeededPosition() Position {
 	return m.position
 }
 
-// PublishAck is like PublishWithIntent, but publishes the acknowledgement of a write at the given stream position. Later
-// direct gets by the receivers of the acknowledgement see at least that position. A zero position is ignored.
+// PublishAck publishes the acknowledgement of a write to a stream, and attaches the write's position unless it is zero.
+// The connections that receive the acknowledgement remember the position, so that their later direct gets see the
+// write.
 func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject, header, payload []byte) bool {
 	m := p.Push()
 	if m == nil {
@@ -82,10 +83,10 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 	return delivered
 }
 
-// RecordWrittenPosition does nothing unless m acknowledges a write to a stream. It then records m's stream position in
-// each client and leafnode connection that subscribes to m's subject. Call it before Publish, and again whenever such a
-// message gets a new subject. The deliver method does not record positions, because a check there would slow down every
-// message.
+// RecordWrittenPosition records the stream position of the write that m acknowledges, in each client and leafnode
+// connection that subscribes to m's subject. It does nothing if m is not such an acknowledgement. Call it before
+// Publish, and again whenever m gets a new subject. It is a separate step because a check during delivery would slow
+// down all other messages.
 func (p *Publisher) RecordWrittenPosition(m *Msg) {
 	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return
@@ -151,8 +152,8 @@ func (w *writtenPositions) record(at Position) {
 	}
 }
 
-// find returns the position that a replica must have reached to serve the connection's direct get from the stream. It
-// returns false if any replica may serve the get.
+// find returns the position that a replica of the stream must have reached before it may serve this connection's direct
+// gets. It returns false if any replica may serve them.
 func (w *writtenPositions) find(stream uint64) (Position, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -171,9 +172,9 @@ func (w *writtenPositions) find(stream uint64) (Position, bool) {
 //	| $_@ | role | stream (8) | created(8) | index (8)  |
 //	+-----+------+------------+------------+------------+
 const (
-	positionPrefix    = "$_@"
-	positionBytes     = 3 * 8
-	positionMarkBytes = len(positionPrefix) + 1 + positionBytes/3*4
+	positionPrefix    = "$_@"                                       // begins a queue group name that encodes a position
+	positionBytes     = 3 * 8                                       // size of a Position before base64 encoding
+	positionMarkBytes = len(positionPrefix) + 1 + positionBytes/3*4 // length of the whole queue group name
 )
 
 // isPositionMark reports whether a queue group name has the form of an encoded stream position.
@@ -181,8 +182,9 @@ func isPositionMark(name []byte) bool {
 	return len(name) == positionMarkBytes && subject.HasPrefix(name, positionPrefix)
 }
 
-// markPosition encodes m's stream position, if it has one, as a queue group name and adds it to the target. Positions
-// are not sent to leafnodes, where the same stream name may refer to a different stream.
+// markPosition passes m's stream position, if it has one, to the other server. The position is encoded as an extra
+// queue group name in the control line. It is not sent to leafnodes, where the same stream name may refer to a
+// different stream.
 func (t *linkTarget) markPosition(m *Msg) {
 	if m.role == noPosition || t.conn.Kind().IsLeafnode() {
 		return

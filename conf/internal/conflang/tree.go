@@ -90,8 +90,9 @@ func (n *Node) computeSizeAndDepth() {
 // EffectiveFields returns the fields of t in order. If a key occurs several times, only its last field is returned, since that
 // one overrides the earlier ones.
 func (t *Tree) EffectiveFields() []*Field {
-	seen := make(map[string]int, len(t.Fields))   // index in list by key
-	latest := make(map[string]int, len(t.Fields)) // by lower-case key: index in list of the last field with that key in any case
+	// Both maps hold the index in list of the last field with a given key.
+	seen := make(map[string]int, len(t.Fields))   // by exact key
+	latest := make(map[string]int, len(t.Fields)) // by lower-case key
 	var list []*Field
 	for _, f := range t.Fields {
 		key := strings.ToLower(f.Key)
@@ -100,7 +101,8 @@ func (t *Tree) EffectiveFields() []*Field {
 				list[i] = f
 				continue
 			}
-			list[i] = nil // f goes to the end, so that it also overrides keys that differ only in case
+			// A later field spells the same key in a different case. Move f to the end, so that it overrides that field.
+			list[i] = nil
 		}
 		seen[f.Key], latest[key] = len(list), len(list)
 		list = append(list, f)
