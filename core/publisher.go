@@ -10,8 +10,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Publisher is the state with which one producer publishes messages: a connection's read loop, a stream's goroutine
-// or the system client. Exactly one goroutine uses it at a time, so it has no lock.
+// Publisher holds the buffers and caches that one sender of messages needs for publishing. The sender is a connection's
+// read loop, a stream's goroutine or the system client. Only one goroutine uses a Publisher at a time, so it has no
+// lock.
 type Publisher struct {
 	// Immutable after construction.
 	broker *Broker
@@ -19,41 +20,41 @@ type Publisher struct {
 	kind   Kind
 
 	*publishState        // nil until something is published
-	depth         int    // number of frames in use
-	dropCount     uint64 // drops counted so far; compared before and after a delivery to detect a drop
+	depth         int    // number of messages in the frames array that are in use
+	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
 	current  *accountState // state for the last message's account; nil when a batch begins
 	previous *accountState // state for the account that was used before current
 	accounts map[*Account]*accountState
 	active   []*accountState // states of the accounts that were used in this batch
 
-	toFlush            []*Conn            // destinations that this publisher will flush
-	parallelFlush      *sharedWork[*Conn] // flushes several destinations in parallel; nil until first needed
+	toFlush            []*Conn            // connections with queued output that this publisher will flush
+	parallelFlush      *sharedWork[*Conn] // flushes several connections in parallel; nil until first needed
 	traces             []*trace.Recorder  // completed traces, to be published at the end of the batch
 	stallTime          time.Duration      // total time that the publisher was stalled in this batch
-	writtenAtLastPause int64              // the receiver's Outbound.writtenMsgs when pauseForBacklog last paused
+	writtenAtLastPause int64              // messages written to a slow receiver when the publisher last paused for it
 	permissionCache    access.Cache       // caches checks of the connection's publish permissions
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
 // only subscribe, and never need it.
 type publishState struct {
-	frames [maxFrames]Msg // frame stack: the published message, then one frame per import
+	frames [maxFrames]Msg // a stack: the published message, then a modified copy for each import it passes
 
-	links          []linkTarget     // links to which the messages on the frame stack will be sent
+	links          []linkTarget     // links over which the messages now being published will be sent
 	line           protocol.LinkMsg // the control line of the message that is being sent over a link
-	servedQueues   []string         // queue groups that have received the messages on the frame stack
+	servedQueues   []string         // queue groups that already have the messages now being published
 	refusal        refusal          // why a member of the current queue group last refused the message
 	exhaustedSubs  []*Subscription  // subscriptions that reached their auto-unsubscribe maximum
-	burst          burst            // buffered messages to one subject
-	random         rand.PCG
-	batchTime      time.Time // cached result of Publisher.now; zero until its first call in a batch
+	burst          burst            // consecutive messages to one subject, to be delivered together
+	random         rand.PCG         // chooses queue group members and the requests whose latency is measured
+	batchTime      time.Time        // cached result of Publisher.now; zero until its first call in a batch
 	requestInfo    requestInfoCache
-	subjectScratch []byte   // scratch for the subject of an imported message
-	traceScratch   []byte   // scratch for a trace message
-	destScratch    []byte   // scratch for the destination subject of a trace message
-	textScratch    []byte   // scratch for the control line of one delivery
-	replyScratch   []byte   // scratch for the result of replyWithDeliver
+	subjectScratch []byte   // reusable buffer for the subject of an imported message
+	traceScratch   []byte   // reusable buffer for a trace message
+	destScratch    []byte   // reusable buffer for the destination subject of a trace message
+	textScratch    []byte   // reusable buffer for the control line of one delivery
+	replyScratch   []byte   // reusable buffer for the reply subject of a JetStream delivery over a link
 	deferredWork   []Worker // work to run at the end of the batch
 
 	throttles []Throttle // throttles that the read loop waits for before its next read
@@ -88,7 +89,7 @@ func (b *Broker) NewPublisher(k Kind) *Publisher {
 // Conn returns the connection whose read loop owns p, or nil if p is an internal publisher.
 func (p *Publisher) Conn() *Conn { return p.conn }
 
-// EndBatch sends everything that the batch queued and runs its deferred work.
+// EndBatch flushes the output that has been queued since the previous EndBatch, and runs the deferred work.
 func (p *Publisher) EndBatch() {
 	p.endBurst()
 	p.flushBatch()
@@ -142,8 +143,8 @@ func (p *Publisher) DeferClientWork(w Worker) bool {
 	return p.kind.IsClient() && p.DeferWork(w)
 }
 
-// DeferWork is like DeferClientWork, but also accepts work if the publisher is a link. Use it only for work that
-// finishes quickly.
+// DeferWork schedules one call of w.Work at the end of the batch if the publisher is a client or a link, and reports
+// whether the call was scheduled. The work delays the connection's next read, so it must finish quickly.
 func (p *Publisher) DeferWork(w Worker) bool {
 	if p.conn == nil {
 		return false

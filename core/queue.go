@@ -43,7 +43,7 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 // other member accepts it.
 type refusal struct {
 	reason string // a trace.NotDelivered reason
-	conn   *Conn
+	conn   *Conn  // the member's connection
 }
 
 // offerGroup offers m to the members of a queue group until one accepts it. All members must be on this server. It
@@ -88,8 +88,8 @@ func (p *Publisher) offerMember(sub *Subscription, m *Msg) bool {
 
 // offerWeighted offers m to one member of a queue group that may have members on other servers. Each subscription is
 // chosen in proportion to its weight, the number of members that it represents. Local members are not preferred, and
-// members behind leafnodes are a last resort. The result served reports whether a member was found, and the result
-// here reports whether that member is on this server. [P-18]
+// members behind leafnodes are a last resort. It reports whether a member was found, and whether that member is on this
+// server. [P-18]
 func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
@@ -125,7 +125,8 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 			continue
 		}
 		if chosen != nil && chosen.behindLeafnode() && !sub.behindLeafnode() {
-			// Restart the weighted choice: members behind leafnodes count only if there are no others.
+			// Members behind leafnodes are a last resort, and this member is not one of them. Discard those seen so
+			// far.
 			total = 0
 		}
 		n := int(sub.weight.Load())
@@ -151,8 +152,9 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 }
 
 // offerStartingAt offers m to the eligible members of g in turn until one accepts it. The draw argument, a random
-// number below the members' total weight, selects the member to start at. If leafs is set, it considers only members
-// behind leafnodes; otherwise it considers only the other members. The results are as for offerWeighted.
+// number below the members' total weight, selects the member to start at. If leafs is set, only members behind
+// leafnodes are considered; otherwise only the other members are. It reports whether a member was found, and whether
+// that member is on this server.
 func (p *Publisher) offerStartingAt(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {

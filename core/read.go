@@ -75,8 +75,9 @@ func countSmallReads(smallReads, buffered, size int) int {
 func nextReadSize(size, buffered, n, need, smallReads int) int {
 	switch {
 	case buffered+need > size:
-		// Grow in limited steps, because the peer may never send the bytes that it has announced. But at least double
-		// the size, because the length of an incomplete control line is unknown.
+		// Grow the buffer to fit the incomplete operation, but in limited steps, because the peer may never send the
+		// bytes that it has announced. At least double the size, because an incomplete control line announces no
+		// length.
 		return min(max(buffered+need, 2*size), 2*max(size, maxReadBuffer))
 	case size > maxReadBuffer && buffered == 0 && smallReads > 0:
 		return maxReadBuffer

@@ -14,7 +14,7 @@ const latencyReplySuffix = ".T"
 
 const latencyReplyPrefix = protocol.ServiceReplyPrefix
 
-// isLatencyReply reports whether a reply subject belongs to a measured request.
+// isLatencyReply reports whether a reply subject belongs to a request whose latency is measured.
 func isLatencyReply(reply []byte) bool {
 	return len(reply) > len(latencyReplyPrefix)+len(latencyReplySuffix) && string(reply[len(reply)-len(latencyReplySuffix):]) == latencyReplySuffix && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
@@ -33,7 +33,7 @@ const (
 	maxRequestTimes     = 4096
 )
 
-// Begin records that the client is being sent a request.
+// Begin records the current time as the delivery time of the request with this reply subject.
 func (t *requestTimes) Begin(reply []byte) {
 	now := time.Now()
 	t.mu.Lock()
@@ -53,7 +53,7 @@ func (t *requestTimes) Begin(reply []byte) {
 	}
 }
 
-// End returns when the client was sent the request with this reply subject, and removes the request's entry.
+// End removes the entry for the request with this reply subject, and returns the request's delivery time.
 func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -62,14 +62,14 @@ func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 	return began, found
 }
 
-// TimedResponse is the time that a client of this server took to respond to a request that another server
-// measures.
+// TimedResponse records how long a client of this server took to respond to a request. The server that measures the
+// request's latency is a different one.
 type TimedResponse struct {
 	Account         *Account
 	Request         string // the request's reply subject
-	MeasuringServer string // the name of the measuring server, a token of Request
+	MeasuringServer string // the name of the server that measures the latency, taken from the reply subject
 	Responder       *Conn
-	Start           time.Time     // when the responder was sent the request
+	Start           time.Time     // when the request was delivered to the responder
 	Total           time.Duration // time from Start until the response arrived
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// This file is the only place that decides which messages may reach the reserved subjects, on which servers accept
-// requests.
+// This file is the only place that decides which messages may be published to reserved subjects. Those are the subjects
+// on which servers accept requests.
 //
 // Permissions are checked when a client or leafnode publishes. No permissions apply to the server's own messages,
 // although users choose many of their subjects: reply subjects, deliver subjects, and republish and trace
@@ -32,16 +32,16 @@ const (
 	// IntentUserSubject is for messages that this server publishes to a subject that a user may have chosen, such as a reply
 	// subject or a consumer's deliver subject.
 	IntentUserSubject
-	// IntentAPIResponse is like IntentUserSubject, for the JetStream API's responses to accounts other than the system
-	// account. These responses are published in the system account, and a leafnode receives them only if it forwards
-	// the API; see SetForwardsAPI.
+	// IntentAPIResponse is for the JetStream API's responses to accounts other than the system account. A user chose
+	// their subject, as with IntentUserSubject. They are published in the system account, and are sent only to
+	// leafnodes that forward API requests to this server; see SetForwardsAPI.
 	IntentAPIResponse
 	// IntentFlowControl is for the response to a flow control request.
 	IntentFlowControl
 	// IntentSourcing is for the requests by which a mirror or source manages its consumer.
 	IntentSourcing
-	// intentRemoteEvent is for server events that arrived over a link that does not carry this server's API requests;
-	// see MarkRemoteEvent.
+	// intentRemoteEvent is for server events, such as STATSZ, from a leafnode that this server cannot send JetStream
+	// API requests to.
 	intentRemoteEvent
 	// IntentServer is for requests and events whose subject the server itself has chosen.
 	IntentServer
@@ -54,15 +54,15 @@ type subjectClass uint8
 const (
 	classOrdinary       subjectClass = iota
 	classRequest                     // JetStream API requests, acknowledgements and system requests
-	classSourcing                    // the API requests that mirrors and sources need
+	classSourcing                    // JetStream API requests that mirrors and sources send
 	classFlowControl                 // flow control responses for consumers and stream backups
 	classServerEvent                 // events that servers send each other, and that system users may read
 	classServerResponse              // responses to a server's request for the other servers' connection counts
 	classReplication                 // Raft messages and requests between servers
 )
 
-// allowedClassesByIntent maps each intent of the server's own messages to the subject classes that such a message may be published
-// to, as a bit set.
+// allowedClassesByIntent holds, for each intent, a bit set of the subject classes that the server may publish to with
+// that intent.
 var allowedClassesByIntent = [...]uint8{
 	IntentUserSubject: 1<<classOrdinary | 1<<classServerResponse,
 	IntentAPIResponse: 1 << classOrdinary,
@@ -98,7 +98,8 @@ func FinalSubject(s []byte) []byte {
 	return s
 }
 
-// classifySubject returns the class of a subject in the account.
+// classifySubject returns the purpose for which the subject s is reserved in this account, or classOrdinary if it is
+// not reserved.
 func (a *Account) classifySubject(s []byte) subjectClass {
 	s = FinalSubject(s)
 	if rest, ok := cutPrefix(s, protocol.StreamPrefix); ok {
@@ -186,8 +187,8 @@ func (m *Msg) mayReachClass(class subjectClass) bool {
 	switch {
 	case m.intent != intentPeer:
 		return allowedClassesByIntent[m.intent]&(1<<class) != 0
-	// Only routes and gateways carry replication. A message with an Origin is refused, because it came from a leafnode
-	// and was forwarded by an older server.
+	// Replication messages are accepted only from routes and gateways. Even there, a message with an Origin is refused:
+	// it came from a leafnode, and an older server forwarded it.
 	case class == classReplication:
 		return (m.From.IsRoute() || m.From.IsGateway()) && len(m.Origin) == 0
 	case class >= classServerEvent:
@@ -214,9 +215,10 @@ func (p *Publisher) admitReserved(m *Msg) bool {
 	return true
 }
 
-// privatePrefix returns the prefix of s if s is a subject whose messages only servers may receive, and "" otherwise.
-// Replication subjects are private in every account. In the system account, JetStream API requests and their
-// responses are private too, because that account carries them on behalf of all accounts.
+// privatePrefix checks whether s is private, meaning that only servers may receive its messages. It returns the prefix
+// that makes s private, or "" if s is not private. Replication subjects are private in every account. In the system
+// account, JetStream API requests and their responses are private too, because that account carries them on behalf of
+// all accounts.
 func (a *Account) privatePrefix(s []byte) string {
 	switch {
 	case subject.HasPrefix(s, ReplicationPrefix):
@@ -233,9 +235,8 @@ func (a *Account) privatePrefix(s []byte) string {
 }
 
 // publishPrivate delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
-// It ignores another server's subscription if the subscribed subject does not begin with the prefix argument. Such a
-// subscription stands for a client's wildcard subscription, and the client's server may be an older version that would
-// deliver the message.
+// It considers only subscriptions whose subject begins with the prefix argument. If another server announces a broader
+// subscription, such as ">", it does so for a client, and an older server would pass the message on to that client.
 func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	dropped, first := p.dropCount, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {
@@ -257,10 +258,10 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	return delivered
 }
 
-// leafnodeMayReceivePrivate reports whether a leafnode's subscription to pattern may receive private messages. API requests are
-// allowed, because a leafnode that extends the JetStream domain serves the API. Service responses are allowed only if
-// the token after replyPrefix is not a wildcard. That is the case when a leafnode subscribes to the responses to its
-// own imports. Replication messages are never allowed.
+// leafnodeMayReceivePrivate reports whether a leafnode's subscription to pattern may receive messages that are meant
+// for servers only. API requests are allowed, because a leafnode that extends the JetStream domain serves the API.
+// Service responses are allowed only if the token after "_R_." is not a wildcard, as when a leafnode subscribes to the
+// responses for its own imports. Replication messages are never allowed.
 func leafnodeMayReceivePrivate(pattern string) bool {
 	if rest, ok := strings.CutPrefix(pattern, replyPrefix); ok {
 		return rest[0] != '*' && rest[0] != '>'
@@ -272,26 +273,29 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 // than the system account.
 func (c *Conn) SetForwardsAPI(on bool) { c.forwardsAPI.Store(on) }
 
-// MarkRemoteEvent marks m, if it is a server event, as having arrived over a link that does not carry this server's
-// API requests. The mark is forwarded to other servers with the message.
+// MarkRemoteEvent marks m as coming from a leafnode that this server cannot send JetStream API requests to, so that the
+// sender is not taken for a server that could serve this cluster's streams. It marks only server events, such as
+// STATSZ. The mark is forwarded to other servers with the message.
 func (m *Msg) MarkRemoteEvent() {
 	if m.intent == intentPeer && m.Account.classifySubject(m.Subject) == classServerEvent {
 		m.intent = intentRemoteEvent
 	}
 }
 
-// IsRemoteEvent reports whether m was marked by MarkRemoteEvent, on this server or on a server that forwarded m.
+// IsRemoteEvent reports whether m is a server event, such as STATSZ, from a leafnode that JetStream API requests cannot
+// be sent to. That leafnode may be connected to this server, or to a server that forwarded m.
 func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
-// mustWithhold reports whether m must not be sent over the link c even though c has matching interest. That is the case
-// if m is an API response and c is a leafnode that does not forward the API. Interest alone proves nothing, because a
-// server's reply prefix is announced to every leafnode of the system account, and any of them could subscribe to it.
+// mustWithhold reports whether m must not be sent over the link c even though c has a matching subscription. JetStream
+// API responses are withheld from a leafnode that does not forward API requests to this server. Its subscription does
+// not show that the response is meant for it: every leafnode of the system account learns a server's reply prefix, and
+// could subscribe to it.
 func (c *Conn) mustWithhold(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.forwardsAPI.Load()
 }
 
-// isUnrestricted reports whether s is neither reserved nor private, so that messages from clients and links on s need none
-// of the checks in this file.
+// isUnrestricted reports whether any client or link may publish to s and receive its messages, subject only to
+// permissions. That is the case if s is neither reserved nor private to servers.
 func (a *Account) isUnrestricted(s []byte) bool {
 	return !mayBeReserved(s) || a.classifySubject(s) == classOrdinary && a.privatePrefix(s) == ""
 }

@@ -22,9 +22,9 @@ import (
 type responseTable struct {
 	// Immutable after construction.
 	account       *Account
-	prefix        []byte // "_R_.XXXXXX."
-	lookupSubject []byte // the subject used for all responses in subscription lookups; see responseLookupSubject
-	created       time.Time
+	prefix        []byte    // begins the reply subjects that the table generates: "_R_.XXXXXX."
+	lookupSubject []byte    // replaces a response's subject in subscriber lookups, so that they share a cache entry
+	created       time.Time // expiry times are stored relative to this time
 
 	mu           sync.Mutex      // guards the fields below
 	slots        []responseEntry // the length is 0 or a power of two
@@ -48,8 +48,8 @@ type responseEntry struct {
 // responseExtras has the fields that few entries of a responseTable need.
 type responseExtras struct {
 	reply        []byte         // the reply subject, if it is too long for responseEntry.reply
-	measurement  *Measurement   // nil unless the request is measured
-	traceReturns *trace.Returns // counts the returning trace messages; nil if the entry awaits responses
+	measurement  *Measurement   // nil unless the request's latency is measured
+	traceReturns *trace.Returns // counts trace messages from other servers; nil in an entry for responses
 }
 
 // subject returns the requester's reply subject.
@@ -136,7 +136,7 @@ func (t *responseTable) removeLocked(r *responseEntry) {
 	t.pendingCount--
 }
 
-// remove removes an entry if it is still there, and returns its measurement, if any.
+// remove removes an entry if it is still there, and returns its latency measurement, if any.
 func (t *responseTable) remove(id token.Token) (measured *Measurement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,8 +151,8 @@ func (t *responseTable) remove(id token.Token) (measured *Measurement) {
 	return measured
 }
 
-// measuredRequestsOf returns, by token, the reply subjects of the given account's pending requests whose latency is
-// measured. It includes only requests whose reply subject had a subscriber when they were sent.
+// measuredRequestsOf returns the reply subjects of the requester's pending requests whose latency is measured, keyed by
+// token. It omits a request if nobody was subscribed to its reply subject when it was sent.
 func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,19 +212,18 @@ func (t *responseTable) stop() {
 	}
 }
 
-// sweepPausePerSlot, multiplied by the number of slots, is the minimum time between two sweeps for expired entries.
-// It is about a hundred times as long as checking one slot takes.
+// sweepPausePerSlot limits how often a table is scanned for expired entries: the pause between two scans is at least
+// this duration times the number of slots. Checking one slot takes about a hundredth of this duration.
 const sweepPausePerSlot = 200 * time.Nanosecond
 
-// expire removes expired entries and reports their measurements.
+// expire removes expired entries and reports their latency measurements.
 func (t *responseTable) expire() {
 	for _, ms := range t.removeExpired() {
 		ms.finish(t.account.broker, LatencyServiceTimeout)
 	}
 }
 
-// removeExpired removes expired entries and returns their measurements. It frees the table
-// if no entry is left.
+// removeExpired removes expired entries and returns their latency measurements. It frees the slots if no entry is left.
 func (t *responseTable) removeExpired() (measured []*Measurement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

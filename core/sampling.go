@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SampledHeader is a header of a request. MatchSampling returns those that mark the request as sampled.
+// SampledHeader is the name and value of one header of a request.
 type SampledHeader struct{ Name, Value string }
 
 // samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which they are
@@ -16,7 +16,7 @@ type SampledHeader struct{ Name, Value string }
 var samplingHeaders = []struct {
 	name  string
 	says  func(value string) bool // reports whether the header's value means "sampled"
-	group string                  // after a match, the latency report includes all headers whose name has this prefix
+	group string                  // name prefix of the related headers, which the latency report includes
 }{
 	{"Uber-Trace-Id", sampledByJaeger, "Uber-Trace-Id"},
 	{"X-B3-Sampled", func(v string) bool { return v == "1" }, "X-B3-"},
@@ -32,7 +32,7 @@ func MatchSampling(hdr []byte) []SampledHeader {
 	for _, s := range samplingHeaders {
 		value, found := findHeader(fields, s.name)
 		if !found && s.name == "X-B3-Sampled" {
-			// Without a sampling decision, a request with a trace id counts as sampled.
+			// If X-B3-Sampled is absent, a request with a B3 trace id counts as sampled.
 			_, found = findHeader(fields, "X-B3-TraceId")
 			value = "1"
 		}

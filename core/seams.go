@@ -18,16 +18,16 @@ type Peer interface {
 // SubscriptionObserver is notified of changes to all subscriptions. That includes the subscriptions of links, because
 // some of those are announced to leafnodes.
 type SubscriptionObserver interface {
-	// SubscriptionChanged is called when the number of subscribers that s represents changes. The delta argument is the
-	// change; when s is added or removed, the change is the whole weight of s. The account's interest lock is held
-	// during the call, so implementations should only queue bytes and return.
+	// SubscriptionChanged is called when s is added or removed, or when its weight (the number of subscribers that it
+	// represents) changes. The delta argument is the number of subscribers gained, or negative for those lost. The
+	// account's interest lock is held during the call, so implementations should only queue bytes and return.
 	SubscriptionChanged(s *Subscription, delta int32)
 }
 
 // LinkStyle appends the control line for m to dst, in the syntax of a link's protocol.
 type LinkStyle func(dst []byte, m *protocol.LinkMsg) []byte
 
-// Gateways forwards messages to other clusters. A broker has none if no gateways are configured.
+// Gateways forwards messages to other clusters. The broker's Gateways is nil if no gateways are configured.
 type Gateways interface {
 	// AddTargets calls p.AddTarget for each other cluster that has interest in m. It ignores the queue groups in the
 	// served argument, because they have already received m in this cluster.
@@ -63,9 +63,11 @@ type Events interface {
 // called either on a publisher's goroutine, or on a background goroutine with no lock held, and must not block.
 //
 type Latencies interface {
-	// RequestMeasured is called when a request that this server measures has ended.
+	// RequestMeasured is called with the latency that this server has measured for a request, once the request has
+	// ended.
 	RequestMeasured(m *Measurement)
-	// ResponseTimed is called when a client of this server has responded to a request that another server measures.
+	// ResponseTimed is called when a client of this server has responded to a request whose latency another server
+	// measures.
 	ResponseTimed(a *TimedResponse)
 }
 
@@ -74,7 +76,7 @@ type Latencies interface {
 // message.
 type MsgHandler func(p *Publisher, sub *Subscription, m *Msg) (delivered bool)
 
-// Worker is work that a publisher defers to the end of its batch.
+// Worker has work that a publisher can run on its own goroutine, after it has flushed the current batch of messages.
 type Worker interface {
 	// Work is called once, on the goroutine of the publisher that deferred it, after everything that
 	// the batch queued has been sent. It must not block.

@@ -25,12 +25,12 @@ type ServiceImport struct {
 	Subject string   // the service's subject in the exporting account
 	Local   string   // the service's subject in the importing account
 	Share   bool     // whether the service is sent full details of the requesting user
-	Export  *Export  // the export that is imported
+	Export  *Export  // the exporting account's export of the service
 
-	importer       *Account
+	importer       *Account           // the importing account
 	toRemote       *subject.Transform // translates Local to Subject; nil if they are the same
 	literalSubject []byte             // Subject as bytes; nil if Subject has wildcards
-	sub            *Subscription
+	sub            *Subscription      // receives the requests on Local in the importing account
 }
 
 // NewServiceImport returns an import of the service that exporter offers on subj. In the importing account the service
@@ -113,8 +113,8 @@ func (a *Account) ServiceImports() []*ServiceImport {
 	return a.serviceImports
 }
 
-// deliver publishes the request m in the exporting account. It pushes a second frame that has the service's subject,
-// a reply subject that routes the response back to this server, and a header that names the requester's account.
+// deliver publishes a copy of the request m in the exporting account. The copy has the service's subject, a reply
+// subject that routes the response back to this server, and a header that names the requester's account.
 //
 // Only the server that first received a request applies the import. A request from a route or gateway has been
 // through the import already, unless it was sent to a gateway reply subject of this server; see isGatewayAck.
@@ -191,8 +191,8 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	return delivered
 }
 
-// popImport pops the frame n that an import pushed. It clears n.Trace first, because the trace belongs to the frame
-// below.
+// popImport removes n, the copy of a message that an import made, from the top of p.frames. It clears n.Trace first,
+// because the trace belongs to the original message.
 func (p *Publisher) popImport(n *Msg) {
 	n.Trace, n.importedBy, n.crossedAccount = nil, nil, false
 	p.Pop()
@@ -222,7 +222,8 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 		n.Subject = m.Subject
 	}
 	if im.From.broker.SubjectGrewTooLong(m.Subject, n.Subject) {
-		// Skip the mappings, which could make the subject longer still. The caller drops the message.
+		// The subject is too long, so the caller will drop the message. Skip the mappings, which could lengthen it
+		// further.
 		return true
 	}
 	return n.applyMappings()
@@ -253,10 +254,12 @@ func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id 
 	return id
 }
 
-// setHeader gives n the headers and payload of m, plus a header that names the requester's account. If m is traced
-// and the export does not allow tracing, setHeader disables tracing in n. If the export allows tracing, n gets a
-// generated trace destination, and a new response table entry forwards other servers' trace messages from there to the
-// original destination. The results are that entry's token and its counter of trace messages. [T-43] [T-44]
+// setHeader gives n, the request in the exporting account, the headers and payload of the original request m. It adds a
+// header that names the requester's account.
+//
+// If m is traced but the export does not allow tracing, n is not traced. If the export allows tracing, n gets a
+// generated trace destination, and a new response table entry forwards the trace messages that arrive there to m's
+// trace destination. setHeader then returns that entry's token and its counter of trace messages. [T-43] [T-44]
 func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
@@ -269,7 +272,7 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 	} else if m.Trace != nil {
 		n.Trace = m.Trace
 		dest := cmp.Or(m.traceDest, m.Trace.Dest())
-		// There is no destination if the trace is only exported as spans. [O-2]
+		// A trace that is only exported as OpenTelemetry spans has no destination subject. [O-2]
 		if dest != "" {
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
@@ -282,11 +285,12 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 	return id, returns
 }
 
-// requesterInfo returns the request info header for n, the request in the exporting account. The header describes the
-// requester and its round-trip time. In a chain of imports it also names the account that forwarded the request.
+// requesterInfo returns the Nats-Request-Info header for n, the request in the exporting account. The header describes
+// the requester and its round-trip time. In a chain of imports it also names the account that forwarded the request.
 //
 // Only the requester's own account decides whether details of its users are shared, so the Share field of the first
-// import in a chain applies. The server's own messages, such as traces, have no requesting connection.
+// import in a chain applies. If the server itself sent the message, as it does with traces, there is no connection to
+// describe.
 func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
 	k := requestInfoKey{im: im, firstImport: n.firstImport, account: n.request.Account}
 	if p.conn != nil && n.request.From == p.kind {

@@ -79,9 +79,9 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		// The response is published as the importing account's own message (KindAccount), so it may be sent to any
 		// kind of connection.
 		n.Account, n.From, n.crossedAccount = im.importer, KindAccount, true
-		// The requester chose the reply subject, so restrict the subjects that the response may reach. Flow control
-		// subjects are allowed, because a client may be responding to a consumer. They are not allowed if m has
-		// IntentUserSubject or IntentAPIResponse.
+		// The requester chose the reply subject, so keep the response away from reserved subjects. Flow control
+		// subjects are an exception, because a client may be responding to a consumer's flow control request. The
+		// exception does not apply if a server generated the response (IntentUserSubject, IntentAPIResponse).
 		if n.intent = IntentFlowControl; m.intent == IntentUserSubject || m.intent == IntentAPIResponse {
 			n.intent = IntentUserSubject
 		}
@@ -128,8 +128,9 @@ func (m *Msg) applyMappings() bool {
 	return !lost
 }
 
-// copyResponse gives n the headers and payload of the response m. If m is traced, the trace ends at the import and n
-// has tracing disabled. copyResponse returns false if m is trace-only, in which case n must not be published. [T-48]
+// copyResponse copies the headers and payload of the response m to n, the message that the requester will receive. If m
+// is traced, the trace ends at the import and n has tracing disabled. copyResponse returns false if m is trace-only, in
+// which case n must not be published. [T-48]
 func copyResponse(n, m *Msg) bool {
 	r := m.Trace
 	if r == nil {
@@ -154,9 +155,8 @@ func (a *Account) responseLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesSingleResponses reports whether pattern matches the reply subject of one particular request to the account's
-// services, rather than those of all requests. In such a pattern, the token that identifies the request is not a
-// wildcard.
+// matchesSingleResponses reports whether a subscription to pattern would receive the responses to just one request to
+// the account's services. The last token of such a pattern is a request's token, not a wildcard.
 func (a *Account) matchesSingleResponses(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false

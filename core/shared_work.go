@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// helperStartDelay, divided by the number of other processors, is how long the owner of a sharedWork works before it
-// allows more helper goroutines. Doing a little work costs less than waking a goroutine to do it. The delay shrinks
-// with more processors because one of them is more likely to be idle; with only two, the other one is usually busy
-// running the receivers.
+// helperStartDelay sets how long a goroutine works on a sharedWork before it allows more helper goroutines, because
+// doing a little work costs less than waking a helper. The actual delay is helperStartDelay/(processors-1). It is
+// shorter with many processors, because one of them is then likely to be idle. With only two, the second processor is
+// usually busy running the receivers of the messages.
 const helperStartDelay = time.Millisecond
 
-// maxQueuedPerHelper is the maximum number of queued items per helper. If no processor is idle to run the helpers, the
-// owner processes the queued items itself in Finish.
+// maxQueuedPerHelper is the maximum number of items that a sharedWork queues for each helper goroutine. Items that no
+// helper gets to, because all processors are busy, are processed by the caller of Finish.
 const maxQueuedPerHelper = 4
 
 // sharedWork is a batch of items that may be processed in any order. One goroutine, the owner, processes them,
@@ -23,15 +23,15 @@ type sharedWork[T any] struct {
 	do         func(T)         // processes one item
 	start      func(fn func()) // runs fn on a new helper goroutine
 	helperFunc func()          // runHelper as a bound method, so that starting a helper allocates no closure
-	processors int
+	processors int             // number of CPUs that may be used
 
 	limitRaisedAt time.Time // when the batch began or the helper limit was last raised; zero before the first item
 	maxHelpers    int       // current limit on the number of helpers
 
-	// Guarded by mu, a leaf lock.
+	// Guarded by mu. No other lock is acquired while mu is held.
 	mu          sync.Mutex
 	queued      []T
-	helperCount int
+	helperCount int // number of running helpers
 }
 
 // newSharedWork returns a sharedWork that processes each item with the function do, and starts helper goroutines with
@@ -92,8 +92,9 @@ func (w *sharedWork[T]) Finish() {
 	w.limitRaisedAt, w.maxHelpers = time.Time{}, 0
 }
 
-// popItem removes and returns a queued item. If there is none, it subtracts the leaving argument from the number of
-// running helpers: a helper passes 1, because it then exits, and the owner passes 0.
+// popItem removes and returns a queued item. If the queue is empty, it returns false and lowers the count of running
+// helpers by the leaving argument. A helper goroutine passes 1, because it exits when the queue is empty; Finish passes
+// 0.
 func (w *sharedWork[T]) popItem(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -48,7 +48,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		}
 		h.Dest = t.Dest
 	}
-	// Check the destination, unless the trace is only exported as spans and so has none. [O-2]
+	// Check the destination subject. A trace that is only exported as OpenTelemetry spans has none. [O-2]
 	if h.Dest != "" || !h.External {
 		if most := c.broker.MaxSubjectLen(); len(h.Dest) > most || !subject.ValidLiteral(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogInvalidDest(h.Dest[:min(len(h.Dest), most)]))

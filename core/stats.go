@@ -37,9 +37,9 @@ type inOutTraffic struct{ in, out atomicTraffic }
 // few atomic operations per batch rather than per message.
 type batchStats struct {
 	in     Traffic                 // received by this publisher
-	out    Traffic                 // delivered to anybody
-	client Traffic                 // the part of out that went to clients
-	links  [linkGroupCount]Traffic // the part of out that went to other servers
+	out    Traffic                 // delivered to all kinds of receiver
+	client Traffic                 // delivered to clients; also counted in the out field
+	links  [linkGroupCount]Traffic // sent to other servers; also counted in the out field
 
 	noInterest int64 // messages that nobody was interested in
 }

@@ -79,7 +79,7 @@ func (a *Account) HandleWithImports(subject, queue string, h MsgHandler) (*Subsc
 	return s, nil
 }
 
-// removeHandlerShadows removes the shadow subscriptions of the internal subscription s from the exporting accounts.
+// removeHandlerShadows removes the copies (shadows) of the internal subscription s from the exporting accounts.
 func (a *Account) removeHandlerShadows(s *Subscription) {
 	a.handlersMu.Lock()
 	defer a.handlersMu.Unlock()
@@ -87,8 +87,8 @@ func (a *Account) removeHandlerShadows(s *Subscription) {
 	s.removeShadows()
 }
 
-// addHandlerShadows adds a shadow of the internal subscription s to the exporting account of each stream import that
-// overlaps s.
+// addHandlerShadows adds a copy (a shadow) of the internal subscription s to the exporting account of each stream
+// import whose subject overlaps that of s.
 func (a *Account) addHandlerShadows(s *Subscription) {
 	for _, im := range a.StreamImports() {
 		remote, ok := im.remoteSubject(s.subject)
@@ -143,8 +143,8 @@ func (a *Account) StreamImports() []*StreamImport {
 	return nil
 }
 
-// addShadowsLocked adds a shadow of the subscription s to the exporting account of each stream import that overlaps
-// s. The caller must hold c.mu, and must not hold any account's lock.
+// addShadowsLocked adds a copy (a shadow) of the subscription s to the exporting account of each stream import whose
+// subject overlaps that of s. The caller must hold c.mu, and must not hold any account's lock.
 func (c *Conn) addShadowsLocked(s *Subscription) {
 	for _, im := range s.acc.StreamImports() {
 		remote, ok := im.remoteSubject(s.subject)
@@ -162,7 +162,7 @@ func (c *Conn) addShadowsLocked(s *Subscription) {
 	}
 }
 
-// removeShadows removes the shadow subscriptions of s from the exporting accounts.
+// removeShadows removes the copies of s (its shadows) that stream imports have added to the exporting accounts.
 func (s *Subscription) removeShadows() {
 	for _, shadow := range s.shadows {
 		shadow.closed.Store(true)
@@ -171,8 +171,8 @@ func (s *Subscription) removeShadows() {
 	s.shadows = nil
 }
 
-// renewShadows recreates the shadows of the connection's subscriptions after the account's stream imports have
-// changed.
+// renewShadows recreates the copies (shadows) of the connection's subscriptions in the exporting accounts, after the
+// stream imports of the connection's account have changed.
 func (c *Conn) renewShadows() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,8 +14,9 @@ const (
 	ackDots   = 8
 )
 
-// SetReply sets the reply subject of a message that arrived over a link. If reply is a JetStream ack subject followed
-// by "@" and a stored subject, the stored subject is split off and becomes m's deliver subject.
+// SetReply sets the reply subject of a message that arrived over a link. For a JetStream delivery, reply has the form
+// "<ack subject>@<subject in the stream>". The part after the "@" then becomes m.DeliverSubject, the subject that
+// clients see.
 func (m *Msg) SetReply(reply []byte) {
 	m.Reply = reply
 	if len(reply) == 0 || reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0] {

@@ -37,9 +37,8 @@ func (b *Broker) FindStream(acc *Account, subject []byte) string {
 }
 
 // findLeaderlessStream is called for a message that had no receiver. It returns the name of the clustered stream whose
-// leader should have received the message, or "" if there is none. It also returns "" for a message from a route or
-// gateway, because the server that forwarded it may have sent it to the leader too; only the server that first received
-// a message can tell.
+// leader should have received the message, or "" if there is none. Only the server that first received a message can
+// tell that no leader got it, so the result is always "" for a message from a route or gateway.
 func (p *Publisher) findLeaderlessStream(from Kind, acc *Account, subject []byte) string {
 	if !isClientOrLeafnode(from) {
 		return ""
@@ -75,8 +74,8 @@ func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 	return true
 }
 
-// dropBurst counts the messages of a burst that has no receivers as dropped. The burst's first message was
-// published individually and is not counted here.
+// dropBurst counts the messages of the current burst (consecutive messages to one subject) as dropped, because nobody
+// receives them. It leaves out the first message, which was published individually.
 func (p *Publisher) dropBurst() {
 	b := &p.burst
 	if p.findLeaderlessStream(p.kind, b.account.acc, b.subject) != "" {

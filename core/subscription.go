@@ -19,8 +19,8 @@ type Subscription struct {
 	sid     string // the subscriber's id for the subscription
 	created int64  // unix nanoseconds
 	origin  string // for a remote subscription, the leafnode cluster that it comes from
-	// These two fields are set only in a shadow, the copy of a subscription that a stream import adds to the
-	// exporting account. They point to the original subscription and to the import.
+	// A shadow is the copy of a subscription that a stream import adds to the exporting account. In a shadow, these two
+	// fields point to the copied subscription and to the import. Otherwise they are nil.
 	original  *Subscription
 	viaImport *StreamImport
 	private   bool // announced to leafnodes, but not to routes or gateways; set for service imports, for example
@@ -29,7 +29,8 @@ type Subscription struct {
 	// message has to be checked. [P-19]
 	needsFilter atomic.Bool
 	closed      atomic.Bool
-	// weight is the number of queue group members that a remote subscription represents, and 1 otherwise.
+	// weight is the number of queue group members that a remote queue subscription represents. It is 1 for all other
+	// subscriptions.
 	weight atomic.Int32
 
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
@@ -54,8 +55,8 @@ func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now int6
 	text := b.String()
 	n, q := len(subject), len(subject)+len(queue)
 	s := &Subscription{acc: acc, conn: c, subject: text[:n], queue: text[n:q], sid: text[q:], created: now}
-	// Local subscriptions to loop detection subjects are private. Otherwise a user could subscribe to another
-	// server's loop detection subject, and make that server close its leafnode connection.
+	// Do not announce a local subscription to a loop detection subject to routes or gateways. Otherwise a user could
+	// subscribe to another server's loop detection subject, and make that server close its leafnode connection.
 	s.private = strings.HasPrefix(s.subject, protocol.LoopPrefix) && (c == nil || !c.Kind().IsLink())
 	s.weight.Store(1)
 	return s
@@ -119,8 +120,8 @@ func (s *Subscription) setMax(max uint64) (reached bool) {
 // connection's Outbound.mu.
 func (s *Subscription) exhaustedLocked() bool { return s.max != 0 && s.delivered >= s.max }
 
-// countingSubscription returns the subscription in which deliveries to s are counted: the original if s is a stream
-// import's shadow, and otherwise s itself.
+// countingSubscription returns the subscription in which deliveries to s are counted. If s is a copy that a stream
+// import made, that is the original subscription; otherwise it is s itself.
 func (s *Subscription) countingSubscription() *Subscription {
 	if s.original != nil {
 		return s.original

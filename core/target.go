@@ -16,7 +16,7 @@ import (
 type linkTarget struct {
 	conn           *Conn
 	renamingImport *StreamImport // the import that changes the subject; nil if none does
-	untraced       bool          // the link matched only through stream imports that do not allow tracing
+	untraced       bool          // the link gets the message only through imports that forbid tracing
 	reply          []byte        // replaces the message's reply subject, unless nil
 	queues         [][]byte
 }
@@ -42,9 +42,9 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	return mayReach(m.From, c.Kind()) || alwaysGetReplies&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
-// returnsToHub reports whether m came from the same hub as sub, and matches sub only because of an import on this
-// server. Such a message is not sent back, because the hub applies the imports between its own accounts itself. A hub
-// without a cluster name is assumed to be the same hub. [leafnode.md 7.4]
+// returnsToHub reports whether an import on this server would send m back to the hub that it came from, through the
+// hub's subscription sub. Such a message is not sent, because the hub itself applies the imports between its accounts.
+// If either hub has no cluster name, the two are assumed to be the same hub. [leafnode.md 7.4]
 func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 	if sub.viaImport == nil && !m.crossedAccount {
 		return false
@@ -67,8 +67,8 @@ func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue st
 	}
 }
 
-// findOrAddLinkTarget returns the target for the link c among p.links[first:], adding one without queue groups if there is
-// none. Matches through different imports share a target if the imports give the message the same subject.
+// findOrAddLinkTarget returns the target for the link c in p.links[first:]. If there is none, it adds a target without
+// queue groups. A link gets one target for each subject that stream imports translate m's subject to.
 func (p *Publisher) findOrAddLinkTarget(first int, m *Msg, c *Conn, renamed *StreamImport, untraced bool) *linkTarget {
 	for i := first; i < len(p.links); i++ {
 		if t := &p.links[i]; t.conn == c && (t.renamingImport == renamed || p.sameLocalSubject(t.renamingImport, renamed, m.Subject)) {
@@ -85,7 +85,7 @@ func (p *Publisher) findOrAddLinkTarget(first int, m *Msg, c *Conn, renamed *Str
 func (p *Publisher) newLinkTarget(c *Conn) *linkTarget {
 	n := len(p.links)
 	if n < cap(p.links) {
-		// Reslice instead of appending, to reuse the memory of the previous element's queue list.
+		// The spare element may hold a queue list from earlier use. Reslice instead of appending, to reuse its memory.
 		p.links = p.links[:n+1]
 	} else {
 		p.links = append(p.links, linkTarget{})
@@ -176,9 +176,9 @@ func (p *Publisher) truncateLinks(first int) {
 	p.links = p.links[:first]
 }
 
-// sendToTarget sends m over the link of t. If the other server uses a different name for the account, that name
-// replaces the requester's account in the request info header. It returns "", or a trace.NotDelivered reason. [L-30]
-// [T-31]
+// sendToTarget sends m over the link of t, and returns "" or a trace.NotDelivered reason. If the other server knows the
+// account by a different name, sendToTarget writes that name into the Nats-Request-Info header as the requester's
+// account. [L-30] [T-31]
 func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	if t.conn.remoteAccount == "" || m.HdrLen == 0 {
 		return p.sendToLink(t, m)
@@ -196,8 +196,8 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// pushEmptyCopy pushes a frame with m's subjects and routing fields, but without a header block or payload. It returns nil
-// if the stack is full.
+// pushEmptyCopy adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. The copy has
+// m's subjects and routing fields, but no header block or payload.
 func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n != nil {
@@ -207,8 +207,8 @@ func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
 	return n
 }
 
-// pushWithHeader pushes a copy of m in which the named header is set to value, for sending over one link. It returns
-// nil if the stack is full.
+// pushWithHeader adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. In the copy,
+// which is meant for one link, the named header has the given value.
 func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
 	n := p.pushEmptyCopy(m)
 	if n == nil {
@@ -328,9 +328,9 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	return ""
 }
 
-// sendTraced sends a traced message over a link, with a header that gives its hop number, and records the egress in
-// the trace. A trace-only message is not sent if the other server does not support tracing. The result is as for
-// sendToTarget. [T-28] [T-33]
+// sendTraced sends a traced message over a link, with a header that gives its hop number, and records the egress in the
+// trace. A trace-only message is not sent if the other server does not support tracing. It returns "", or a
+// trace.NotDelivered reason. [T-28] [T-33]
 func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	r, c := m.Trace, t.conn
 	if t.untraced {
@@ -380,9 +380,9 @@ func withoutTraceHeaders(hdr []byte) []byte {
 	return hdr
 }
 
-// sendUntraced sends a traced message to a leafnode through an import that does not allow tracing. The trace ends at
-// the import, and a header tells the other server not to start a new trace. A trace-only message is not sent, but
-// counts as delivered. [T-49]
+// sendUntraced sends m to a leafnode with tracing turned off, because m passed through an import that does not allow
+// tracing. The trace ends at the import, and a header tells the other server not to start a new trace. A trace-only
+// message is not sent, but counts as delivered. It returns "", or a trace.NotDelivered reason. [T-49]
 func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamingImport, m.Subject)))
 	if m.Trace.Only() {

@@ -15,8 +15,9 @@ type Throttle interface {
 }
 
 const (
-	// minThrottledBytes is the minimum size of a message that can get its publisher throttled. Clients limit the
-	// number of their unacknowledged messages but not their total size, so only large messages can fill a queue.
+	// minThrottledBytes is the size below which a message never causes its publisher to be throttled. Small messages
+	// cannot fill a stream's queue, because clients limit the number of their unacknowledged messages (but not their
+	// total size).
 	minThrottledBytes = 4 << 10
 	// maxThrottleDelay is the maximum delay before a throttled connection's next read. It is well below any usual write
 	// deadline, so the peer does not consider the connection dead.

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// deliverTraced delivers a traced message to sub and records the result in the trace. For a trace-only message it
-// only checks whether delivery would succeed. The result is as for deliver. [T-25] [T-32]
+// deliverTraced delivers a traced message to sub and records the result in the trace. For a trace-only message it only
+// checks whether delivery would succeed. It returns "", or a trace.NotDelivered reason. [T-25] [T-32]
 func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	c, r := sub.conn, m.Trace
 	if im := sub.viaImport; im != nil {
@@ -38,8 +38,8 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	return failed
 }
 
-// checkDelivery returns the reason why m could not be delivered to sub, or "" if there is none. It makes only the
-// checks that apply to a trace-only message, as listed in trace.md 10.
+// checkDelivery simulates the delivery of the trace-only message m to sub. It returns the reason why the delivery would
+// fail, or "" if it would succeed. trace.md 10 lists the checks that it makes.
 func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	switch {
@@ -53,8 +53,8 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// rejectsEcho reports whether c is the sender of m and has echo disabled. If a delivery fails for several reasons, the
-// trace reports this one.
+// rejectsEcho reports whether c is the sender of m and has echo disabled. A trace reports this reason for a failed
+// delivery in preference to any other.
 func (p *Publisher) rejectsEcho(c *Conn, m *Msg) bool {
 	if c != p.conn || m.From != p.kind {
 		return false
@@ -111,8 +111,9 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	p.PublishInternal(acc, p.destScratch, nil, header, body)
 }
 
-// PublishInternal publishes a message with IntentUserSubject and with the account itself (KindAccount) as the sender. It
-// does not retain the slices. Handlers that receive the message may publish on p during the call.
+// PublishInternal publishes a message that the server generated, with the account itself (KindAccount) as the sender.
+// The subject is treated as chosen by a user (IntentUserSubject). PublishInternal does not retain the slices. Handlers
+// that receive the message may publish on p during the call.
 func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payload []byte) bool {
 	return p.PublishInternalWithIntent(IntentUserSubject, acc, subject, reply, header, payload)
 }
@@ -122,14 +123,16 @@ func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subje
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishOutput publishes a message with IntentUserSubject and with the publisher's own Kind as the sender. If the deliver
-// argument is not nil, subscribers see it as the message's subject. PublishOutput does not retain the slices. Handlers
-// that receive the message may publish on p during the call.
+// PublishOutput publishes a message that the server generated, with the publisher's own Kind as the sender. The subject
+// is treated as chosen by a user (IntentUserSubject). If the deliver argument is not nil, subscribers see it as the
+// message's subject. PublishOutput does not retain the slices. Handlers that receive the message may publish on p
+// during the call.
 func (p *Publisher) PublishOutput(acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	return p.publishInternal(p.kind, IntentUserSubject, acc, subject, reply, deliver, header, payload)
 }
 
-// PublishWithIntent is like PublishOutput, but uses the given intent and has no deliver subject.
+// PublishWithIntent publishes a message that the server generated, with the publisher's own Kind as the sender. The
+// intent determines which reserved subjects the message may reach. See also PublishOutput.
 func (p *Publisher) PublishWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(p.kind, intent, acc, subject, reply, nil, header, payload)
 }
@@ -148,9 +151,9 @@ func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subj
 	return delivered
 }
 
-// Requester returns the account that the request m comes from, and whether m arrived through a service import. In a
-// chain of imports it returns the importing account of the last import, because that account lets the earlier accounts
-// of the chain send requests on its behalf.
+// Requester returns the account that the request m comes from, and whether m arrived through a service import. If
+// account A imports the service from B, and B imports it from this account, the result is B, because B lets A send
+// requests on its behalf.
 func (p *Publisher) Requester(m *Msg) (acc *Account, imported bool) {
 	if m.importedBy != nil {
 		return m.importedBy.importer, true

@@ -41,8 +41,8 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) 
 	})
 }
 
-// sendInterestChange sends one change of interest to the other server. If that server has not yet been sent the account's
-// interest, sendInterestChange sends all of it instead. [G-15]
+// sendInterestChange tells the other server that the interest i has begun or ended. If nothing has been sent to that
+// server for the account yet, it sends the account's complete interest instead. [G-15]
 func (c *Conn) sendInterestChange(acc *core.Account, all link.Tally, i link.Interest, begins bool) {
 	already, absent := c.sentAccounts.add(acc.Name())
 	if !already {

@@ -21,15 +21,15 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	accounts link.AccountCache
-	urls     []string      // this cluster's URLs, as sent in the INFO of an accepted connection
-	ended    chan struct{} // closed when a dialed connection has ended
+	accounts link.AccountCache // looks up the accounts that incoming messages name
+	urls     []string          // this cluster's URLs, as sent in the INFO of an accepted connection
+	ended    chan struct{}     // closed when a dialed connection has ended
 
 	info            atomic.Pointer[protocol.Info]    // the other server's INFO
 	registered      atomic.Bool                      // the handshake is complete, and the Manager knows the connection
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
-	authTimer       atomic.Pointer[time.Timer]
+	authTimer       atomic.Pointer[time.Timer]       // closes the connection if the handshake takes too long
 
 	interest     remoteInterest // the other cluster's interest, on a dialed connection
 	sentAccounts sentAccounts   // accounts whose interest has been sent, on an accepted connection
@@ -106,7 +106,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil
 }
 
-// Refused logs input that the parser has refused. A message that is refused in this way is not traced.
+// Refused is called when the parser rejects the other server's input. It logs the error, but publishes no trace for a
+// rejected message.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
@@ -115,7 +116,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 // other addresses of the remote cluster are not tried until it has elapsed.
 const infoTimeout = 5 * time.Second
 
-// startInfoTimer closes a dialed connection if the other server sends no INFO in time.
+// startInfoTimer starts a timer that closes a dialed connection if the other server sends no INFO in time.
 func (c *Conn) startInfoTimer() {
 	c.authTimer.Store(time.AfterFunc(infoTimeout, func() { c.conn.Close(protocol.StaleConnection) }))
 }
@@ -158,11 +159,11 @@ func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 	return protocol.AppendRouteMsg(dst, m)
 }
 
-// sentAccounts is the set of accounts whose whole interest was sent to the other server.
+// sentAccounts is the set of accounts for which this server has sent its complete interest to the other server.
 type sentAccounts struct {
 	mu       sync.Mutex
 	accounts map[string]bool
-	absent   map[string]bool // accounts that the other server has been told do not exist on this server
+	absent   map[string]bool // unknown accounts that were reported to the other server with A-
 }
 
 // add adds an account to the set. It reports whether the account was already in the set, and whether the other server
@@ -179,7 +180,8 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 	return already, wasAbsent
 }
 
-// maxAbsentAccounts is the maximum number of nonexistent accounts that one connection remembers.
+// maxAbsentAccounts limits how many accounts one connection reports to the other server as unknown (with A-). Each
+// reported name is kept in memory.
 const maxAbsentAccounts = 10000
 
 // markAbsent records that an account does not exist on this server. It reports whether the other server should be

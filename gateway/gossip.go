@@ -26,8 +26,8 @@ func gossipLine(id, name string, r *remote) []byte {
 	return i.Marshal()
 }
 
-// ServerJoined is called when a server joins this cluster. It uses the given route to send that server the addresses of
-// the clusters that this server is connected to. [G-10]
+// ServerJoined is called with the route to a server that has joined this cluster. It sends the new server the addresses
+// of the remote clusters that this server is connected to. [G-10]
 func (m *Manager) ServerJoined(route *core.Conn) {
 	info := m.deps.Info()
 	m.mu.Lock()

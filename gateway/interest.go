@@ -16,7 +16,7 @@ import (
 type interestMode uint8
 
 const (
-	modeNone          interestMode = iota // nothing sent yet; only queue groups receive messages
+	modeNone          interestMode = iota // no plain subscriptions sent yet; only queue groups are sent messages
 	modeTransitioning                     // the remote cluster is sending its interest
 	modeInterestOnly                      // the remote cluster has sent all its interest
 )
@@ -48,9 +48,9 @@ type remoteInterest struct {
 // accountInterest is another cluster's interest in one account.
 type accountInterest struct {
 	mode       atomic.Uint32 // an interestMode
-	noInterest atomic.Bool   // the cluster has declared no interest in the account
+	noInterest atomic.Bool   // the cluster has sent A-: it wants none of the account's messages
 	subs       *sublist.Sublist[*interestEntry]
-	entries    map[string]*interestEntry // the subscriptions in subs, by protocol.Parser.Key
+	entries    map[string]*interestEntry // the subscriptions in subs, keyed by their RS+ arguments without the weight
 	queueCount int                       // number of entries that are queue subscriptions
 }
 
@@ -65,7 +65,8 @@ func (w *remoteInterest) forAccount(account string) *accountInterest {
 	return w.accounts[account]
 }
 
-// match returns the remote cluster's interest in a subject of an account. See effectiveMatch for the results.
+// match looks up a subject in the remote cluster's interest in an account. It reports whether a plain subscription
+// matches, and returns the matching queue groups.
 func (w *remoteInterest) match(account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	i := w.forAccount(account)
 	if i == nil {
@@ -166,7 +167,8 @@ func (w *remoteInterest) setMode(account string, m interestMode) {
 	i.noInterest.Store(false)
 }
 
-// setNoInterest records whether the other cluster has declared no interest in an account. [G-20]
+// setNoInterest records whether the other cluster has said (with A-) that it wants none of an account's messages.
+// [G-20]
 func (w *remoteInterest) setNoInterest(account string, none bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -213,7 +215,7 @@ func (m *Manager) HasSubscription(acc *core.Account, subject []byte, queue strin
 type AccountSummary struct {
 	Name   string
 	Mode   string // the interest mode, spelled as in nats-server
-	Plain  int    // number of plain subscriptions
+	Plain  int    // number of subscriptions without a queue group
 	Queues int    // number of queue subscriptions
 }
 
@@ -228,7 +230,7 @@ func (c *Conn) Accounts() []AccountSummary {
 	return list
 }
 
-// SentAccounts returns the accounts whose whole interest has been sent to the other cluster.
+// SentAccounts returns the accounts for which this server has sent its complete interest to the other cluster.
 func (c *Conn) SentAccounts() []string {
 	c.sentAccounts.mu.Lock()
 	defer c.sentAccounts.mu.Unlock()

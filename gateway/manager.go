@@ -27,14 +27,14 @@ type Deps struct {
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
-	// CheckStaple returns an error if another server has sent no OCSP staple although its first INFO shows that it
-	// should have. It may be nil.
+	// CheckStaple returns an error if another server presented no OCSP staple, although its first INFO shows that a
+	// staple is required. The field may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
 	// ClusterURLs returns the gateway addresses of the other servers in this cluster.
 	ClusterURLs func() []string
 	// InCluster reports whether this cluster has a server with the given name.
 	InCluster func(serverName string) bool
-	// RouteTo returns the route to the server with the given hash, or nil if there is none.
+	// RouteTo returns the route to the server whose ID has the given [Hash], or nil if there is none.
 	RouteTo func(hash string) *core.Conn
 	// SendToRoutes sends a line to the other servers of the cluster.
 	SendToRoutes func(line []byte)
@@ -53,13 +53,13 @@ type Manager struct {
 	// Immutable after construction.
 	*link.Acceptor
 	deps        Deps
-	clusterHash string
-	serverHash  string
+	clusterHash string // identifies this cluster in mapped reply subjects
+	serverHash  string // identifies this server in mapped reply subjects
 	replyPrefix string // prepended to a reply subject to route the response back to this server
 
 	outbound atomic.Pointer[[]*Conn] // registered outbound connections, nearest first
 
-	tallies link.Tallies // the interest announced to other clusters
+	tallies link.Tallies // counts the subscriptions behind the interest announced to other clusters
 
 	mu      sync.Mutex         // guards the fields below
 	remotes map[string]*remote // by gateway name
@@ -88,9 +88,9 @@ func New(deps Deps, s *Settings) *Manager {
 // settings returns the current settings. A reload replaces them.
 func (m *Manager) settings() *Settings { return m.currentSettings.Load() }
 
-// Apply installs new settings, which may differ from the current settings only in certificates and credentials. Each
-// outbound connection sends its changed credentials at once, or is closed if the other server is no longer trusted.
-// [C-18]
+// Apply installs new settings, which may differ from the current settings only in certificates and credentials. If this
+// server's credentials have changed, each outbound connection sends them at once, or is closed if the other server is
+// no longer trusted. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.currentSettings.Store(next)
 	for _, c := range m.Outbound() {

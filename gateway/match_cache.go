@@ -31,7 +31,8 @@ func matchCacheOf(p *core.Publisher, acc *core.Account) *matchCache {
 	return m
 }
 
-// match is like remoteInterest.match for the connection c, but uses the cache.
+// match looks up a subject in the interest of the cluster that c leads to, using the cache. It reports whether a plain
+// subscription matches, and returns the matching queue groups.
 func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	a := m.clusterOf(c)
 	if a.interest == nil {

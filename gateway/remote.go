@@ -19,7 +19,7 @@ type remote struct {
 	// Immutable after construction.
 	manager *Manager
 	name    string
-	hash    string
+	hash    string  // identifies the cluster in mapped reply subjects
 	config  *Remote // nil unless configured
 
 	preferredAddress atomic.Pointer[string] // the address to dial first in the next attempt; set by link.Failover
@@ -53,15 +53,15 @@ func (r *remote) addresses() []string {
 	return slices.Compact(list)
 }
 
-// listAddresses is like addresses, but acquires Manager.mu itself.
+// listAddresses returns the cluster's configured and announced addresses. It acquires Manager.mu.
 func (r *remote) listAddresses() []string {
 	r.manager.mu.Lock()
 	defer r.manager.mu.Unlock()
 	return r.addresses()
 }
 
-// clientTLS returns the TLS configuration and handshake timeout for dialing host. It is like remote.tls, but also fills
-// in the server name.
+// clientTLS returns the TLS configuration and handshake timeout for dialing host. It sets the TLS server name if the
+// configuration has none.
 func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
 	cfg, limit := r.tls(r.manager.settings())
 	if cfg != nil && cfg.ServerName == "" {
@@ -98,7 +98,7 @@ func (r *remote) credentials(s *Settings) link.Credentials {
 // The timeout and default port for dialing, and the pauses between attempts. [gateway.md 9]
 const (
 	dialTimeout  = time.Second
-	dialJitter   = 100 * time.Millisecond
+	dialJitter   = 100 * time.Millisecond // maximum random addition to a pause
 	dialPause    = time.Second
 	maxDialPause = 30 * time.Second // upper limit if ConnectBackoff is set
 	defaultPort  = 7222

@@ -42,9 +42,9 @@ func (m *Manager) sendToRequesterCluster(p *core.Publisher, msg *core.Msg, clust
 	return false
 }
 
-// deliverReply delivers a response to the subscribers of the original reply subject, which is the plain argument. Such
-// a response carries no list of queue groups, so one member of every matching queue group receives it, in this cluster
-// or in another. [G-23] [G-30]
+// deliverReply delivers a response to the subscribers of the original reply subject, which is given in the plain
+// argument. The response does not name the queue groups that it is for. So every matching queue group receives it once,
+// in this cluster or in another. [G-23] [G-30]
 func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) bool {
 	n := p.PushCopy(msg)
 	if n == nil {

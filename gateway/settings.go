@@ -16,13 +16,13 @@ type Settings struct {
 	Host           string
 	Port           int    // -1 or 0 selects a free port
 	Advertise      string // the address announced to other clusters, if it differs from Host and Port
-	Username       string // required of servers that dial in; empty for no authentication
+	Username       string // the user name that connecting servers must give; empty for no authentication
 	Password       string
 	AuthTimeout    time.Duration
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	KnownHostsOnly bool                  // a dialing server's certificate must name a host in Remotes
-	ConnectRetries int                   // how often to redial a cluster that is known only from gossip
+	ConnectRetries int                   // how many times to redial a cluster that is known only from gossip
 	ConnectBackoff bool                  // double the pause after each failed connection attempt
 	FailureLog     link.FailureLogPolicy // how often failed connection attempts are logged
 	RejectUnknown  bool                  // refuse clusters that are not in Remotes

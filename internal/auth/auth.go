@@ -90,7 +90,7 @@ func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 	return u.Grant(), nil
 }
 
-// Grant returns the user's grant.
+// Grant returns the account, identity and permissions that a connection gets when it authenticates as u.
 func (u *User) Grant() *core.Grant {
 	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Authenticated: true, ProxyRequired: u.ProxyRequired}
 }

@@ -22,7 +22,7 @@ type Config struct {
 	Broker     *core.Broker
 	SigningKey func() (nkeys.KeyPair, error) // returns the signing key; called at the first request
 	CurveKey   nkeys.KeyPair                 // the key that encrypts requests
-	Server     func() jwt.ServerID           // describes the server
+	Server     func() jwt.ServerID           // returns this server's identity, as given in requests
 	// Timeout returns how long to wait for a response.
 	Timeout func() time.Duration
 	// OnRefused is called when a client is rejected because the request to the authorization service of acc failed or
@@ -34,7 +34,7 @@ type Config struct {
 type Requester struct {
 	Config
 	loadSigner  func() (*signer, error)
-	xkey        string // public key of CurveKey
+	xkey        string // the public half of Config.CurveKey
 	inboxPrefix string // prefix of reply subjects
 	context     context.Context
 	cancel      context.CancelFunc
@@ -89,11 +89,11 @@ func (k *Requester) Stop() {
 // Target describes the authorization service that a request is sent to.
 type Target struct {
 	Account *core.Account // the account in which the service subscribes
-	Issuer  string        // the account's public key; the subject of the request JWT
-	XKey    string        // the public key to encrypt requests for; "" for no encryption
-	// UserClaims is the user JWT of a client in operator mode, nil otherwise.
+	Issuer  string        // public key of the service's issuer; becomes the sub claim of the request JWT
+	XKey    string        // the service's public encryption key; "" to send requests unencrypted
+	// UserClaims holds the user JWT that the client presented. It is nil except in operator mode.
 	UserClaims *jwt.UserClaims
-	// MaySign reports whether a key may sign the response.
+	// MaySign reports whether a response with these iss and issuer_account claims is trusted.
 	MaySign func(issuer, issuerAccount string) bool
 }
 
@@ -230,7 +230,7 @@ func (k *Requester) handleReply(_ *core.Publisher, _ *core.Subscription, m *core
 	defer k.mu.Unlock()
 	ch := k.pendingRequests[string(m.Subject)]
 	if ch == nil {
-		return true // the request is no longer waiting
+		return true // nobody is waiting for this response any more
 	}
 	select {
 	case ch <- append([]byte(nil), m.Payload()...):

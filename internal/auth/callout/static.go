@@ -19,14 +19,14 @@ type Rules struct {
 	Issuer          string        // public key that must have signed responses and user JWTs
 	Account         *core.Account // the account in which the service subscribes
 	ExemptUsers     []string      // names or keys of users that the service does not check
-	XKey            string        // public key to encrypt requests for; "" for no encryption
+	XKey            string        // the service's public encryption key; "" to send requests unencrypted
 	AllowedAccounts []string      // accounts that users may be placed in; empty allows all
 }
 
 // Static is the authenticator for a configuration file with an auth_callout block. It delegates all clients to an
 // authorization service, except for those that log in as one of a few exempt users.
 type Static struct {
-	inner     core.Authenticator
+	inner     core.Authenticator // checks the users that are defined in the configuration
 	requester *Requester
 	broker    *core.Broker
 	rules     atomic.Pointer[Rules] // nil if no client is delegated to a service
@@ -43,9 +43,9 @@ func NewStatic(inner core.Authenticator, asker *Requester, r *Rules) *Static {
 // Apply replaces the rules. If r is nil, no client is delegated to an authorization service.
 func (s *Static) Apply(r *Rules) { s.rules.Store(r) }
 
-// Authenticate delegates a client to the authorization service. Two kinds of user are checked against the
-// configuration instead: exempt users, and users of an account that the service may not assign users to. The second
-// exception does not apply to the global account.
+// Authenticate delegates a client to the authorization service, unless the client is an exempt user, or a configured
+// user of an account that AllowedAccounts excludes. Those clients are checked against the configuration instead. Users
+// of the global account are delegated even if AllowedAccounts excludes that account.
 func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := s.rules.Load()
 	g, err := s.inner.Authenticate(c, req)

@@ -30,7 +30,7 @@ type account struct {
 	tracing  *core.Tracing
 
 	// Guarded by Manager.mu.
-	expiryTimer    *time.Timer // closes connections when the claims expire; nil if they never do
+	expiryTimer    *time.Timer // closes connections when the claims expire; nil if the claims have no expiry
 	importTimer    *time.Timer // recompiles imports when an activation token expires, or nil
 	serviceImports []*core.ServiceImport
 }
@@ -78,6 +78,7 @@ type validationError struct{ issues string }
 // Error lists the issues that the validation found.
 func (e *validationError) Error() string { return "validation errors: [" + e.issues + "]" }
 
+// validate runs the jwt package's validation on c. If that panics, validate returns the panic as an error.
 func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
 	defer resolver.RecoverPanic(&err)
 	vr = jwt.CreateValidationResults()
@@ -161,7 +162,7 @@ func newExport(e *jwt.Export) *core.Export {
 		x.Response = core.ResponseChunked
 	}
 	if e.TokenReq {
-		// With an empty list, no account may import without an activation token.
+		// An empty list, unlike nil, means that an account needs an activation token to import.
 		x.ApprovedAccounts = []string{}
 	}
 	return x
