@@ -28,9 +28,9 @@ type Sender struct {
 	Kill        func(pid int, sig syscall.Signal) error // sends a signal to a process; normally this package's Kill
 }
 
-// Send executes the value of the --signal flag, which has the form command[=target]. The target is a process id, a
-// pid file, or a pattern that ends in *. A pattern of digits matches the process ids of running servers; any other
-// pattern matches pid files. If there is no target, exactly one server must be running. [C-12]
+// Send sends the signal that a --signal flag requests. The flag's value has the form command[=target]. The target is a
+// process id, a pid file, or a pattern that ends in *. A pattern of digits matches the process ids of running servers;
+// any other pattern matches pid files. If there is no target, exactly one server must be running. [C-12]
 func (s Sender) Send(value string) error {
 	command, target, _ := strings.Cut(value, "=")
 	pids, err := s.resolveTarget(target)

@@ -121,8 +121,8 @@ func (s *natsServer) resolvePath(name string) (string, error) {
 	return filepath.Join(s.cwd, name), nil
 }
 
-// flag returns the value of the command-line flag that has either of the two names. It returns "true" if the flag has
-// no value, and "" if the flag is absent.
+// flag returns the value of a command-line flag, given the flag's two alternative names. It returns "true" if the flag
+// has no value, and "" if the flag is absent.
 func (s *natsServer) flag(names ...string) string {
 	for i, arg := range s.args[1:] {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")

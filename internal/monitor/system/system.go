@@ -21,11 +21,12 @@ type Server interface {
 	// SendLameDuck sends a lame duck notice to the client with the given ID, and reports whether that client is
 	// connected to this server.
 	SendLameDuck(id uint64) bool
-	// Claim returns the claim with which this server announces that it serves JetStream streams, or nil if it does
-	// not serve streams.
+	// Claim returns this server's announcement to other servers that it serves JetStream streams, or nil if it serves
+	// none.
 	Claim() *api.Claim
-	// ServerSeen is called with the JetStream claim of another server. The claim is nil if that server serves no
-	// streams, has left the system, or cannot be reached by this server's API requests.
+	// ServerSeen tells this server whether the named other server serves JetStream streams. c is that server's
+	// announcement that it does. c is nil if that server serves no streams, has left the system, or cannot be reached
+	// by this server's API requests.
 	ServerSeen(name, domain string, c *api.Claim)
 }
 
@@ -42,13 +43,13 @@ type System struct {
 	stop              chan struct{}
 	done              chan struct{}
 	started, stopping atomic.Bool
-	watchingServers   atomic.Bool // WatchServers has been called
-	statszQueued      atomic.Bool // a job that publishes the statistics is already queued
-	peers             peerSet
-	latencyHalves     latencyHalves
-	remoteConns       remoteConnTracker
-	subscriberCounts  pendingCounts
-	numSurveys        atomic.Uint64 // number of calls to NewSurvey; gives each Survey its own inbox
+	watchingServers   atomic.Bool       // WatchServers has been called
+	statszQueued      atomic.Bool       // a job that publishes the statistics is already queued
+	peers             peerSet           // the other known servers
+	latencyHalves     latencyHalves     // latency measurements that wait for the part measured by another server
+	remoteConns       remoteConnTracker // accounts' connection counts on other servers
+	subscriberCounts  pendingCounts     // subscriber count requests that wait for other servers' responses
+	numSurveys        atomic.Uint64     // number of calls to NewSurvey; gives each Survey its own inbox
 
 	mu   sync.Mutex // guards the field below
 	subs []accountSubscription
@@ -79,7 +80,7 @@ func New(b *core.Broker, account *core.Account, m *monitor.Monitor, server Serve
 // Account returns the system account.
 func (s *System) Account() *core.Account { return s.account }
 
-// Start starts the services and the events.
+// Start subscribes to the system requests, and starts the goroutine that publishes system events.
 func (s *System) Start() error {
 	if err := s.startServices(); err != nil {
 		return err
@@ -189,6 +190,7 @@ func (s *System) serverBlock() json.RawMessage {
 	return block.AppendJSON(nil, s.broker.NextSeq(), time.Now())
 }
 
+// serverBlockEvent returns the body of an event that only identifies this server, such as the shutdown event.
 func (s *System) serverBlockEvent() any { return s.serverBlock() }
 
 // trackSubscription records a subscription that Stop removes.

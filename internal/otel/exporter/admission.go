@@ -11,16 +11,17 @@ import (
 // Limits on the work and memory that traced messages can cost the exporter. They apply in addition to the configured
 // rate limit. [O-41]
 const (
-	// maxServersPerMessage is how many trace messages one published message may cause, on
-	// average over a second.
+	// maxServersPerMessage limits the trace messages from servers after the first on a message's path. Each second, the
+	// exporter accepts this many of them for every published message that the rate limit allows.
 	maxServersPerMessage = 100
 
-	// maxDecisions is the maximum number of admission decisions in one generation. Decisions are kept in two maps, a
-	// current and an older generation, so that old decisions can be dropped all at once.
+	// maxDecisions limits how many decisions to export or skip a message are kept in one map. When that map is full, it
+	// becomes the older generation, and the previous older generation is dropped as a whole.
 	maxDecisions = 1 << 16
 
-	// decisionRetention is how long a generation of admission decisions stays current. That is ample, because the trace
-	// messages of one published message arrive within a second of each other.
+	// decisionRetention is how long the decision to export or skip a message is remembered, unless maxDecisions is
+	// reached first. A minute is ample, because the trace messages of one published message arrive within a second of
+	// each other.
 	decisionRetention = time.Minute
 )
 
@@ -34,25 +35,25 @@ type admission struct {
 	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
-	originRate                otlp.RateLimiter   // limits newly published messages
-	downstreamRate            otlp.RateLimiter   // limits the further trace messages of admitted messages
-	decisions, olderDecisions map[messageID]bool // whether each message was admitted, in two generations
-	generationStart           time.Time          // start of the current generation
+	originRate                otlp.RateLimiter   // limits trace messages from the first server on a path
+	downstreamRate            otlp.RateLimiter   // limits trace messages from the later servers
+	decisions, olderDecisions map[messageID]bool // whether each message is exported: recent and older decisions
+	generationStart           time.Time          // when the decisions map was started
 
 	numRefused  int       // messages refused since the overload began
 	lastRefused time.Time // zero if there is no overload
 }
 
-// messageID identifies a published message by the Trace, Anchor and MessageKey of its spans.Place. Identical messages
-// published under the same parent span have the same ID.
+// messageID identifies one published message, and is the same in the trace messages of the servers that it passes
+// through. Identical messages published under the same parent span cannot be told apart.
 type messageID struct {
 	trace  trace.TraceID
-	anchor trace.SpanID
-	key    string
+	anchor trace.SpanID // the ancestor span that the message's headers name
+	key    string       // distinguishes the messages under that span
 }
 
-// admit reports whether the trace message that p describes should be converted to spans. hasSpace says whether the send
-// queue can accept another published message.
+// admit reports whether a trace message should be converted to spans. p identifies the traced message and the server.
+// hasSpace says whether the send queue has space for the spans of a newly published message.
 func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 	a.rotateGenerations(now)
 	id := messageID{p.Trace, p.Anchor, p.MessageKey}

@@ -84,7 +84,8 @@ type bufferedMessage struct {
 	done      func()
 }
 
-// unsentSpans holds the spans of a trace message that did not fit into the sender's queue and will be offered to it again.
+// unsentSpans holds the spans of one trace message while the sender's queue is too full for them. The exporter tries to
+// queue them again later.
 type unsentSpans struct {
 	spans *tracepb.ResourceSpans
 	done  func()
@@ -93,7 +94,7 @@ type unsentSpans struct {
 // New starts an exporter. The caller has to close it.
 func New(s *otlp.Settings, o Options) *Exporter {
 	own := *s
-	// Messages already wait for one interval in the exporter, so the sender waits only briefly.
+	// The exporter already buffers messages for the configured interval, so the sender batches for only a tenth of it.
 	own.Interval = s.Interval / 10
 	x := &Exporter{
 		settings: s, opts: o, closing: make(chan struct{}),
@@ -136,7 +137,7 @@ func (x *Exporter) Add(in Message) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.unsentBytes > maxBufferedBytes {
-		// Done is not called, so the stream will redeliver the message.
+		// Too many spans are waiting. Discard the message without calling Done, so that its stream redelivers it.
 		return
 	}
 	x.buffered = append(x.buffered, h)
@@ -169,8 +170,8 @@ func (x *Exporter) run() {
 	}
 }
 
-// flush retries the unsent spans. If they all fit into the queue, it then exports the messages that arrived before
-// the given time, or all messages if the time is zero.
+// flush tries again to queue the unsent spans. If none are left over, it exports the buffered messages that arrived
+// before the given time. A zero time selects all buffered messages.
 func (x *Exporter) flush(before time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

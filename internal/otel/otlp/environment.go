@@ -53,7 +53,7 @@ func (e *environment) fillSettings(s *Settings) {
 	if s.CAFile == "" {
 		readEnv(e, &s.CAFile, parseText, exporterEnvPrefix+"TRACES_CERTIFICATE", exporterEnvPrefix+"CERTIFICATE")
 	}
-	// The certificate and the key must come from the same source.
+	// Do not pair a configured certificate with a key from the environment, or the other way round.
 	if s.CertFile == "" && s.KeyFile == "" {
 		readEnv(e, &s.CertFile, parseText, exporterEnvPrefix+"TRACES_CLIENT_CERTIFICATE", exporterEnvPrefix+"CLIENT_CERTIFICATE")
 		readEnv(e, &s.KeyFile, parseText, exporterEnvPrefix+"TRACES_CLIENT_KEY", exporterEnvPrefix+"CLIENT_KEY")
@@ -149,6 +149,7 @@ func parsePairs(s string) (map[string]string, error) {
 	return m, nil
 }
 
+// parseText accepts any value unchanged.
 func parseText(s string) (string, error) { return s, nil }
 
 func parseCompression(s string) (string, error) {

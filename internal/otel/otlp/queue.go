@@ -14,9 +14,9 @@ const (
 	maxQueueBytes = 16 << 20
 	maxBatchBytes = 1 << 20
 
-	// maxSharedBatchBytes is the largest backlog that an account may have and still share a request with other accounts. A
-	// larger backlog is sent in a request of its own, because a collector that refuses an oversized request drops all
-	// spans in it. [O-36]
+	// maxSharedBatchBytes decides which accounts share a request: an account with more queued bytes than this gets a
+	// request of its own. A collector that refuses an oversized request drops all spans in it, and this must not affect
+	// other accounts. [O-36]
 	maxSharedBatchBytes = 64 << 10
 )
 
@@ -69,7 +69,7 @@ func (l *accountQueue) load() Load {
 type queue struct {
 	// Guarded by mu.
 	mu        sync.Mutex
-	accounts  []*accountQueue // non-empty, in round-robin order; the first is served next
+	accounts  []*accountQueue // accounts with queued spans, in round-robin order; the first is served next
 	byAccount map[string]*accountQueue
 	total     Load
 	maxSpans  int
@@ -148,8 +148,8 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 	return batch, 0
 }
 
-// rotateLocked removes the spans that were just batched from the first account's queue. If that account has more spans,
-// the account moves to the end of the round-robin order.
+// rotateLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
+// from that account for a batch, and moves the account to the end if it has more spans.
 func (q *queue) rotateLocked(taken Load) {
 	l := q.accounts[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)

@@ -11,11 +11,12 @@ import (
 // outage tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
 // starts and when it ends. [O-34]
 type outage struct {
-	kind      string // kind of the latest failure; empty if there is none
+	kind      string // HTTP status, HTML flag and collector address of the latest failure; empty if there is none
 	lostSpans int    // number of spans lost during the failure
 }
 
-// begin logs a failure, unless the previous failure was of the same kind and had the same collector address.
+// begin records a failed request. It logs the failure unless it repeats the previous one, with the same kind of
+// response from the same collector address.
 func (t *outage) begin(log Log, to *target, a response) {
 	kind := fmt.Sprint(a.status, a.isHTML, to.settings.Address())
 	if t.kind == kind {
@@ -27,8 +28,7 @@ func (t *outage) begin(log Log, to *target, a response) {
 	}
 }
 
-// end logs that the failure is over and how many spans were lost, and resets t. It logs nothing if there was no
-// failure.
+// end logs the given text and the number of lost spans, and resets the outage. It logs nothing if there was no failure.
 func (t *outage) end(log Log, what string) {
 	if log != nil && (t.kind != "" || t.lostSpans > 0) {
 		log.Noticef("%s; lost: %d", what, t.lostSpans)

@@ -8,7 +8,7 @@ import (
 
 // fault is the classification of a trace event's error text.
 type fault struct {
-	kind        string // value of the error.type attribute; empty if the message was not stopped
+	kind        string // value of the error.type attribute; empty if the text describes no error
 	text        string // the original error text
 	isFailure   bool   // the span gets status ERROR; false for intended effects, such as no echo
 	isDuplicate bool   // the stream had the message already
@@ -41,8 +41,8 @@ var faultRules = []faultRule{
 	{trace.JetStreamType, []string{""}, fault{kind: "_OTHER", isFailure: true}},
 }
 
-// slowConsumer is the fault kind of a message dropped for a slow consumer. It is the only egress fault that also
-// marks the server's span as failed.
+// slowConsumer is the error.type of a message that was dropped because its receiver is too slow. Unlike other delivery
+// errors, it also marks the server's span as failed.
 const slowConsumer = "slow_consumer"
 
 // findFault classifies the error text of e. It returns the zero fault if e has no error.
@@ -65,8 +65,8 @@ func findFault(e *trace.Event) fault {
 	return fault{kind: "_OTHER", text: e.Error}
 }
 
-// serverFault returns the fault to report on the server's span. There is one only if the server refused the message or
-// dropped it for a slow consumer.
+// serverFault returns the fault to report on the server's span. It returns the zero fault unless the server refused the
+// message or dropped it for a slow consumer.
 func serverFault(m *trace.Message) fault {
 	if f := findFault(m.Ingress()); f.kind != "" {
 		return f

@@ -27,8 +27,9 @@ const (
 	TimedOut   Settlement = "timeout"
 )
 
-// LifecycleSpan builds the span for an event in the life of a stored message. The span of a delivery lasts from when the
-// message was sent until the delivery was settled. The spans of other events have no duration. [otel.md 10]
+// LifecycleSpan builds the span for something that happened to a stored message, such as its delivery or expiry. A
+// delivery's span lasts from the sending of the message until its acknowledgement, rejection or timeout. The spans of
+// other events have no duration. [otel.md 10]
 func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settlement) *tracepb.ResourceSpans {
 	id := trace.NewSpanID()
 	s := &tracepb.Span{

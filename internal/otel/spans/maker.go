@@ -29,19 +29,19 @@ const (
 	streamKey       = "messaging.nats.stream"
 	ingressKey      = "messaging.nats.ingress"
 	clientNameKey   = "messaging.nats.client.name"
-	peerKey         = "messaging.nats.peer"
+	peerKey         = "messaging.nats.peer" // name of the previous or next server
 	deliveriesKey   = "messaging.nats.deliveries"
 	forwardsKey     = "messaging.nats.forwards"
 	noInterestKey   = "messaging.nats.no_interest"
 	duplicateKey    = "messaging.nats.duplicate"
-	fromKey         = "messaging.nats.from"
-	toKey           = "messaging.nats.to"
+	fromKey         = "messaging.nats.from" // subject before a service import
+	toKey           = "messaging.nats.to"   // subject after a mapping or import
 	subscriptionKey = "messaging.nats.subscription"
-	linkKey         = "messaging.nats.link"
+	linkKey         = "messaging.nats.link" // kind of connection that a message is forwarded over
 	hopKey          = "messaging.nats.hop"
 	consumerKey     = "messaging.nats.consumer"
 	streamSeqKey    = "messaging.nats.stream_seq"
-	settledKey      = "messaging.nats.settled"
+	settledKey      = "messaging.nats.settled" // how a delivery ended, such as ack or timeout
 )
 
 // Span flags that say whether the parent span is in another process. They use the bits above the eight W3C trace
@@ -221,7 +221,7 @@ func (k *Maker) addFault(s *tracepb.Span, a *attributes, f fault) {
 	}
 }
 
-// isProbe reports whether the message was traced only, and not delivered. [O-7]
+// isProbe reports whether the message is trace-only: its headers ask servers to trace it without delivering it. [O-7]
 func isProbe(m *trace.Message) bool {
 	only := m.Request.Header[trace.OnlyHeader]
 	return len(only) > 0 && trace.IsYes(only[0]) && len(m.Request.Header[trace.DestHeader]) > 0

@@ -10,20 +10,20 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Place is the position of a server on the path of one message, according to its trace
-// message.
+// Place says which traced message a server handled, and where on that message's path the server is. Span ids are
+// derived from it.
 type Place struct {
 	Trace trace.TraceID
-	Flags byte
+	Flags byte // W3C trace flags
 
-	// Anchor is the nearest ancestor span whose id the message carries in a header. That is the span of the last
-	// upstream server that exports its own spans, or else the publisher's span. AnchorPosition is the position of that
-	// server, or "" for the publisher.
-	Anchor         trace.SpanID
+	// Anchor is the id of the nearest ancestor span that the message's headers name. That span belongs to the last
+	// upstream server that exports its own spans or, if there is no such server, to the publisher.
+	Anchor trace.SpanID
+	// AnchorPosition is the hop id of the server whose span the headers name, or "" if they name the publisher's span.
 	AnchorPosition string
 
-	// MessageKey distinguishes the messages that were published under the same publisher span. It is "-" if Anchor is a
-	// server's span, because such a span belongs to only one message.
+	// MessageKey is a hash that tells apart the messages that a publisher sent under one span. It is "-" if the headers
+	// name a server's span instead, because a server's span covers only one message.
 	MessageKey string
 
 	// Position is the hop id under which the server received the message, or [trace.Origin] for the first server.
@@ -48,8 +48,8 @@ func FindPlace(m *trace.Message) (Place, bool) {
 // the same id. [O-19]
 func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 
-// ParentSpanID returns the id of the parent of the server's span. It assumes that every server after p.AnchorPosition
-// on the path has a span with a derived id. [O-19]
+// ParentSpanID returns the id of the span that directly precedes this server's span: the span of the previous server,
+// or of the publisher. Unless the message's headers name that span, its id is derived by hashing. [O-19]
 func (p *Place) ParentSpanID() trace.SpanID {
 	if p.Position == trace.Origin || parentPosition(p.Position) == p.AnchorPosition {
 		return p.Anchor
@@ -57,7 +57,7 @@ func (p *Place) ParentSpanID() trace.SpanID {
 	return p.spanIDAt(parentPosition(p.Position))
 }
 
-// spanIDAt returns the derived span id of the server at the given position.
+// spanIDAt computes the span id for the server that has the given hop id on the same message's path.
 func (p *Place) spanIDAt(position string) trace.SpanID {
 	return deriveID("server", p.Trace.String(), p.Anchor.String(), p.MessageKey, position)
 }
@@ -90,6 +90,7 @@ func changedByServers(name string) bool {
 	return strings.HasPrefix(name, "Nats-Trace-") || name == "Nats-Request-Info" || name == trace.ParentHeader
 }
 
+// deriveID hashes the given strings to a span id.
 func deriveID(what ...string) trace.SpanID {
 	return hashToSpanID(append([]string{"midge/1"}, what...))
 }

@@ -24,9 +24,9 @@ type IDs struct {
 // trace messages of one published message arrive within a second of each other. [O-20]
 const generationLifetime = time.Minute
 
-// maxGenerationSize limits the number of assigned ids, and the number of recorded forwards, in one generation. When
-// either limit is reached, the older generation is dropped early. Ids then remain unique, but the spans of identical
-// messages may get each other's parents.
+// maxGenerationSize limits how many span ids, and how many forwards between servers, a Registry records in one
+// generation. At either limit, the Registry starts a new generation early and forgets the oldest. Span ids still remain
+// unique, but the spans of identical messages may get each other's parents.
 const maxGenerationSize = 1 << 17
 
 // Registry chooses the ids and parents of servers' spans. It remembers earlier trace messages for two reasons. [O-20]
@@ -51,17 +51,20 @@ type Registry struct {
 type generation struct {
 	assignedIDs map[spanKey]bool
 
-	// forwards records which spans forwarded a message to a server, oldest first. The key identifies the receiving
-	// server, by the derived id of its span and by its name.
+	// forwards maps a server that a message was forwarded to, to the spans of the servers that forwarded it, oldest
+	// first. One of these spans becomes the parent of the receiving server's span.
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
 }
 
+// spanKey identifies a span across all traces.
 type spanKey struct {
 	trace trace.TraceID
 	span  trace.SpanID
 }
 
+// forwardKey identifies the server that a message was forwarded to, by the span id that is derived for that server and
+// by its name.
 type forwardKey struct {
 	spanKey
 	server trace.SpanID // hash of the server's name
@@ -85,7 +88,7 @@ func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
 	return r.AssignIDsAt(m, &p, now)
 }
 
-// AssignIDsAt is like AssignIDs, for a caller that already has the result of FindPlace.
+// AssignIDsAt is like AssignIDs, but saves computing the Place of m again. p must be the result of FindPlace(m).
 func (r *Registry) AssignIDsAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()
@@ -109,8 +112,8 @@ func (r *Registry) AssignIDsAt(m *trace.Message, p *Place, now time.Time) (IDs, 
 	}, true
 }
 
-// recordForwards records each server to which m says that the message was forwarded. The spans of those servers will
-// get spanID as their parent.
+// recordForwards records spanID as the parent span for each server that the message was forwarded to, according to the
+// trace message m.
 func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanID) {
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -123,8 +126,8 @@ func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanI
 	}
 }
 
-// takeForwarder removes and returns the oldest span that is recorded as having forwarded a message to the server that key
-// identifies.
+// takeForwarder returns the span of the server that forwarded a message to the server identified by key, and removes
+// that record. If several forwards match, it takes the oldest.
 func (r *Registry) takeForwarder(key forwardKey) (trace.SpanID, bool) {
 	for _, g := range []*generation{&r.older, &r.current} {
 		list := g.forwards[key]
@@ -142,9 +145,10 @@ func (r *Registry) takeForwarder(key forwardKey) (trace.SpanID, bool) {
 	return trace.SpanID{}, false
 }
 
-// nearestAncestor returns the span id of the nearest upstream server to which r has assigned an id. If there is none,
-// it returns p.Anchor, the span id that the message carries in its headers. If r.Shared is set, it always returns the
-// id of the direct parent span, because another exporter may have exported that span.
+// nearestAncestor chooses the parent span for a server when no forward to that server was recorded. It returns the span
+// of the nearest upstream server whose trace message r has seen, or else the span named in the message's headers. If
+// r.Shared is set, it assumes that another exporter has seen the missing trace messages, and returns the span of the
+// directly preceding server.
 func (r *Registry) nearestAncestor(p *Place) trace.SpanID {
 	if r.Shared {
 		return p.ParentSpanID()

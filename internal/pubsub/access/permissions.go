@@ -161,9 +161,9 @@ func (p *Permissions) CheckSubscription(subj, queue []byte) *protocol.Error {
 	return nil
 }
 
-// isAllowed reports whether one of the allow rules covers a subscription to subj. If any rule that covers subj names a
-// queue group, a queue subscription needs a rule that matches its own queue name. An invalid subject is never
-// allowed.
+// isAllowed reports whether one of the allow rules covers a subscription to subj. A rule without a queue group also
+// covers queue subscriptions, unless another rule for subj names a queue group. In that case, only the named groups are
+// allowed. An invalid subject is never allowed.
 func isAllowed(rules []subjectRule, subj, queue string) bool {
 	if !subject.Valid(subj) {
 		return false

@@ -43,7 +43,7 @@ func (l *Ledger) KeepExample(r Reason, x *Example) {
 	x.account = l.account
 	x.truncate()
 	since := l.examples.add(r, x)
-	// Every published message may lack subscribers, so NoInterest is limited further, to one example per interval.
+	// NoInterest is limited to one example per interval, because it can occur for every message that is published.
 	if r == NoInterest {
 		since = x.Time.UnixNano()
 	}

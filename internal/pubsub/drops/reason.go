@@ -20,7 +20,7 @@ const (
 	Mapping                          // a subject mapping whose weights total less than 100% dropped the message
 	ImportChain                      // the message passed through too many service imports
 	UnknownAccount                   // another server sent the message for an account that this server lacks
-	TraceDenied                      // the sender may not publish to the trace destination in the headers
+	TraceDenied                      // the sender may not publish to the subject that its Nats-Trace-Dest header names
 	NoTraceSupport                   // the message is trace-only, and the next server does not support tracing
 	Duplicate                        // the stream already has a message with the same Nats-Msg-Id
 	StreamLimits                     // the stream, account or server is out of space
@@ -30,7 +30,7 @@ const (
 	MaxDeliveries                    // a consumer has reached its maximum number of delivery attempts
 	Expired                          // the message expired in a stream
 	SubjectTooLong                   // a mapping or transform made the subject too long
-	LinkLimit                        // the message exceeds another server's size limits and would close the link
+	LinkLimit                        // the message is too large for another server, which would close the connection
 	StreamNoLeader                   // the stream that captures the subject has no leader
 	reasonCount
 )

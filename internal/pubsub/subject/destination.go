@@ -10,17 +10,17 @@ import (
 type mappingFunction uint8
 
 const (
-	literal mappingFunction = iota
-	wildcard
-	partition
-	random
-	split
-	splitFromLeft
-	splitFromRight
-	sliceFromLeft
-	sliceFromRight
-	left
-	right
+	literal        mappingFunction = iota // outputs a fixed token
+	wildcard                              // copies the token that a `*` matched
+	partition                             // hashes tokens to a bucket number
+	random                                // picks a random bucket number
+	split                                 // splits a token at each delimiter
+	splitFromLeft                         // splits a token in two, n bytes from its start
+	splitFromRight                        // splits a token in two, n bytes from its end
+	sliceFromLeft                         // cuts a token into pieces of n bytes, from its start
+	sliceFromRight                        // cuts a token into pieces of n bytes, from its end
+	left                                  // keeps the first n bytes of a token
+	right                                 // keeps the last n bytes of a token
 )
 
 // step is the compiled form of one token of a transform's destination.
@@ -39,8 +39,8 @@ type step struct {
 
 // signature describes one function of the mapping language.
 type signature struct {
-	// words are the words that form the function's name, such as "split", "from", "left". Only the first letter of
-	// each word is case-insensitive.
+	// words is the function's name, split into words, such as "split", "from", "left". In a mapping, the first letter
+	// of each word may be in upper or lower case.
 	words    []string
 	function mappingFunction
 	// min and max bound the number of arguments. A max of -1 means that there is no upper bound.
@@ -70,8 +70,8 @@ func (t *Transform) compile(forImport bool) error {
 	tokens := slices.Collect(Tokens(t.destination))
 	full := tokens[len(tokens)-1] == ">"
 	if full != (t.fullWildcardIndex >= 0) {
-		// Only one of source and destination ends with ">", which is an error. Like nats-server, report an invalid
-		// destination token first if there is one.
+		// It is an error if the source ends with ">" but the destination does not, or the other way round. As in
+		// nats-server, the error for an invalid destination token takes precedence.
 		for _, token := range tokens {
 			if _, err := t.parseToken(token, forImport); err != nil {
 				return err
@@ -101,7 +101,7 @@ func (t *Transform) parseToken(token string, forImport bool) (step, error) {
 	if n, ok := strings.CutPrefix(token, "$"); ok {
 		index, err := strconv.Atoi(n)
 		if err != nil {
-			return s, nil // `$x` is an ordinary token
+			return s, nil // a `$` that is not followed by a number is literal text
 		}
 		s = step{function: wildcard}
 		s.tokenIndex, err = t.wildcardPosition(index, token)

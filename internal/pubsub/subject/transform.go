@@ -124,8 +124,8 @@ func (t *Transform) Apply(subject string) (string, bool) {
 func (t *Transform) Inverse() (*Transform, error) {
 	inverse := &Transform{fullWildcardIndex: -1}
 	var source, destination []string
-	// The map "used" translates the position of a wildcard in t.source to the number of the corresponding wildcard in
-	// the inverse, counting from 1.
+	// For each wildcard of t.source that the destination uses, this map holds the n of the reference $n that restores
+	// the wildcard in the inverse. The key is the wildcard's token position.
 	used := make(map[int]int)
 	for position := range t.steps {
 		s := &t.steps[position]

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// ways is the associativity of the cache: the number of slots that can hold a given subject. With an associativity
-	// of two, 10% of the active subjects did not stay cached, even in a table with four slots per subject.
+	// ways is the associativity of the cache: the number of slots that can hold a given subject. Two ways proved too
+	// few: 10% of the active subjects kept being evicted, even when the table had four times as many slots as subjects.
 	ways = 4
-	// unconditionalGrowthSlots is the number of slots up to which a Cache grows without evidence that growing improves the hit
-	// rate. maxCacheSlots is the maximum number of slots.
+	// A Cache with fewer than unconditionalGrowthSlots slots grows whenever it misses often. A larger one grows only if
+	// its statistics suggest more hits, and never beyond maxCacheSlots.
 	unconditionalGrowthSlots = 512
 	maxCacheSlots            = 8192
 	// maxCachedSubscriptions is an approximate limit on the total number of subscriptions in all results of a Cache. That is 8
@@ -21,8 +21,7 @@ const (
 	// maxCachedSubjectBytes is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
 	// cannot make a Cache hold more than 2 MiB of subjects.
 	maxCachedSubjectBytes = 256
-	// sparseAdmissionRate applies while most lookups miss: the Cache then stores only one of every sparseAdmissionRate
-	// new subjects.
+	// While most lookups miss, a Cache stores only one in sparseAdmissionRate new subjects.
 	sparseAdmissionRate = 32
 	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	matchesPerStatsFlush = 64
@@ -45,15 +44,14 @@ type Cache[T comparable] struct {
 	last    *slot[T]  // the most recently used element of slots
 	slots   []slot[T] // the table; each set is a run of consecutive slots (see the constant ways)
 
-	// Statistics since the last call to resize, which uses them to decide whether to grow the table.
-	// A late hit is one in the older half of its set, which a table of half the size would have missed.
+	// Counters from which resize decides whether to grow the table; resize also resets them. lateHits counts the hits
+	// in the less recently used half of a set, which a table of half the size would have missed.
 	lookups, hits, lateHits, evictions int
 	sparseAdmission                    bool // most lookups miss, so only a sample of new subjects is stored
 
-	// Match statistics that have not yet been added to the Sublist's counters, and the number of pending matches that
-	// triggers the next flush.
-	pendingStats matchCounts
-	flushStatsAt uint64
+	// Match statistics are added to the Sublist's counters in batches.
+	pendingStats matchCounts // not added yet
+	flushStatsAt uint64      // number of pending matches at which they are added
 }
 
 // slot holds one cached result. The slot is free if result is nil.
@@ -122,8 +120,8 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 	return m.result
 }
 
-// handleMiss handles a cache miss: it matches subj in the index and stores the result in set. While most lookups miss,
-// it usually does not store the result if that would evict an entry that is still valid.
+// handleMiss looks subj up in the Sublist and caches the result in one of the given slots. If the Cache is thrashing,
+// it seldom evicts a valid entry for the result, and usually leaves the result uncached.
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
@@ -142,10 +140,9 @@ func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) 
 	return r
 }
 
-// resize uses the statistics since its last call to decide whether to grow the table, and whether to admit only a
-// sample of new subjects. It is called after as many evictions as there are slots. If few lookups miss, the table
-// does not grow, because those misses come from subjects that happen to share a set. r is used to estimate the size
-// of a typical result.
+// resize decides whether to grow the table, and whether to cache only a sample of new subjects. It is called whenever
+// the number of evictions reaches the number of slots. The table does not grow if few lookups have missed since the
+// last call, because such misses are only hash collisions. r serves as an estimate of the size of a typical result.
 func (c *Cache[T]) resize(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
 	pays := !few && (len(c.slots) < unconditionalGrowthSlots || c.lateHits*64 >= c.lookups)

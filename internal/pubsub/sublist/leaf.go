@@ -15,7 +15,7 @@ type leaf[T comparable] struct {
 	// As long as leaf.many is nil, this array holds the leaf's only subscription, which is not in a queue group. The
 	// array never changes, so a Result can expose it as a slice.
 	single [1]T
-	many   *subscriberSet[T]
+	many   *subscriberSet[T] // replaces single once there is a second subscription or a queue group
 	// result caches the Result for subjects that match only this leaf. It is built on first use. From then on, the
 	// slices that it exposes must not be modified.
 	result atomic.Pointer[Result[T]]
@@ -160,8 +160,8 @@ func (c *subscriberSet[T]) removeGroup(i int) {
 type memberList[T comparable] struct {
 	list  []T
 	index map[T]int // position of each element in list; nil until there are indexThreshold elements
-	// copyOnWrite reports whether a Result may share a prefix of list. Appending leaves that prefix intact, but any other
-	// change must copy the list first.
+	// copyOnWrite is set if a Result may refer to the elements of the list field. Appending to the list is still safe,
+	// but any other change must copy the list first.
 	copyOnWrite bool
 }
 

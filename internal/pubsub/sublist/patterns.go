@@ -88,8 +88,8 @@ func (p *patternIndex[T]) remove(pattern, queue string, v T) bool {
 // maxListChildren is the maximum number of children that a node keeps in a slice. With more children it switches to a map.
 const maxListChildren = 8
 
-// node is a node of the token tree. It holds the continuations of all patterns that begin with the tokens on the path
-// to the node. In most nodes only one of the three fields is set.
+// node is a node of the token tree. The path to the node spells the first tokens of some patterns, and the node holds
+// the remaining tokens of those patterns. In most nodes only one of the three fields is set.
 type node[T comparable] struct {
 	fullWildcard *leaf[T] // subscriptions whose pattern ends with `>` at this node
 	star         *leaf[T] // subscriptions whose pattern ends with `*` at this node
@@ -109,7 +109,7 @@ type branches[T comparable] struct {
 type child[T comparable] struct {
 	token string
 	leaf  *leaf[T] // subscriptions whose pattern ends with this token
-	node  node[T]
+	node  node[T]  // patterns that have more tokens after this token
 }
 
 func (n *node[T]) insert(rest, queue string, v T) bool {
@@ -194,7 +194,8 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	return true
 }
 
-// removeAt removes v from a leaf, and removes the leaf if v was its last member.
+// removeAt removes the subscription v from the leaf *at, and sets *at to nil if no subscription remains. It reports
+// whether v was present.
 func removeAt[T comparable](at **leaf[T], queue string, v T) bool {
 	if *at == nil {
 		return false

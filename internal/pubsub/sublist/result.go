@@ -17,8 +17,8 @@ type Result[T any] struct {
 	// Queues lists the queue groups; one member of each group receives the message. Each queue name occurs once, with
 	// the members from all matching subjects and patterns. [client protocol: queue groups]
 	Queues []Group[T]
-	// Memo is for the caller, who can use it to cache a value derived from the subscriptions for the lifetime of the
-	// Result. It is initially 0. Several goroutines may store the same value concurrently.
+	// Memo lets callers cache a value that they compute from the Result's subscriptions. This package does not use it.
+	// It is initially 0. Several goroutines may store the same value concurrently.
 	Memo atomic.Uint32
 }
 

@@ -36,12 +36,12 @@ type Sublist[T comparable] struct {
 	literals     map[string]*leaf[T]
 	patterns     patternIndex[T]
 	count        int // number of subscriptions
-	peakLiterals int // largest size of literals since the map was allocated; see shrinkLocked
+	peakLiterals int // most entries that the literals map has had since it was allocated
 
 	// Version counters. They are incremented with mu held and read without locking.
 	generation      atomic.Uint64             // counts all changes
 	wildcardVersion atomic.Uint64             // counts changes to wildcard subscriptions
-	shardVersions   [shardCount]atomic.Uint64 // count changes to literal subscriptions, by subject hash
+	shardVersions   [shardCount]atomic.Uint64 // changes to literal subscriptions; a subject's hash selects its counter
 
 	counters counters
 }

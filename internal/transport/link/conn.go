@@ -25,11 +25,11 @@ type Conn struct {
 	start       time.Time      // when NewConn was called
 	tryWriter   netx.TryWriter // nil if the connection supports only blocking writes
 
-	// Owned by the reader.
+	// Used only by the goroutine that reads.
 	in     *s2.Reader
 	minRTT time.Duration // shortest round-trip time measured so far; 0 until the first measurement
 
-	// Owned by the writer.
+	// Used only by the goroutine that writes.
 	frames   frameBuilder // used at level Uncompressed
 	out      *s2.Writer
 	outLevel string // compression level that the out field was created for
@@ -93,8 +93,9 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 	return done, nil
 }
 
-// TryWrite sends as much of p as the socket accepts without blocking. It sends only at level Uncompressed, because
-// compressing would delay the caller. The next write must begin with the bytes of p that were not sent.
+// TryWrite sends as much of p as the socket accepts without blocking. If the current level is not Uncompressed, it
+// sends no new data, because compressing would delay the caller. The next write must begin with the bytes of p that
+// were not sent.
 func (l *Conn) TryWrite(p []byte) (done int, err error) {
 	if l.tryWriter == nil {
 		return 0, nil
