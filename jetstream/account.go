@@ -33,13 +33,13 @@ type account struct {
 
 	storedBytes         rpc.UsageMeter
 	pendingReplicaBytes rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
-	apiTotal, apiErrors atomic.Uint64
+	apiTotal, apiErrors atomic.Uint64  // number of API requests, and of those that failed
 
 	// changeMu serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
 	// mu.
 	changeMu        sync.Mutex
 	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by changeMu
-	withheldStreams []*stream.Stream          // streams found on disk, which wait for the meta group before they are served; guarded by changeMu
+	withheldStreams []*stream.Stream          // found on disk, not served until the meta group confirms them; guarded by changeMu
 	restoreWorkers  group.Group
 	runningRestores atomic.Int32 // number of running restores
 
@@ -111,7 +111,7 @@ func (acc *account) anyStream(f func(s *stream.Stream) bool) bool {
 	return false
 }
 
-// AddUsage implements stream.Host.
+// AddUsage adds to the bytes that the account and the server have stored. It implements stream.Host.
 func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 	acc.storedBytes.Add(c, by)
 	if c.Storage == api.MemoryStorage {
@@ -200,11 +200,11 @@ func (acc *account) localUsage(tier int) api.Usage {
 	return u
 }
 
-// RecordRefusal implements stream.Host.
+// RecordRefusal records why a message was not stored, for the log. It implements stream.Host.
 func (acc *account) RecordRefusal(why error) { acc.engine.reserve.recordRefusal(why) }
 
-// subscribeAPI subscribes to $JS.API.> in the account itself, so that unknown requests do not get "no responders"; see
-// ignoreRequest.
+// subscribeAPI subscribes to $JS.API.> in the account itself, with a handler that discards requests. A request to an
+// unknown API subject then times out instead of getting "no responders".
 func (acc *account) subscribeAPI() error {
 	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest)
 	if err != nil {
@@ -233,8 +233,8 @@ func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 	created := time.Now().UTC()
 	// The previous stream of this name may have been created on a server whose clock is ahead of this server's.
 	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) {
-		// Stream positions (core.Position) are ordered by the stream's creation time, so the new stream must have a
-		// later creation time than the old stream. [JC-83]
+		// The new stream must have a later creation time than the old stream, because direct gets compare creation
+		// times to tell which of the two is newer (see core.Position). [JC-83]
 		created = old.Created.Add(time.Nanosecond)
 	}
 	return stream.New(acc.streamEnv, cfg, created, dir), nil

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
-// publishAdvisory publishes an advisory if it has a subscriber; see events.Publish.
+// publishAdvisory publishes an advisory on subj in the account ca, if the subject has a subscriber. It logs any error.
 func (e *Engine) publishAdvisory(p *core.Publisher, ca *core.Account, subj, typ string, body func(events.Advisory) any) {
 	if err := events.Publish(p, ca, e.opts.Domain, subj, typ, body); err != nil {
 		e.log.Errorf("JetStream event %s: %v", subj, err)

@@ -119,7 +119,8 @@ func (acc *account) consumerEnv(s *stream.Stream) api.ConsumerEnv {
 	}
 }
 
-// MaxAckPending implements stream.Host.
+// MaxAckPending returns the lower of the server's and the account's limits on max_ack_pending. A result that is not
+// positive means no limit. It implements stream.Host.
 func (acc *account) MaxAckPending(c *api.StreamConfig) int {
 	l, _ := acc.limitsOf(c.Replicas)
 	server, account := acc.engine.opts.Limits.MaxAckPending, l.MaxAckPending
@@ -189,7 +190,8 @@ func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *
 	return r.withConsumerVia((*stream.Stream).Call, fn)
 }
 
-// withConsumerVia is like withConsumer, but the run argument selects how fn is run: Stream.Call or Stream.Inspect.
+// withConsumerVia looks up the stream and the consumer that the request names, and calls fn with them through the run
+// argument. That argument is Stream.Call if fn makes changes, and Stream.Inspect if it only reads.
 func (r *request) withConsumerVia(run func(*stream.Stream, func()) error, fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	s, err := r.findStream(2)
 	if err != nil {

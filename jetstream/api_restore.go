@@ -84,7 +84,7 @@ type restore struct {
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
-	position core.Position // the restored stream's position, sent with the final response
+	position core.Position // sent with the final response, so that the client's direct gets see the restored stream
 }
 
 // run reads the archive and responds to the last chunk with the result.
@@ -239,7 +239,7 @@ func (rs *restore) reserveStream() (*stream.Stream, error) {
 	return s, nil
 }
 
-// isRestoringInto reports whether a running restore owns a directory. The caller holds changeMu.
+// isRestoringInto reports whether a stream is being restored into dir. The caller holds changeMu.
 func (acc *account) isRestoringInto(dir string) bool {
 	for _, s := range acc.restoring {
 		if s.Dir == dir {

@@ -52,7 +52,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	if r.target = s; made {
-		// Publish the advisory last, because the new stream itself may store it.
+		// Defer the advisory until the stream has been described, because the new stream may itself store the advisory.
 		defer r.publishStreamAdvisory(q.Name, "CREATED", "create")
 	}
 	// Wait without holding changeMu. The other servers need their own changeMu to create a replica, and they may be
@@ -67,7 +67,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if r.engine.clustered() {
 		resp.Cluster = acc.clusterInfo(s)
 	}
-	// Clients compare the sources in the response with those in their request.
+	// Include the sources, because clients compare the sources in the response with those in their request.
 	s.DescribeSources(&resp.StreamInfo)
 	return s.Describe(&resp.StreamInfo, nil, nil)
 }
@@ -97,7 +97,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
-	if s == nil && q.Replicas > 1 && len(servers) == 0 { // the request was for a stream that was deleted meanwhile
+	if s == nil && q.Replicas > 1 && len(servers) == 0 { // no servers were chosen, because the stream existed; it has since been deleted
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
@@ -160,8 +160,9 @@ func (acc *account) checkReservation(c, old *api.StreamConfig) *api.Error {
 	return cmp.Or(acc.checkAccountReservation(c, old), acc.checkServerReservation(c, old))
 }
 
-// checkAccountReservation checks a change of a stream's reserved bytes against the account's limits; see
-// checkReservation. With tiered limits the stream counts once; otherwise it counts once per replica. [JC-60] [JC-65]
+// checkAccountReservation returns an error if changing a stream's configuration from old to c would reserve more bytes
+// than the account allows. With tiered limits, the stream's max_bytes counts once; otherwise it counts once per
+// replica. [JC-60] [JC-65]
 func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := acc.accounting()
@@ -192,7 +193,8 @@ func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error
 	return nil
 }
 
-// checkServerReservation checks a change of a stream's reserved bytes against the server's limits; see checkReservation.
+// checkServerReservation returns an error if changing a stream's configuration from old to c would reserve more bytes
+// than the server allows.
 func (acc *account) checkServerReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	kind, limit := api.FileStorage, acc.engine.Capacity().MaxStore
@@ -279,7 +281,8 @@ func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, serve
 		servers, from = here.Members, nil
 	}
 	err := acc.assignToServers(s, here, c, servers, from)
-	// If recreating a lost memory stream fails, its assignment must not be withdrawn: the recreation is tried again.
+	// An abandoned creation makes the reconciler withdraw the stream's assignment. That must not happen when a lost
+	// memory stream is being recreated, because the recreation is tried again.
 	if pre.Recreates == "" {
 		acc.recordAbandonedCreate(s, err)
 	}
@@ -306,13 +309,14 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// Clear the target, so that wasInterrupted reports false. While changeMu is held, only retryOnDisk can close the
-	// stream, and a close by retryOnDisk must not cause the request to be retried.
+	// The update itself may close the stream, to move it from memory to disk (see retryOnDisk). Clear r.target, so that
+	// this is not taken for an interruption after which the request is retried. Nothing else can close the stream while
+	// changeMu is held.
 	r.target = nil
 	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
 	}
-	// The update counts as a write, because lowering a limit removes messages.
+	// Lowering a limit removes messages, so the client's later direct gets must see the effect of this update.
 	r.attachWritePosition(s)
 	err = s.Describe(&resp.StreamInfo, nil, nil)
 	r.publishStreamAdvisory(s.Name, "UPDATED", "modify")
@@ -371,9 +375,10 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		}
 		return failed
 	}
+	// A replicated stream has no subscriptions during an election, so update them on the stream's goroutine.
 	if acc.replica(s) == nil {
 		err = s.Resubscribe()
-	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil { // a replica has no subscriptions during an election
+	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil {
 		err = gone
 	}
 	if err != nil {
@@ -418,7 +423,8 @@ func (acc *account) removeStream(s *stream.Stream) error {
 		s.StopSources()
 		s.StopServing()
 		if err := s.Call(s.DeleteConsumers); errors.Is(err, stream.ErrStreamGone) {
-			// Only this error is returned. Disk errors do not matter, because the files are removed anyway.
+			// Errors other than ErrStreamGone come from the disk and do not matter, because the files are removed
+			// anyway.
 			return err
 		}
 	}

@@ -18,8 +18,8 @@ type Remote interface {
 }
 
 var (
-	// ErrNotCounted is returned by Remote.Connect for an attempt that must not change the count of consecutive
-	// failures.
+	// ErrNotCounted is returned by Remote.Connect for an attempt that counts as neither a success nor a failure, such
+	// as one that reached only this server itself. The count of consecutive failures stays unchanged.
 	ErrNotCounted = errors.New("no attempt at another server")
 	// ErrUnwanted is returned by Remote.Connect if the server must not be dialed again.
 	ErrUnwanted = errors.New("removed from the configuration")

@@ -43,8 +43,8 @@ type Failover struct {
 // Watch probes the connection whenever the connection has sent data but has not received any recently. Watch runs until
 // the connection or the done channel is closed.
 func (f *Failover) Watch(done <-chan struct{}) {
-	// probed is the outgoing traffic at the time of the last probe. A connection that has sent nothing since then
-	// needs no probe.
+	// The connection's outgoing traffic counters at the last probe. If they have not changed since, the connection is
+	// idle and needs no probe.
 	var probed core.Traffic
 	group.Every(probeInterval, done, func() {
 		sent := f.Conn.Stats().Out

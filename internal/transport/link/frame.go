@@ -12,8 +12,8 @@ import (
 // frameBuilder builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would copy
 // the data twice, and write the stream identifier, the chunk header and the body separately.
 //
-// The socket may accept only part of a frame. The remainder is then sent before anything else. The caller passes the
-// unwritten body bytes again at the start of its next write, and they are counted as written by that write.
+// If the socket accepts only part of a frame, the rest is sent before anything else. The caller's next write must begin
+// with the bytes that were not reported as written. That write finishes the frame and reports those bytes.
 type frameBuilder struct {
 	frame     []byte // the most recent frame; its memory is reused
 	unwritten []byte // the part of frame that is not yet written to the socket
@@ -24,8 +24,8 @@ const (
 	// frameHeaderBytes is the number of bytes that precede a body: the stream identifier, one byte of chunk type, three
 	// bytes of length and four bytes of checksum.
 	frameHeaderBytes = len(streamIdentifier) + 8
-	// maxBodyBytes is the maximum size of a chunk's body in bytes. It equals the most that the server writes to a
-	// connection at once. S2 allows up to [maxBlockBytes], unlike Snappy, whose limit is 64 KiB.
+	// maxBodyBytes is the maximum size of a chunk's body in bytes. It equals the size of the server's largest write to
+	// a connection. That is more than Snappy's limit of 64 KiB, but within S2's limit, [maxBlockBytes].
 	maxBodyBytes = bufpool.Full
 	// chunkUncompressed is the S2 chunk type for uncompressed data.
 	chunkUncompressed = 0x01

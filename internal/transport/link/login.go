@@ -17,9 +17,9 @@ func CredentialsOf(u *url.URL) Credentials {
 	return Credentials{u.User.Username(), password}
 }
 
-// Login remembers the credentials that an outgoing connection has sent. The other server closes the link once it no
-// longer accepts those credentials, so when a reload changes them, the link sends the new credentials in another
-// CONNECT.
+// Login remembers the credentials that an outgoing link has sent, so that the link can send another CONNECT when a
+// reload changes them. Otherwise the other server would close the link as soon as it stops accepting the old
+// credentials.
 type Login struct {
 	mu              sync.Mutex
 	hasSent         bool // a CONNECT has been sent
@@ -33,7 +33,8 @@ func (l *Login) SendConnect(c *core.Conn, newConnect func() *protocol.LinkConnec
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := newConnect()
-	// Check trust after calling newConnect, so that the check uses options at least as new as the credentials.
+	// Check trust only now, so that credentials from a reloaded configuration are never sent to a server that this
+	// configuration no longer trusts.
 	if !trust.KeepIfTrusted(c) {
 		return false
 	}
@@ -44,9 +45,9 @@ func (l *Login) SendConnect(c *core.Conn, newConnect func() *protocol.LinkConnec
 	return true
 }
 
-// TrustCheck is a function that reports whether the current options trust the certificate of a link's peer, and closes the
-// link if they do not. It is called after the TLS handshake, because a reload may have changed the options during the
-// handshake.
+// TrustCheck reports whether the current configuration trusts the certificate of the server at the other end of a link.
+// If not, it closes the link. The check follows the TLS handshake, because a reload during the handshake may have
+// changed which certificates are trusted.
 type TrustCheck func(*core.Conn) bool
 
 // KeepIfTrusted calls t and reports whether the link c stays open. A nil TrustCheck accepts every link.

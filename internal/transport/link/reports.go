@@ -22,9 +22,9 @@ func NewPingPolicy(interval time.Duration, maxOutstanding int, maxInterval time.
 	return PingPolicy{min(interval, maxInterval), maxOutstanding}
 }
 
-// StartHandshakeTimer starts a timer that closes c as stale after the time that the PINGs would take to time out. The
-// caller stops the timer when the other server has completed the handshake. The timer is needed because no PINGs are
-// sent during the handshake.
+// StartHandshakeTimer starts a timer that closes c as a stale connection. No PINGs are sent during the handshake, so
+// the timer takes their place, and fires after the same time as unanswered PINGs would. The caller stops the timer when
+// the other server has completed the handshake.
 func (p PingPolicy) StartHandshakeTimer(c *core.Conn) *time.Timer {
 	return time.AfterFunc(p.Interval*time.Duration(p.MaxOutstanding+1), func() { c.Close(protocol.StaleConnection) })
 }

@@ -15,9 +15,9 @@ func InterestOf(s *core.Subscription) Interest {
 	return Interest{Subject: s.Subject(), Queue: s.Queue()}
 }
 
-// NeedsUpdate reports whether a change of the subscription count must be sent to a server that tracks queue weights.
-// The arguments are the old and the new count. Every change of a queue group is sent. Plain interest is sent only when
-// the count changes from or to zero.
+// NeedsUpdate reports whether another server must be told that the number of subscriptions for i has changed; the
+// arguments are the old and the new number. For a queue group, every change is sent, because the other server uses the
+// number as the group's weight. Otherwise, only a change from or to zero is sent.
 func (i Interest) NeedsUpdate(before, now int32) bool {
 	return i.Queue != "" || BeganOrEnded(before, now)
 }

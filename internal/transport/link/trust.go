@@ -36,9 +36,9 @@ func VerifyServerCert(s tls.ConnectionState, cfg *tls.Config, connectedAt time.T
 	return verifyIssuer(s, cfg, connectedAt, o)
 }
 
-// verifyIssuer checks that the peer's certificates were issued by a trusted authority. It ignores whether they have expired
-// since the handshake. The authority's own certificate must be valid either at the time of the handshake or at the
-// current time, since it may have been renewed in between.
+// verifyIssuer checks that the peer's certificates were issued by a trusted authority, even if those certificates have
+// expired since the handshake. The authority's own certificate must be valid at the time of the handshake or, because
+// it may have been renewed since, at the current time.
 func verifyIssuer(s tls.ConnectionState, cfg *tls.Config, connectedAt time.Time, o x509.VerifyOptions) error {
 	o.Intermediates = x509.NewCertPool()
 	for _, cert := range s.PeerCertificates[1:] {

@@ -31,7 +31,7 @@ type Conn struct {
 	mask    bool   // frames to the peer are masked
 	cookies map[string]string
 
-	in receiver // owned by the reader
+	in receiver // used only by the goroutine that reads
 
 	mu  sync.Mutex // held around each frame that is written; guards the field below
 	out sender
@@ -199,8 +199,8 @@ func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 	c.out.closed = true
 }
 
-// closeCode returns the WebSocket status code for a close reason, or 0 if the reason means that a close frame can no
-// longer be sent.
+// closeCode returns the WebSocket status code for a close reason. It returns 0 for reasons, such as a write error,
+// after which no close frame can be sent.
 func closeCode(reason protocol.CloseReason) ws.StatusCode {
 	switch reason {
 	case protocol.WriteError, protocol.ReadError, protocol.TLSHandshakeFailure:

@@ -22,9 +22,9 @@ var (
 // compression window from one message to the next.
 var deflateParams = wsflate.DefaultParameters
 
-// tail is appended to a compressed message before the message is decompressed. Its first four bytes restore the end of
-// the empty block, which senders strip. The rest is a final block, which makes the decompressor return io.EOF. [RFC
-// 7692 7.2.2]
+// tail is appended to a compressed message before the message is decompressed. Its first four bytes are the ones that
+// senders strip from the end of every compressed message. The rest is a final DEFLATE block, which makes the
+// decompressor return io.EOF. [RFC 7692 7.2.2]
 const tail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 
 // inflater decompresses one message. It is used instead of wsflate.Reader, whose ReadByte wrongly returns a byte at
@@ -32,7 +32,7 @@ const tail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 type inflater struct {
 	flate   io.ReadCloser
 	src     *payloadReader
-	tail    string // unread part of the constant tail
+	tail    string // the bytes that end the DEFLATE stream and are not read yet
 	srcDone bool   // src has returned io.EOF
 }
 
@@ -54,10 +54,11 @@ func (f *inflater) release() {
 // Read returns decompressed bytes of the message.
 func (f *inflater) Read(p []byte) (int, error) { return f.flate.Read(p) }
 
-// compressedReader is the input of an inflater: the compressed message, followed by tail.
+// compressedReader is the input of an inflater: the compressed message, followed by the bytes that end a DEFLATE
+// stream.
 type compressedReader inflater
 
-// Read reads the compressed bytes of the message, and then tail.
+// Read reads the compressed bytes of the message, and then the bytes that end the DEFLATE stream.
 func (m *compressedReader) Read(p []byte) (int, error) {
 	if !m.srcDone {
 		n, err := m.src.Read(p)

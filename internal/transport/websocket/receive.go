@@ -27,9 +27,9 @@ var errTooBig = newViolation(ws.StatusMessageTooBig, "message too big")
 type receiver struct {
 	// Immutable after construction.
 	src           *bufio.Reader
-	side          ws.State // this end's role, client or server, for checking masks; 0 if the handshake turned masking off
-	deflate       bool
-	maxMessage    int64
+	side          ws.State // client or server, which decides whether frames must be masked; 0 if masking is off
+	deflate       bool     // permessage-deflate was negotiated
+	maxMessage    int64    // maximum message size in bytes, after decompression
 	handleControl func(op ws.OpCode, payload []byte) error
 
 	// The current frame.
@@ -42,10 +42,10 @@ type receiver struct {
 
 	// The current message.
 	inMessage   bool
-	compression wsflate.MessageState
-	inflater    *inflater // nil unless the message is compressed
-	skipPayload bool      // the compressed data has ended; the remaining payload is discarded
-	size        int64     // bytes read so far, after decompression
+	compression wsflate.MessageState // records whether the message is compressed
+	inflater    *inflater            // nil unless the message is compressed
+	skipPayload bool                 // the compressed data has ended; the remaining payload is discarded
+	size        int64                // bytes read so far, after decompression
 }
 
 // read reads message payload into p. It blocks until it can return at least one byte or an error.

@@ -51,18 +51,18 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 	return s.block, nil
 }
 
-// release returns the block to the pool.
+// release returns the buffer of the current frame to the pool.
 func (s *sender) release() {
 	bufpool.Put(s.block)
 	s.block = nil
 }
 
-// appender is an io.Writer that appends to the sender's block.
+// appender is an io.Writer that appends to the frame that a sender is building.
 type appender sender
 
 var _ io.Writer = (*appender)(nil)
 
-// Write appends p to the block. It never fails.
+// Write appends p to the frame. It never fails.
 func (a *appender) Write(p []byte) (int, error) {
 	a.block = append(a.block, p...)
 	return len(p), nil

@@ -6,22 +6,21 @@ const (
 	framePadding = 10 // between a frame and its boxes
 	titleHeight  = 20 // height of the title at the top of a frame
 
-	// The gaps between columns and between rows, through which links run. The right* values apply to left-to-right
-	// drawings, and the down* values to top-to-bottom drawings.
+	// The gaps between columns and between rows, through which links run. They depend on the drawing's direction.
 	rightColumnGap, rightRowGap = 44, 14
 	downColumnGap, downRowGap   = 12, 34
 )
 
 // axis holds the pixel positions of either the columns or the rows of the grid.
 type axis struct {
-	start, size []int // of each column or row
+	start, size []int // where each column or row begins, and its width or height
 	lane        []int // center of the gap before each column or row, and after the last
-	laneSpace   []int // free space on each side of each lane's center
+	laneSpace   []int // how far a link may run from the center of each gap
 	length      int   // total width or height, including the margins
 }
 
-// lanePosition returns the position that is shift pixels from the center of the given lane, clamped to the lane's free
-// space.
+// lanePosition returns the pixel position of a link that runs in the given lane (a gap between columns or rows). The
+// shift argument is the link's distance from the center; it is reduced if the link would leave the lane.
 func (a *axis) lanePosition(lane, shift int) int {
 	return a.lane[lane] + max(-a.laneSpace[lane], min(a.laneSpace[lane], shift))
 }

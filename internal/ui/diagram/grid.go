@@ -2,12 +2,12 @@ package diagram
 
 import "slices"
 
-// cell is a position in the grid. The field "along" counts cells in the direction of the links, and the field "across"
-// counts them perpendicular to that direction.
+// cell is a position in the grid. In a left-to-right drawing, "along" is the column and "across" is the row. In a
+// top-to-bottom drawing it is the other way round, so "along" always counts in the direction of the links.
 type cell struct{ along, across int }
 
-// oriented converts c to screen orientation: in the result, "along" is the column and "across" is the row. It swaps the
-// two fields if down is set, which means that the drawing runs from top to bottom.
+// oriented returns c with the column in its "along" field and the row in its "across" field. The down argument says
+// that the drawing runs from top to bottom, in which case the two fields are swapped.
 func (c cell) oriented(down bool) cell {
 	if down {
 		return cell{c.across, c.along}
@@ -76,9 +76,9 @@ func firstPredecessors(boxes int, links []Link) []int {
 	return senders
 }
 
-// arrangeMembers positions the boxes of a group relative to the group's first cell. A box's level is the number of
-// links that lead to it, one after another, within the group. Boxes of the same level are placed side by side, and each
-// level comes after the level that links to it.
+// arrangeMembers positions the boxes of a group relative to the group's first cell. levels holds, for each box, the
+// length of the chain of links within the group that leads to the box. Boxes of the same level are placed side by side,
+// and the levels follow each other in ascending order.
 func (g *grid) arrangeMembers(gr *group, levels []int) {
 	byLevel := slices.Clone(gr.members)
 	slices.SortStableFunc(byLevel, func(a, b int) int { return levels[a] - levels[b] })

@@ -1,6 +1,7 @@
 package diagram
 
-// Box is a rectangle to be placed in a drawing. Boxes are passed to Place in the order in which the links reach them.
+// Box is a rectangle to be placed in a drawing. In the list passed to Place, a box should come after the box that links
+// to it.
 type Box struct {
 	Group  string // boxes with the same group share a frame; "" means no frame
 	Height int
@@ -10,10 +11,11 @@ type Box struct {
 // a shared line segment.
 type Link struct {
 	From, To int
-	Kind     int
+	Kind     int // any number that the caller chooses
 }
 
-// Space is the size available to a drawing. A top-to-bottom drawing may exceed Height.
+// Space holds the layout options: the width of each box, and the area available to the drawing, in pixels. A
+// top-to-bottom drawing may exceed Height.
 type Space struct {
 	BoxWidth      int
 	Width, Height int

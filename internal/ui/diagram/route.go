@@ -2,8 +2,8 @@ package diagram
 
 import "slices"
 
-// firstPortOffset is the distance from the top of a box, in pixels, at which horizontal links attach to it. This is the
-// middle of the text line that shows the box's name.
+// firstPortOffset is the distance in pixels from the top of a box to the point where its first horizontal link
+// attaches. That point is level with the middle of the box's name.
 const firstPortOffset = 15
 
 // router finds the paths of links.
@@ -14,11 +14,12 @@ type router struct {
 	undirected    bool
 }
 
-// trunk is the segment that a box's outgoing links of one kind share.
+// trunk identifies the line on which all links of one kind leave a box, before they branch toward their targets.
 type trunk struct{ box, kind int }
 
-// trunkOffsets are the pixel shifts that keep a trunk apart from other trunks. The exit field shifts the point where
-// the trunk leaves its box, and the lane field shifts its position within the lane (the gap between rows or columns).
+// trunkOffsets keep the line that leaves a box from overlapping other such lines. The exit field shifts the point where
+// the line leaves the box, and the lane field shifts the line within the gap between rows or columns. Both are in
+// pixels.
 type trunkOffsets struct{ exit, lane int }
 
 // routes returns the path of each link, in the same order as links.
@@ -43,7 +44,7 @@ func (r *router) routes(links []Link) [][]Point {
 	return all
 }
 
-// orientForward orients undirected links so that none points backwards.
+// orientForward returns a copy of the undirected links in which From is always the box that comes first in the grid.
 func (r *router) orientForward(links []Link) []Link {
 	links = slices.Clone(links)
 	for i, l := range links {
@@ -54,14 +55,16 @@ func (r *router) orientForward(links []Link) []Link {
 	return links
 }
 
-// areNeighbours reports whether the two boxes of l are directly side by side, in adjacent cells of the same level.
+// areNeighbours reports whether l.To is directly below l.From in a left-to-right drawing, or directly to its right in a
+// top-to-bottom drawing.
 func (r *router) areNeighbours(l Link) bool {
 	from, to := r.cells[l.From], r.cells[l.To]
 	return from.along == to.along && to.across == from.across+1
 }
 
-// routeWithinLevel returns the path between two boxes of the same level, that is, with the same "along" coordinate. The
-// path is straight if the boxes are side by side, and otherwise runs through the next lane.
+// routeWithinLevel returns the path between two boxes in the same column of a left-to-right drawing, or in the same row
+// of a top-to-bottom drawing. The path is straight if the boxes are adjacent, and otherwise runs through the gap after
+// that column or row.
 func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	a, b := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
 	down := r.drawing.TopToBottom
@@ -80,8 +83,8 @@ func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
-// spreadTrunks assigns offsets to the trunks so that they run side by side and can be told apart. A box's first trunk
-// leaves at the top and runs on the far side of the lane, which keeps the trunks from crossing.
+// spreadTrunks shifts the lines that leave the boxes, so that they run side by side and can be told apart. To avoid
+// crossings, a box's first line leaves it highest and runs farthest from it in the gap after the box.
 func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	const apart, most = 6, 5
 	all, lanes := make(map[trunk]trunkOffsets), make(map[int][]trunk)
@@ -106,8 +109,8 @@ func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	return all
 }
 
-// entryPosition returns the position, across the direction of the links, at which the nth incoming link enters a box. The last
-// parameter is the box's total number of incoming links.
+// entryPosition returns where the nth of a box's incoming links enters the box: a y coordinate in a left-to-right
+// drawing, and an x coordinate in a top-to-bottom drawing. total is the number of incoming links.
 func (r *router) entryPosition(box, nth, total int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.TopToBottom {
@@ -116,8 +119,8 @@ func (r *router) entryPosition(box, nth, total int) int {
 	return b.Y + firstPortOffset + nth*min(firstPortOffset, max(0, b.Height-2*firstPortOffset)/max(1, total-1))
 }
 
-// route returns the path of a link. The path leaves the source box into the next lane, crosses to the lane in front
-// of the target box if that is a different lane, and then enters the target box.
+// route returns the path of a link. The path leaves the source box into the gap after that box, crosses to the gap
+// before the target box if that is a different gap, and then enters the target box.
 func (r *router) route(l Link, port int, o trunkOffsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]

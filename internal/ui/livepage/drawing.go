@@ -85,8 +85,8 @@ func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 			if l.Pending == 0 && members[clusters[0]] > maxFullMeshServers {
 				continue
 			}
-		// Draw one gateway link per pair of clusters. It shows the pair's first entry in v.Links, which has the most
-		// pending bytes.
+		// Draw only one gateway link per pair of clusters, and let it stand for the link with the most pending bytes,
+		// which is the first in v.Links.
 		case kindGateway:
 			if joined[clusters] {
 				continue

@@ -18,7 +18,7 @@ const (
 	firstInterval          = 200 * time.Millisecond
 	defaultInterval        = 2 * time.Second
 	maxInterval            = 10 * time.Second
-	serversPerIntervalStep = 50 // the interval grows by defaultInterval per this many servers
+	serversPerIntervalStep = 50 // number of servers that lengthens the interval by one defaultInterval
 )
 
 var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)

@@ -15,9 +15,8 @@ const (
 	kindLeafnode = "leafnode"
 )
 
-// toleratedPendingBytes is the number of pending bytes that a connection may have without being shown as slow. The
-// value is less than what a server sends in one write. Some tolerance is needed because the page's own requests count
-// as pending bytes too.
+// toleratedPendingBytes is the number of pending bytes that a connection may have without being shown as slow. It is
+// not zero, because the page's own requests count as pending bytes too. It is smaller than one full write of a server.
 const toleratedPendingBytes = 16 << 10
 
 // linkBuilder builds the list of links, merging the reports from the two ends of each link.
@@ -28,9 +27,9 @@ type linkBuilder struct {
 	links  map[LinkView]*LinkView // keyed by From, To and Kind
 }
 
-// linksOf returns the links between the given servers, those with the most pending bytes first. Each server must have
-// the same index in v.Servers as in the argument. Leafnode servers that do not respond, for example because they use
-// another system account, are appended to v.Servers.
+// linksOf returns the links between the given servers, those with the most pending bytes first. The servers must be in
+// the same order as v.Servers. If a link leads to a leafnode server that does not respond, for example because it uses
+// another system account, linksOf appends that server to v.Servers.
 func (v *View) linksOf(shown []*server) []LinkView {
 	l := &linkBuilder{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}
 	for i, s := range shown {

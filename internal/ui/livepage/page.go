@@ -38,9 +38,9 @@ type Watcher func(receive func(account string, body []byte, encoding string)) (s
 
 // System holds the functions through which the live page gets its data.
 type System struct {
-	Source Source
-	Watch  Watcher
-	Trace  Tracer
+	Source Source  // polls the monitoring endpoints
+	Watch  Watcher // receives trace messages
+	Trace  Tracer  // traces a message for the trace form
 }
 
 // sendTimeout is the timeout for writing one view to a browser.

@@ -55,7 +55,7 @@ type serverStats struct {
 	Connections int     `json:"connections"`
 	CPU         float64 `json:"cpu"`
 	Memory      int64   `json:"mem"`
-	Slow        int64   `json:"slow_consumers"`
+	Slow        int64   `json:"slow_consumers"` // number of slow consumers
 	Sent        traffic `json:"sent"`
 	Received    traffic `json:"received"`
 
@@ -73,13 +73,14 @@ func (f *serverStats) messageCounts() (in, out int64) {
 	return f.Received.Msgs, f.Sent.Msgs
 }
 
+// traffic is the number of messages that a server has sent or received.
 type traffic struct {
 	Msgs int64 `json:"msgs"`
 }
 
 // route, gateway and leafnode are links as reported by one of their servers.
 type route struct {
-	ID      string `json:"remote_id"`
+	ID      string `json:"remote_id"` // ID of the remote server
 	RTT     string `json:"rtt"`
 	Pending int64  `json:"pending_size"`
 }
@@ -95,7 +96,7 @@ type gateway struct {
 type leafnode struct {
 	Name    string `json:"name"`
 	Account string `json:"account"`
-	Spoke   bool   `json:"is_spoke"`
+	Spoke   bool   `json:"is_spoke"` // the reporting server is the spoke, and the remote server is the hub
 	RTT     string `json:"rtt"`
 }
 
@@ -161,7 +162,7 @@ type (
 type accountDrops struct {
 	Account string                     `json:"name"`
 	Dropped map[string]int64           `json:"dropped"` // by reason
-	Last    map[string][]drops.Example `json:"last"`
+	Last    map[string][]drops.Example `json:"last"`    // recent examples, by reason
 }
 
 // envelope is the outer object of each response. The payload of a STATSZ response is in Statsz, and that of all other

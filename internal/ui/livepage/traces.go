@@ -16,7 +16,7 @@ import (
 )
 
 // Limits for traces: the number of traced messages kept in memory, the size of one trace, and the number of traces
-// queued between two views.
+// queued between two page updates.
 const (
 	maxTracedMessages = 200
 	maxTraceBytes     = 64 << 10 // applies both before and after decompression
@@ -63,7 +63,7 @@ type tracePart struct {
 	traceparent    string // the traceparent header, which groups the parts of one message
 	message        *trace.Message
 	bytes          int // memory used
-	unmatchedViews int // number of views built while the part was unmatched
+	unmatchedViews int // how many page updates have passed without finding the part's message
 }
 
 // tracedMessage is one traced message, with the traces that the servers have sent for it.
@@ -71,14 +71,14 @@ type tracedMessage struct {
 	id                   int
 	account, traceparent string
 	parts                map[string]*trace.Message // by hop, "" for the first server
-	collector            link.Collector
-	bytes                int        // memory used
-	view                 *TraceView // nil until the traces of all servers have arrived
+	collector            link.Collector            // links the parts into a tree
+	bytes                int                       // memory used
+	view                 *TraceView                // nil until the traces of all servers have arrived
 }
 
-// awaits reports whether p is a trace of this message that has not been received yet. The traceparent alone does not
-// identify the message, because an application may reuse it for several messages. The hop of p must therefore also
-// appear in the trace of the preceding server.
+// awaits reports whether p is one of the traces that this message still lacks. A matching traceparent is not enough,
+// because an application may reuse it for several messages. The preceding server's trace must also say that it
+// forwarded the message under the hop ID of p.
 func (m *tracedMessage) awaits(p *tracePart) bool {
 	hop := p.message.Hop()
 	if m.traceparent != p.traceparent || m.account != p.account || m.parts[hop] != nil {
@@ -158,7 +158,7 @@ func (t *traceStore) addPart(p *tracePart) bool {
 }
 
 // assignParts decodes the queued traces and adds them to their messages. A trace that arrives before the preceding
-// server's trace cannot be matched yet. It is tried again when each of the next few views is built.
+// server's trace cannot be matched yet, so it is kept and tried again in the next few calls.
 func (t *traceStore) assignParts() {
 	const maxViews = 3
 	parts, space := t.unmatchedParts, maxTraceMemory

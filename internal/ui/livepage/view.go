@@ -42,11 +42,11 @@ type ServerView struct {
 	In      float64 `json:"in"`  // messages received per second, or -1 if unknown
 	Out     float64 `json:"out"` // messages sent per second, or -1 if unknown
 	Clients int     `json:"clients"`
-	Slow    int64   `json:"slow"` // slow consumers since the server's start
-	CPU     float64 `json:"cpu"`
-	Memory  int64   `json:"memory"`
+	Slow    int64   `json:"slow"`    // slow consumers since the server's start
+	CPU     float64 `json:"cpu"`     // percent
+	Memory  int64   `json:"memory"`  // bytes
 	Silent  int     `json:"silent"`  // seconds since its last response, 0 if it is responding
-	Outside bool    `json:"outside"` // a leafnode outside this system account; only its link is known
+	Outside bool    `json:"outside"` // a leafnode server that does not respond in this system account
 }
 
 // LinkView is the link between two servers, identified by their indexes in View.Servers. Several connections between
@@ -114,8 +114,8 @@ func (k *systemState) view(now time.Time) *View {
 	return v
 }
 
-// truncateList truncates *list to the given maximum length, and returns the notes. If the list was longer, a note about
-// the truncation is appended to them.
+// truncateList shortens *list to the given maximum length. It returns the notes argument, with a note appended if
+// elements were removed.
 func truncateList[T any](notes []string, list *[]T, most int, what string) []string {
 	if n := len(*list); n > most {
 		*list = (*list)[:most]

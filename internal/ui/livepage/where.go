@@ -58,8 +58,8 @@ func (f *traceFormHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() { release() }()
 	err := f.writeTrace(&page, w, r)
 	if errors.Is(err, ErrCredentials) {
-		// After a failed login, hold the slot for failedLoginDelay. A timer releases the slot, rather than the end of the
-		// request, so that a client cannot guess passwords faster by disconnecting early.
+		// After a failed login, the request keeps counting against maxConcurrentTraces for failedLoginDelay. A timer
+		// frees its slot, so that a client cannot guess passwords faster by disconnecting early.
 		release = func() {}
 		over := make(chan struct{})
 		time.AfterFunc(failedLoginDelay, func() { <-f.slots; close(over) })

@@ -44,7 +44,7 @@ type cardLine struct {
 // card is a box in the drawing. It represents a server or the publishing client.
 type card struct {
 	diagram.Rect
-	Class      string
+	Class      string // CSS class
 	Name, Full string // the name as truncated to fit the card, and the full name for the tooltip
 	Time       string // formatted time of the message's arrival
 	Visits     string // space-separated indexes of the visits to this server
@@ -55,8 +55,8 @@ type card struct {
 
 // hop is a line on the drawing from one card to another.
 type hop struct {
-	Visit, From int // indexes of the visits at the hop's end and start
-	Class       string
+	Visit, From int    // indexes in waterfall.visits of the receiving and the sending server
+	Class       string // CSS class
 	Path, Arrow string // SVG paths of the line and of its arrowhead
 	Full        string // tooltip
 }
@@ -71,8 +71,8 @@ type frame struct {
 type drawing struct {
 	Width, Height int
 	Title         string
-	Class         string
-	Linked        bool // cards are hyperlinks to rows of the timeline table
+	Class         string // CSS class
+	Linked        bool   // cards are hyperlinks to rows of the timeline table
 	Frames        []frame
 	Hops          []hop
 	Cards         []card

@@ -46,21 +46,21 @@ const Mark = "midge-trace"
 
 // page is the data passed to the HTML template.
 type page struct {
-	Mark, Policy string
+	Mark, Policy string // the text that marks the file as midge's, and the content security policy
 	Style        template.CSS
 	Script       template.JS
 
 	Title, About string // the message's subject, and the subtitle
 	Verdict      verdict
 	Notes        []string
-	Rules        []explain.Step
-	Nearest      []string // similar subjects that have subscribers
+	Rules        []explain.Step // configuration rules that affected the delivery
+	Nearest      []string       // subjects that are similar to the message's and have subscribers
 	Drawings     []*drawing
 	Legend       []legendEntry
 	Steps        []step
 	End          string           // label for the end of the time axis
-	Later        []streamEventRow // events after a stream stored the message
-	MoreLater    int              // number of stream events that are not shown
+	Later        []streamEventRow // what happened to the message after a stream stored it
+	MoreLater    int              // number of further such events, which are not shown
 	Headers      []header
 	Made         string // footer that names the midge version; "" in an iframe
 }

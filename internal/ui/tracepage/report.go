@@ -12,22 +12,22 @@ import (
 // Size limits for a page or an SVG image. Browsers can display traces up to these sizes without noticeable delay.
 const (
 	MaxServers = 300
-	MaxSteps   = 5000
+	MaxSteps   = 5000 // rows in the timeline
 )
 
 // Report holds the data about a traced message from which a page is rendered.
 type Report struct {
-	Root      *link.Node
-	Subject   string // as published
-	Size      int    // of the payload, in bytes
-	Delivered bool   // false for a trace-only message
+	Root      *link.Node // the first server's trace, the root of the tree of all servers' traces
+	Subject   string     // as published
+	Size      int        // of the payload, in bytes
+	Delivered bool       // false for a trace-only message
 	Published time.Time
 
 	// ReturnTimes is the time from the publish until each server's trace was received, by hop ID.
 	ReturnTimes map[string]time.Duration
 
 	StreamEvents []StreamEvent   // events that occurred after a stream stored the message
-	NumUnlinked  int             // number of traces that are not in the tree
+	NumUnlinked  int             // number of traces that could not be placed on the message's path
 	Explanation  *explain.Answer // result of midge explain, or nil if it was not requested
 	Build        string          // midge's build version
 	InIframe     bool            // the page is shown in an iframe, not saved as a file

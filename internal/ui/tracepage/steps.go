@@ -32,25 +32,25 @@ func makePhrase(parts ...string) (phrase []word) {
 
 // bar is a time span in the waterfall chart. From and Width are in thousandths of the chart's total duration.
 type bar struct {
-	Class       string
+	Class       string // CSS class
 	From, Width int
 }
 
 // step is one row of the waterfall chart.
 type step struct {
-	Visit   int    // index of the visit that the step belongs to
+	Visit   int    // index of the server visit, in waterfall.visits, during which the step happened
 	Arrival bool   // the step is the message's arrival at a server
 	Icon    string // kind of step, such as "client" or "stream"
 	Label   string // short form of Phrase, for the drawing
-	Phrase  []word
-	Fault   *fault
+	Phrase  []word // description of the step
+	Fault   *fault // why the step failed, or nil
 	Depth   int    // nesting level, for indentation
 	Hop     string // transit time from the previous server
 	At      string // time since the message entered the first server
 	Bars    []bar
 
 	noInterest bool // a stream did not store the message because no consumer wants it
-	undecided  bool // a stream had not decided whether to store the message
+	undecided  bool // the trace was sent before the stream had decided whether to store the message
 }
 
 // Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
@@ -168,7 +168,7 @@ func (w *waterfall) addArrival(i int) {
 }
 
 // timeText formats the time of an event during visit v. If the server's clock is wrong, the time is shown relative to
-// the arrival at that server. For the arrival itself, only an upper bound is then shown.
+// the message's arrival at that server, and the arrival time is shown as an upper bound.
 func (w *waterfall) timeText(v *visit, at time.Duration) string {
 	if v.timeKnown {
 		return formatDuration(at)

@@ -93,8 +93,8 @@ func notDeliveredSentence(rule explain.Rule, text string) string {
 // capitalize returns s with its first letter in upper case. That letter must be ASCII.
 func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
-// appliedRules returns the configuration rules that affected the message's delivery. The verdict already shows the
-// final reason, so the result repeats that reason only if other rules led up to it.
+// appliedRules returns the configuration rules that affected the message's delivery. If the only such rule is the one
+// that stopped the message, it is left out, because the top of the page already shows it.
 func appliedRules(why *explain.Answer) (list []explain.Step) {
 	list = slices.Clone(why.Steps)
 	for _, r := range why.Receivers {
@@ -116,8 +116,8 @@ func appliedRules(why *explain.Answer) (list []explain.Step) {
 	return list
 }
 
-// atLeastPrefix returns the prefix for the number of receivers: "at least " if a server omitted events from its trace, so
-// that the number may be too low, and "" otherwise.
+// atLeastPrefix returns the words to put before the number of receivers. They are "at least " if a server omitted
+// events from its trace, because the number may then be too low. Otherwise they are empty.
 func atLeastPrefix(r *Report) (words string) {
 	r.Root.Walk(func(n *link.Node) {
 		if n.Message.OmittedEvents > 0 {

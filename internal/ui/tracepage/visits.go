@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// visit is the arrival of a copy of the message at a server, whether or not that server sent a trace.
+// visit is the message's arrival at one server, whether or not that server sent a trace. A message can visit a server
+// more than once.
 type visit struct {
 	node  *link.Node   // nil if no trace is expected from this server
 	via   *trace.Event // the previous server's egress event; nil at the first server
