@@ -43,10 +43,13 @@ type clusterEngine struct {
 	interruptedCreates interruptedCreates
 	returning          restartCatchUp // progress of catching up with the meta group after a restart
 
-	heldReads      heldReads
-	repeater       *rpc.Repeater                                // republishes requests that have received no response
-	handleRequest  func(r *request)                             // request.handle; stored in a field to avoid an initialization cycle with endpoints
-	serveForwarded func(p *core.Publisher, f *forwardedRequest) // Engine.serveForwarded; stored in a field for the same reason
+	heldReads heldReads
+	repeater  *rpc.Repeater // republishes requests that have received no response
+	// handleRequest is request.handle. Calling that method directly would create an initialization cycle with the
+	// endpoints variable.
+	handleRequest func(r *request)
+	// serveForwarded is Engine.serveForwarded. Calling that method directly would also create an initialization cycle.
+	serveForwarded func(p *core.Publisher, f *forwardedRequest)
 
 	// startedWithoutMeta is set if the server started without the meta group's files and was not a standby before. Only such a
 	// server may replace an older assigned stream with a stream from its own disk.
@@ -58,8 +61,8 @@ type clusterEngine struct {
 	obstacles atomic.Pointer[[]cluster.Obstacle] // why this server lacks replicas assigned to it; sent to other servers
 
 	remoteUsage       rpc.RemoteUsage
-	recoveryPostponed atomic.Bool  // recovery of the streams on disk is postponed; see isRecoveryPostponed
-	recoveryPending   atomic.Bool  // the postponed recovery has not finished, so no new replicas are opened
+	recoveryPostponed atomic.Bool  // the streams on disk may not be opened yet; see isRecoveryPostponed
+	recoveryPending   atomic.Bool  // the postponed streams are not all open yet, so no new replicas are opened
 	caughtUp          atomic.Bool  // the meta group and all replicas have caught up since startup; see healthTimeout
 	allAssigned       atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
 	draining          atomic.Bool  // in lame duck mode
@@ -229,7 +232,7 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 		for _, c := range rep.Progress() {
 			entry.Members = append(entry.Members, c.Server)
 		}
-		// Sort the members, so that every replica offers the same assignment to the meta leader.
+		// Sort the members, so that every replica of the stream requests an identical assignment from the meta leader.
 		slices.Sort(entry.Members)
 		entry.Members = slices.Compact(entry.Members)
 	}
@@ -305,7 +308,7 @@ func (ce *clusterEngine) maintain() {
 	})
 }
 
-// requestAssignmentCheck makes requestMissingAssignments check the local streams again.
+// requestAssignmentCheck makes the periodic maintenance look again for local streams that have no assignment.
 func (e *Engine) requestAssignmentCheck() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.allAssigned.Store(false)
@@ -346,7 +349,7 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	err := acc.assign(s, s.Config())
 	// A refusal alone proves no conflict: the stream may have an assignment that has not arrived here yet.
 	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
-		return // the stream is now assigned, or will be offered again later
+		return // the stream is now assigned, or the assignment will be requested again later
 	}
 	acc.takeOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
@@ -366,8 +369,8 @@ func (acc *account) recreateInMemory(a *meta.Assignment) error {
 			_, err = acc.addStream(c, nil, meta.Precondition{})
 		}
 	}
-	// Wait for the assignment to change, so that the reconciler's next step sees either this change or the conflicting
-	// change that made the meta leader refuse it.
+	// Wait until this server sees a new assignment, so that the reconciler does not act on the old one again. If the
+	// meta leader refused the request because of a concurrent change, that change ends the wait.
 	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: c.Name}, a)
 	if err != nil && acc.assignment(c.Name) == a {
 		return err
@@ -423,9 +426,9 @@ func (e *Engine) isRecoveryPostponed() bool {
 	return ce != nil && ce.recoveryPostponed.Load()
 }
 
-// recoverPostponedStreams opens the streams whose recovery was postponed. It first waits until the meta group exists.
-// If this server was a standby, the leader argument names the server that was active, and recoverPostponedStreams also
-// waits until that server's streams are assigned.
+// recoverPostponedStreams waits until the meta group exists, and then opens the streams on disk that were left closed
+// at startup. If this server was a standby, the leader argument names the server that served the streams at that time.
+// In that case recoverPostponedStreams also waits until the streams of that server are assigned.
 func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	e := ce.engine
 	if !ce.node.AwaitMeta(leader, ce.stop) {
@@ -460,7 +463,7 @@ func (acc *account) stopStream(s *stream.Stream) {
 	s.EndPulls()
 	s.Stop()
 	for _, c := range s.SortedConsumers() {
-		// Otherwise other servers would keep routing pull requests to this server.
+		// Close the consumer, or other servers would keep routing its pull requests to this server.
 		c.Close()
 	}
 	s.ReturnQuota()

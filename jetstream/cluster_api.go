@@ -50,9 +50,9 @@ func (r *request) claimResponse() (bool, *api.Error) {
 	}
 	r.needsRepeater = false
 	scope := r.streamName()
-	// A repeated request counts as a duplicate only if its scope is unchanged. For a create request, the scope is the
-	// set of online servers. If that set has changed, the server chosen for the stream may have left, so the stream is
-	// placed again.
+	// Duplicates are detected by reply subject and scope. The scope is normally the stream's name. For a create request
+	// it is the list of online servers, so that a repeated request is executed again if that list has changed: the
+	// server that was chosen for the stream may have left.
 	if scope == "" && r.endpoint.typ == "stream_create" && !r.MustRespond {
 		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
@@ -72,19 +72,19 @@ func electionWait(since time.Time) time.Duration {
 	return cluster.ElectionTimeout
 }
 
-// holdRequest delays a request until the find function returns a server for it, or until the duration wait has passed.
-// It reports whether it held the request: a request is held only once, and the number of held requests is bounded.
-func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func() (server string, known bool)) bool {
-	if r.wasHeld || wait == 0 || ce.numHeldRequests.Load() >= maxHeldRequests {
+// holdRequest delays a request for at most maxWait, until findServer returns the server that should handle it. It
+// reports whether it held the request: a request is held only once, and the number of held requests is bounded.
+func (ce *clusterEngine) holdRequest(r *request, maxWait time.Duration, findServer func() (server string, known bool)) bool {
+	if r.wasHeld || maxWait == 0 || ce.numHeldRequests.Load() >= maxHeldRequests {
 		return false
 	}
 	ce.numHeldRequests.Add(1)
 	r.wasHeld = true
 	ce.engine.workers.Go("jetstream held request", func() {
 		defer ce.numHeldRequests.Add(-1)
-		deadline := time.Now().Add(wait)
-		leader, known := find()
-		for ; !known && time.Now().Before(deadline); leader, known = find() {
+		deadline := time.Now().Add(maxWait)
+		leader, known := findServer()
+		for ; !known && time.Now().Before(deadline); leader, known = findServer() {
 			if <-time.After(10 * time.Millisecond); !ce.engine.isStarted() {
 				return
 			}
@@ -109,9 +109,9 @@ func (r *request) hasReceivedResponse() bool {
 	return r.fromLocalClient && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
 }
 
-// isOutdated reports whether the request was held for a stream that has since been replaced by a new stream of the
-// same name. A leader unknown to this server may have responded to the request long ago, and a delete or purge must
-// not be applied to the new stream.
+// isOutdated reports whether the request's stream was deleted and created again while the request was held. Such a
+// request must be dropped: the old stream's leader may have responded to it long ago, and a delete or purge must not
+// hit the new stream.
 func (r *request) isOutdated(ce *clusterEngine) bool {
 	if r.HeldForStreamID == "" || r.account == nil {
 		return false
@@ -176,8 +176,9 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	return api.ErrClusterNotAvail // the reconciler is about to open the stream on this server
 }
 
-// awaitOldStreamRemoval waits until this server has reconciled the deletion of the stream that the new stream replaces.
-// Otherwise the request would find the old stream. After a timeout it returns true and an error.
+// awaitOldStreamRemoval delays a create request until this server has removed the deleted stream of the same name,
+// which the request would otherwise find. If the wait times out, it returns true to end the request, and the error to
+// respond with.
 func (r *request) awaitOldStreamRemoval(name string) (bool, *api.Error) {
 	for deadline := time.Now().Add(rpc.Timeout); r.ReplacesStreamID != "" && !r.account.isDeletionReconciled(name, r.ReplacesStreamID); {
 		if time.Now().After(deadline) || !r.account.sleep(time.Millisecond) {

@@ -19,8 +19,8 @@ import (
 // backlogMethod requests the stream.Backlog of a stream. The body is a meta.Key.
 const backlogMethod = "backlog"
 
-// routeTimeout is how long a backlog request waits for the messages that were forwarded before it to reach the stream's
-// leader.
+// routeTimeout bounds the delay of a backlog request. The request is delayed until the messages that this server has
+// already forwarded have reached the stream's leader.
 const routeTimeout = time.Second
 
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.
@@ -54,7 +54,8 @@ func (ce *clusterEngine) lacksLeader(account, name string) bool {
 
 // newThrottle returns the throttle for the messages that this server forwards to a stream.
 func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
-	// leader is the server that responded last. It needs no lock, because only one goroutine at a time uses it.
+	// leader is the stream's leader according to the latest backlog response. It needs no lock, because only one
+	// goroutine at a time uses it.
 	leader := ""
 	return stream.NewThrottle(ce.engine.broker, ce.engine.opts.MaxBufferedBytes, func() (stream.Backlog, error) {
 		b, err := ce.findBacklog(meta.Key{Account: account, Stream: name}, leader)
@@ -63,7 +64,8 @@ func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
 	})
 }
 
-// findBacklog returns the backlog of a stream's leader. If leader is "", all replicas are asked.
+// findBacklog gets a stream's backlog from the stream's leader. The leader argument names the server to ask. If it is
+// "", all of the stream's servers are asked.
 func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog, error) {
 	a := ce.assignments.Live(k.Account, k.Stream)
 	if a == nil || ce.hasLeftCluster() {
@@ -86,7 +88,8 @@ func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog,
 	return ce.requestBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
 }
 
-// requestBacklog sends the request to all servers concurrently, until one responds as the leader.
+// requestBacklog asks the given servers concurrently for a stream's backlog, and returns the response of the stream's
+// leader.
 func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
 	var found atomic.Pointer[stream.Backlog]
 	var older atomic.Bool // a server runs an older version that does not support the method

@@ -82,11 +82,12 @@ func (e *Engine) publishMetaElected(st *cluster.State) {
 	p.EndBatch()
 }
 
-// publishElection publishes an advisory about a stream, or about a consumer if ev names one.
-func (acc *account) publishElection(what string, ev *events.ElectionAdvisory) {
+// publishElection publishes an advisory about a stream, or about a consumer if ev names one. The kind is
+// "LEADER_ELECTED" or "QUORUM_LOST".
+func (acc *account) publishElection(kind string, ev *events.ElectionAdvisory) {
 	e := acc.engine
-	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), acc.core, e.system, e.opts.Domain, what); err != nil {
-		e.log.Errorf("JetStream event %s of stream %s: %v", what, ev.Stream, err)
+	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), acc.core, e.system, e.opts.Domain, kind); err != nil {
+		e.log.Errorf("JetStream event %s of stream %s: %v", kind, ev.Stream, err)
 	}
 }
 

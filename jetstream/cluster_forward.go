@@ -29,23 +29,25 @@ type forwardingInfo struct {
 	Servers []string `json:"servers,omitempty"`
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which the receiver may still have.
 	ReplacesStreamID string `json:"replaces,omitempty"`
-	// TombstoneKnown is set if the sender has filled in ReplacesStreamID, which earlier versions do not do. If it is
-	// set, a deletion record (tombstone) with any other ID shows that the new stream was deleted after it was placed.
+	// TombstoneKnown is set if ReplacesStreamID is valid even when it is empty. Older versions of midge set neither
+	// field. The meta leader then refuses to assign the new stream if the name has a deletion record (tombstone) with a
+	// different ID, because that means that the new stream was already created and deleted.
 	TombstoneKnown bool `json:"vacant,omitempty"`
 	// StreamName is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
 	StreamName string `json:"about,omitempty"`
 	// MayBeDuplicate is set if the leader may have received the request already.
 	MayBeDuplicate bool `json:"again,omitempty"`
-	// HeldForStreamID is set if the request was held until its stream had a leader or a server. It is the ID of that
-	// stream.
+	// HeldForStreamID is the ID of the stream that the request has waited for, because the stream had no leader or its
+	// server was unavailable. It is "" if the request has not waited.
 	HeldForStreamID string `json:"held_for,omitempty"`
 	// StandIn is set if the receiver must respond in place of the stream's leader. The stream has no leader, and the
 	// sender's replica has not caught up yet.
 	StandIn bool `json:"stand_in,omitempty"`
 }
 
-// precondition returns what the meta leader checks before it assigns the stream that a request creates.
+// precondition returns the condition that must hold for the meta leader to assign the stream that the forwarded request
+// creates.
 func (f *forwardingInfo) precondition() meta.Precondition {
 	if !f.TombstoneKnown {
 		return meta.Precondition{}

@@ -24,7 +24,9 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
 		if moved, scaled := comparePlacement(s.Config(), next); acc.engine.clustered() && (moved || scaled) {
-			return api.ErrClusterNotAvail // the stream would be assigned to its current servers, and never move
+			// The stream has no assignment yet. Assigning it now would record its current servers, so the requested
+			// move or scaling would never happen.
+			return api.ErrClusterNotAvail
 		}
 		return acc.assign(s, next)
 	}
@@ -41,7 +43,8 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	if err := acc.assignToServers(s, a, next, servers, from); err != nil {
 		return err
 	}
-	// A stream that is scaled down to its only surviving replica has no leader yet; see shrinksToSurvivor.
+	// If the stream is scaled down to one replica because the other replica was lost, it has no leader. Let the
+	// surviving replica lead on its own; see shrinksToSurvivor.
 	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads {
 		if rep.ContinueAlone() != nil || !rep.AwaitLeader(rpc.Timeout) {
 			return api.ErrClusterNotAvail
@@ -108,8 +111,8 @@ func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 // isMoving reports whether a stream's replicas do not match its assignment yet.
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
-	// A stream that has no Raft group yet, or that should have only one replica, is moving only if its group still has
-	// to be bootstrapped or dissolved.
+	// In these two cases, an assignment that names a Raft group means that work remains: the group has yet to be
+	// bootstrapped (no replica here), or to be dissolved (scaled down to one server).
 	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 {
 		return a.Group != ""
 	}

@@ -38,8 +38,8 @@ type orphanRequest struct {
 
 type orphanReport struct {
 	Orphans map[string]*orphan `json:"orphans,omitempty"` // by stream
-	// NonOrphans lists the requested streams for which the server has data that is not an orphan, and that may be more up
-	// to date. The value is the stream's creation time if the stream is open, and zero otherwise.
+	// NonOrphans lists the requested streams that the server has, but not as orphans. Their data may be newer than any
+	// orphan's. The value is the stream's creation time if the stream is open, and zero otherwise.
 	NonOrphans map[string]time.Time `json:"others,omitempty"`
 }
 
@@ -158,7 +158,7 @@ func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanRep
 	return servers
 }
 
-// reportOrphans handles orphansMethod.
+// reportOrphans tells another server for which of the requested streams this server has an orphan (orphansMethod).
 func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Error) {
 	e := ce.engine
 	// Load the account if necessary, which also opens its streams.

@@ -52,7 +52,9 @@ type heldReads struct {
 // own, so that the other gets for the stream do not wait for that request.
 type readQueueKey struct {
 	meta.Key
-	needsMeta bool // the get's position is from a stream with the same name but a different creation time
+	// needsMeta is set if the get and the local replica disagree on when the stream was created. The stream has then
+	// been recreated, and the meta leader must be asked which creation time is current.
+	needsMeta bool
 }
 
 // push adds g to a queue. It returns ok = false if there is no space for g. It returns first = true if the queue is
@@ -72,8 +74,8 @@ func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	return true, !running
 }
 
-// popAll removes and returns the gets of a queue. The done argument is the number of gets that the caller has finished
-// since its last call. An empty queue is deleted.
+// popAll removes and returns all direct gets in a queue, and deletes the queue if it had none. The done argument is the
+// number of previously popped gets that the caller has finished; they stop counting against maxHeldReads.
 func (h *heldReads) popAll(k readQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,8 +121,8 @@ func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, ge
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
-		// If this condition holds, the position that was found is a leader's. No replica is further ahead, so the get
-		// requires only that position.
+		// In these two cases the stream's leader has responded with its latest position. No replica is further ahead,
+		// so replace the get's required position with the leader's.
 		if found != nil && (k.needsMeta || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
@@ -191,7 +193,8 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 				}
 			}
 			if server == own {
-				// End the whole search: this server may be stopping.
+				// Stop asking the other servers too: the search has timed out or been canceled, or this server is
+				// stopping.
 				cancel()
 			}
 		})
@@ -248,9 +251,10 @@ func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canc
 	return a, nil
 }
 
-// reportPosition handles positionReachedMethod. Once a majority has confirmed its leadership, a leader is known to have
-// every acknowledged message. Such a leader therefore responds with success even for an index that it has not reached:
-// core.Latest, or an index that was lost in a rescue.
+// reportPosition tells another server whether the local replica has reached a position (positionReachedMethod). A
+// leader whose leadership a majority has confirmed always responds with success, because it has every acknowledged
+// message. That matters for an index that no replica can reach: core.Latest, or an index that was lost when `midge js
+// rescue` was used.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
@@ -302,7 +306,7 @@ func (ce *clusterEngine) requestCreationTime(k meta.Key, canceled func() bool) (
 	return 0, false
 }
 
-// reportCreationTime responds to creationTimeMethod.
+// reportCreationTime tells another server when a stream was created, according to the meta group (creationTimeMethod).
 func (ce *clusterEngine) reportCreationTime(k *meta.Key) (int64, *api.Error) {
 	if ce.node.ReadIndex() != nil {
 		return 0, api.ErrClusterNotAvail

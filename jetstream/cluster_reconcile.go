@@ -66,8 +66,8 @@ func (p *reconcilePass) reconcileLocked(results []reconcile.Result, streams []st
 	return results
 }
 
-// reconcileStream executes steps until the stream matches its assignment, or until the same action is chosen a second
-// time.
+// reconcileStream runs the actions that reconcile.Next chooses until the stream matches its assignment. It stops early
+// if it has to wait, or if an action comes up a second time.
 func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 	k := meta.Key{Account: p.accountName, Stream: name}
 	var taken []reconcile.Action
@@ -152,8 +152,8 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 	return have
 }
 
-// findDeletedStreamDir returns the account's directory for a stream that has been deleted according to want, or nil if there
-// is no such directory.
+// findDeletedStreamDir looks on disk for the directory of a stream that the assignment, want, records as deleted. It
+// returns nil if there is none.
 func (p *reconcilePass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) *layout.StoredStream {
 	if want == nil || want.IsLive() && want.ReplacedID == "" && len(want.DeletedIDs) == 0 {
 		return nil
@@ -203,7 +203,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		return acc.removeStream(s)
 	case reconcile.DropReplica:
 		return acc.dropReplica(s)
-	case reconcile.Discard: // keep the group in the journal, because the group may still list this member
+	case reconcile.Discard: // keep the Raft state in the journal, because the group may still count this server as a member
 		_ = acc.closeStream(s) // its files are removed anyway
 		return acc.discardStream(s)
 	case reconcile.ResolveUnconfirmed:

@@ -55,7 +55,7 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	}
 	s := stream.New(acc.streamEnv, m.Config, m.Created, c.Dir)
 	if c.Replicas <= 1 {
-		// Saving clears the mark that makes the stream wait for its other migrated replicas.
+		// Save the stream's metadata again to clear its Migrated field, which would keep the stream closed.
 		if err := s.Save(m.Config); err != nil {
 			return err
 		}
@@ -82,9 +82,10 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	return err
 }
 
-// assignMissingReplicas assigns the missing replicas of a stream that this server leads to servers that have become
-// available. For a migrated stream, it also clears the bootstrap server in the assignment once a second replica has
-// caught up, so that the group is never bootstrapped again. The caller holds changeMu. [JC-37]
+// assignMissingReplicas adds servers to a stream's assignment if the stream has fewer replicas than configured and more
+// servers have become available. It runs on the stream's leader. For a migrated stream, it also clears the bootstrap
+// server in the assignment once a second replica has caught up, so that the group is never bootstrapped again. The
+// caller holds changeMu. [JC-37]
 func (acc *account) assignMissingReplicas(rep *replica.Replica, a *meta.Assignment) {
 	if a.Group != rep.Group() {
 		return
@@ -106,5 +107,6 @@ func (acc *account) assignMissingReplicas(rep *replica.Replica, a *meta.Assignme
 		acc.engine.log.Debugf("JetStream stream %s: %v", rep.Stream.Name, err)
 		return
 	}
-	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: rep.Stream.Name}, a) // the next change must start from this one
+	// Wait until this server has applied the new assignment, so that its next update is not based on the old one.
+	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: rep.Stream.Name}, a)
 }

@@ -36,7 +36,7 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 	return list
 }
 
-// hasLeftoverFiles reports whether deleteLeftoverFiles has something to do.
+// hasLeftoverFiles reports whether a deleted stream or a purged account has left files on this server.
 func (p *reconcilePass) hasLeftoverFiles(k meta.Key, want *meta.Assignment) bool {
 	return len(p.findLeftoverDirs(k, want)) > 0 || p.hasStaleReadersFile(want)
 }
@@ -53,8 +53,8 @@ func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
 	return empty && (err != nil || text != nil)
 }
 
-// deleteLeftoverFiles removes the files that hasLeftoverFiles has found, and removes the Raft groups of their streams from the
-// journal.
+// deleteLeftoverFiles removes the files that a deleted stream or a purged account has left on this server. It also
+// removes the deleted streams' Raft groups from the journal.
 func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (err error) {
 	e := p.engine
 	if p.account == nil {

@@ -180,8 +180,8 @@ func (acc *account) quarantineDir(name string) error {
 	return nil
 }
 
-// quarantineReplica quarantines a replica whose Raft group has continued without it. It clears the group name in the
-// replica's files, so that a standalone server can serve them.
+// quarantineReplica quarantines a replica that is no longer part of its stream's Raft group. It clears the group name
+// in the replica's files, so that an operator can still open them with a standalone server.
 func (acc *account) quarantineReplica(s *stream.Stream) error {
 	s.Group = ""
 	return errors.Join(s.Save(s.Config()), acc.quarantineDir(path.Base(s.Dir)))
@@ -297,7 +297,9 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	case a == nil || a.IsSupersededBy(s.Created):
 		return errNotAssigned
 	case a.ID == streamID(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
-		return errStreamConflict // the group was being dissolved; recovery waits for an assignment to this server's new name
+		// The stream was being scaled down to one replica, and is assigned to a former name of this server. Keep it
+		// offline until it is assigned to the current name.
+		return errStreamConflict
 	// The stream was deleted, or its group was dissolved, while this replica was closed.
 	case a.RecordsDeletionOf(streamID(s)) || a.ID == streamID(s) && a.IsReplicaObsolete(s.Group, acc.engine.opts.ServerName):
 		acc.engine.forgetGroup(s.Group)
@@ -307,7 +309,8 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	case s.Group != "" && s.Group != a.Group:
 		return acc.quarantineReplica(s)
 	case s.Group == "" && a.BootstrapServer != acc.engine.opts.ServerName:
-		// The directory contains an unreplicated stream, or somebody has copied it here.
+		// The stream is assigned as replicated, but this directory belongs to no Raft group. It contains an
+		// unreplicated stream, or files that were copied here by hand.
 		return errStreamConflict
 	}
 	// Take the store's identity from the assignment: a store that has never had a message has no identity on disk.

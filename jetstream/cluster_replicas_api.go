@@ -104,10 +104,10 @@ func (e *Engine) countLedStreams() (n int) {
 	return n
 }
 
-// describeReplicas describes the replicas of a stream on other servers. If the all argument is true, the local replica
-// is included too.
-func (acc *account) describeReplicas(rep *replica.Replica, all bool) []*api.Replica {
-	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, all)
+// describeReplicas describes the replicas of a stream on other servers. If includeLocal is true, it also describes
+// the replica on this server.
+func (acc *account) describeReplicas(rep *replica.Replica, includeLocal bool) []*api.Replica {
+	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, includeLocal)
 }
 
 // addClusterInfo adds the cluster information to a consumer's info. A consumer has the same leader as its stream, and

@@ -17,15 +17,15 @@ import (
 //	an unreplicated stream    its server; while that is offline, the meta leader
 //	anything else             the meta leader; without one, the server that the client is connected to
 
-// standInDelay is the minimum time that a server waits before it responds in place of a stream's leader, or of the
-// server of an unreplicated stream. The missing server may be running and merely unreachable from here, and then its
-// response must reach the client first. [JC-21]
+// standInDelay is the minimum time that a server waits before it responds on behalf of a stream's missing leader or
+// server. The missing server may only be unreachable from here and still respond, and the delay lets its response reach
+// the client first. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
 // requestView is the information from which a server decides whether to respond to a request.
 type requestView struct {
 	server          string // the name of this server
-	endpoint        string // the typ field of the request's endpoint
+	endpoint        string // the request type, such as "stream_create"
 	fromLocalClient bool   // the client is connected to this server
 	hasReply        bool
 
@@ -46,21 +46,22 @@ type requestView struct {
 	ownerOnline         bool   // the server that the stream is assigned to is online
 	openStreamID        string // the ID of the stream that is open on this server, or ""
 	starting            bool   // this server waits for the meta group before it serves its streams
-	mayOpenLater        bool   // the stream may still be opened here, or this server's view of its assignment may be outdated
+	mayOpenLater        bool   // the stream is not open here, but that may be temporary, or the assignment may be outdated
 	offline             bool   // the stream is on this server's disk but could not be opened
 	migrationWaitReason string // why the stream's migration from a nats-server cluster is waiting, or ""
 }
 
-// responderAction is what a server does with a request.
+// responderAction is what a server does with an API request: ignore it, respond, or hold (delay) it. If a request
+// cannot be held, the server responds at once.
 type responderAction uint8
 
 const (
 	actionIgnore        responderAction = iota // another server responds
 	actionRespond                              // respond with the error if there is one, and otherwise run the handler
-	actionHoldForMeta                          // hold the request until there is a meta leader; respond if it cannot be held
-	actionHoldForLeader                        // hold the request until the stream has a leader; respond if it cannot be held
-	actionHoldForServer                        // hold the request until a server of the stream is online; respond if it cannot be held
-	actionHoldForStart                         // hold the request until this server has started; respond if it cannot be held
+	actionHoldForMeta                          // hold the request until there is a meta leader
+	actionHoldForLeader                        // hold the request until the stream has a leader
+	actionHoldForServer                        // hold the request until one of the stream's servers is online
+	actionHoldForStart                         // hold the request until this server begins to serve its streams
 )
 
 // chooseAction returns the action that a server takes on a request, and the error to respond with, if any.
@@ -76,7 +77,7 @@ func chooseAction(v *requestView) (responderAction, *api.Error) {
 	return chooseForUnassigned(v)
 }
 
-// chooseForReplicated is chooseAction for a stream with a Raft group.
+// chooseForReplicated chooses the action for a request about a replicated stream.
 func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 	switch {
 	case v.leadership != nil && v.leadership.Leads:
@@ -104,14 +105,15 @@ func leaderlessError(v *requestView) *api.Error {
 	case v.assignment.Forming:
 		return api.ErrClusterNotAvail // the create may yet be undone, so no client may see that the stream exists
 	case v.endpoint == "stream_info" && v.isPlaceholder:
-		return api.ErrStreamOffline // the stream would look empty
+		return api.ErrStreamOffline // this replica has not caught up, so its info would show an empty stream
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
 		return nil // the local replica can serve these requests
 	}
 	return api.ErrClusterNotAvail
 }
 
-// chooseForRemote is chooseAction for an unreplicated stream that is assigned to another server. [JC-49]
+// chooseForRemote chooses the action for a request about an unreplicated stream that is assigned to another server.
+// [JC-49]
 func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 	switch {
 	case !v.isMetaLeader || v.ownerOnline:
@@ -126,12 +128,12 @@ func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 	return actionHoldForServer, api.ErrStreamOffline
 }
 
-// chooseForLocal is chooseAction for an unreplicated stream that is assigned to this server.
+// chooseForLocal chooses the action for a request about an unreplicated stream that is assigned to this server.
 func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 	switch {
 	case v.starting: // the stream may have been deleted, in which case another server responds
 		return actionHoldForStart, api.ErrStreamOffline
-	case v.openStreamID != "", v.offline, v.endpoint == "stream_delete": // deleting a lost stream frees its name
+	case v.openStreamID != "", v.offline, v.endpoint == "stream_delete": // allow a delete even if the stream's files are gone, to free its name
 		return actionRespond, nil
 	case v.mayOpenLater, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a lost memory stream will be recreated
 		return actionRespond, api.ErrStreamOffline
@@ -141,10 +143,10 @@ func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 
 var errNotOnDisk = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 
-// chooseForUnassigned is chooseAction for an unknown or deleted stream, and for a request that names no stream.
+// chooseForUnassigned chooses the action for a request that is about an unknown or deleted stream, or about no stream.
 func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	a := v.assignment
-	// A follower can be open before its stream's assignment has reached this server.
+	// This server may already have a follower replica of the stream although it has not received the assignment yet.
 	follows := a == nil && v.leadership != nil && !v.leadership.Leads
 	// A deleted stream stays open until the reconciler removes it.
 	deleted := a.IsDeleted() && a.ID == v.openStreamID
@@ -244,7 +246,7 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 		since = leadership.Since
 	}
 	wait := electionWait(since)
-	if !r.StandIn { // with StandIn set, the sender has already waited for standInDelay
+	if !r.StandIn { // a request with StandIn set has already waited for standInDelay on the server that forwarded it
 		wait = max(wait, standInDelay)
 	}
 	return ce.holdRequest(r, wait, func() (string, bool) {

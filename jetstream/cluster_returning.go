@@ -27,8 +27,8 @@ const (
 // restartCatchUp tracks a restarted server while it catches up with the meta group. Until it has caught up, the
 // assignments on its disk may be outdated.
 type restartCatchUp struct {
-	withholdsStreams atomic.Bool // streams that are recovered now must wait for the meta group
-	inProgress       atomic.Bool // the withheld streams have not all been served yet
+	withholdsStreams atomic.Bool // streams that are opened from disk are not served yet
+	inProgress       atomic.Bool // true from startup until all streams that had to wait are being served
 }
 
 func (r *restartCatchUp) begin() {
@@ -99,8 +99,9 @@ func (p *reconcilePass) hasMessagesAfterDeletion(s *stream.Stream, want *meta.As
 	return st.Messages > 0 && st.LastTime.After(want.DeletionTime(id))
 }
 
-// quarantineDeletedStream quarantines a stream that has stored messages after its deletion. The stream gets a new ID
-// first, or its directory would be removed along with the deleted stream's other files. The caller holds changeMu.
+// quarantineDeletedStream quarantines a stream that kept storing messages because this server had not yet learned of
+// its deletion. It first gives the stream a new ID, because the reconciler removes every directory that has the ID of a
+// deleted stream. The caller holds changeMu.
 func (acc *account) quarantineDeletedStream(s *stream.Stream) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' was deleted while this server was away, and has stored messages since: its files are kept", acc.name, s.Name)
 	if err := acc.closeStream(s); err != nil {

@@ -38,9 +38,9 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	return a != nil && ce.node.State().LacksSpace(a.Members)
 }
 
-// avoidFullDisks keeps a replicated stream working while some disks are full. If a majority of the stream's servers
-// has space, a leader with a full disk transfers the leadership to one of them. Otherwise a leader whose entries
-// cannot be committed gives up the leadership, so that the stream can at least be purged.
+// avoidFullDisks keeps a replicated stream working while some disks are full. If a majority of the stream's servers has
+// space, a leader with a full disk transfers the leadership to one of them. If no majority has space, a leader that
+// cannot commit its entries gives up the leadership, because those entries would block a purge.
 func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 	st := ce.node.State()
 	switch {

@@ -35,7 +35,7 @@ type Engine struct {
 
 	migration *migrate.Startup // migrates the streams that a nats-server has stored
 
-	capacity atomic.Pointer[Capacity] // current limits and tags; overrides the same fields of opts
+	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload changes these, not opts
 
 	// The bytes that all accounts together have stored, by storage type.
 	memoryBytes, diskBytes atomic.Int64

@@ -53,8 +53,9 @@ func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
-	// Start a series of releases if the heap has grown enough. Also start one when the process becomes quiet after an
-	// early release: the burst may only have slowed down, so baselineHeapBytes may include its memory.
+	// Schedule releases of memory if the heap has grown enough. Also schedule them if the process has now become quiet
+	// but was still allocating at the last release, because that release may have left part of the burst's memory in
+	// the heap.
 	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietAllocBytes {
 		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}

@@ -69,8 +69,8 @@ func (acc *account) refusePublishers(list []unopenedStream) {
 		}
 		body := api.ErrStreamOfflineReason.With(why).AppendJSON([]byte(`{"error":`))
 		body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
-		// If another server serves a stream of the same name, clear the name so that the overlap check includes that
-		// stream.
+		// The overlap check below skips the stream with this name. After a conflict, that name may belong to a
+		// different stream on another server, so clear the name to have that stream checked too.
 		if errors.Is(u.why, errStreamConflict) {
 			name = ""
 		}

@@ -19,8 +19,8 @@ type Options struct {
 	WallClock func(time.Time) int64
 	// Dir is the store directory; it is created when needed.
 	Dir string
-	// MigrationSource contains the account directories of a nats-server that are to be migrated. If it is nil, they are
-	// read from Dir on the real disk.
+	// MigrationSource is the file system from which a nats-server's streams are migrated. It has a directory for each
+	// account. If it is nil, the streams are read from Dir on the real disk.
 	MigrationSource fs.FS
 	// FreeBytes returns the number of free bytes on the disk that contains dir. It is nil if the free space cannot be
 	// determined.
@@ -72,8 +72,8 @@ type Options struct {
 	// AwaitInterest waits until the other servers of the cluster have received this server's subscriptions in an
 	// account. It may be nil.
 	AwaitInterest func(*core.Account)
-	// OnClaimChange is called when this server's claim to serve streams has changed; see Standby.Claim. It must not
-	// block.
+	// OnClaimChange is called when this server has a new Standby.Claim, which tells the other servers whether this
+	// server serves streams. It must not block.
 	OnClaimChange func()
 	// Restart stops this engine and starts a new one. It returns without waiting for the restart.
 	Restart func()

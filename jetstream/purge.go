@@ -74,7 +74,8 @@ func (e *Engine) discardStoredStream(account string, s *layout.StoredStream) (do
 		return false, nil
 	}
 	if now, ok := layout.ReadStored(e.opts.FS, s.Dir, account); !ok || now != *s {
-		// The directory has changed since s was read, so the account was in use in the meantime.
+		// The directory has changed since the caller read it, so the account has been used in the meantime. Leave the
+		// directory alone.
 		return true, nil
 	}
 	e.forgetGroup(s.Group)

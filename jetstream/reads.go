@@ -44,8 +44,8 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 	return subs, nil
 }
 
-// receiveDirectGet queues a direct get for the worker goroutines. A get for the last message on a subject may carry
-// that subject at the end of m.Subject. The offset argument is the index at which such a suffix begins.
+// receiveDirectGet queues a direct get for the worker goroutines. A client can ask for the last message on a subject by
+// appending that subject to the request's subject. The appended part, if any, is m.Subject[offset:].
 func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true

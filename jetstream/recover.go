@@ -127,7 +127,8 @@ func (acc *account) recoverStream(dir string) error {
 	}
 	s := stream.New(acc.streamEnv, meta.Config, meta.Created, dir)
 	if s.Group = meta.Group; meta.Migrated != nil && !e.clustered() {
-		// Saving clears the migration mark: a standalone server has no other replicas to wait for.
+		// Save the stream's metadata again to clear its Migrated field. That field makes a replica wait for the other
+		// migrated replicas, and a standalone server has none to wait for.
 		if err := s.Save(meta.Config); err != nil {
 			return err
 		}
