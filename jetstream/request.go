@@ -17,7 +17,7 @@ import (
 type request struct {
 	engine          *Engine
 	clientAccount   *core.Account // the client's account; nil until resolveAccounts has looked it up
-	accountName     string        // name of the client's account, if the request arrived over a link
+	accountName     string        // name of the client's account, if the request came from another server
 	account         *account      // nil if the account has no JetStream
 	subject         string
 	tokens          []string // the tokens of the subject after $JS.API.
@@ -31,7 +31,7 @@ type request struct {
 	endpoint        *endpoint       // the matching entry of endpoints
 	responded       bool            // the response was sent, or is left to another server
 	fromLocalClient bool            // the client is connected to this server
-	needsRepeater   bool            // came through a service import on this server; not yet given to rpc.Repeater
+	needsRepeater   bool            // the request came from a local service import, and must still be registered with rpc.Repeater
 	wasHeld         bool            // the request has already been delayed once to wait for a leader
 	forwardingInfo                  // set if another server forwarded the request
 
@@ -121,9 +121,9 @@ func (e *Engine) subscribeAPI() error {
 	return nil
 }
 
-// ignoreRequest accepts and discards requests under $JS.API, so that a request to an unknown subject does not get "no
-// responders". It does not accept pull requests or direct gets. Nor does it accept trace-only requests, which do not
-// reach the API in the system account. [J-1] [T-43]
+// ignoreRequest is a subscription handler that accepts requests under $JS.API and discards them. As a result, a request
+// to an unknown API subject times out instead of getting "no responders". The handler declines pull requests and direct
+// gets. It also declines trace-only requests, which do not reach the API in the system account. [J-1] [T-43]
 func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if m.Trace != nil && m.Trace.Only() {
 		return false
@@ -203,8 +203,8 @@ func (e *Engine) serveRequests() {
 func (r *request) handle() {
 	err := r.publisher.Guard("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
-		// Guard has already logged the panic. If sending the error response panics too, the Guard below logs that
-		// panic, so its result can be ignored.
+		// The panic has been logged, so only the client remains to be told. Sending the response may panic too. Guard
+		// logs such a panic itself, so its result can be ignored.
 		_ = r.publisher.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }

@@ -61,9 +61,9 @@ type reserve struct {
 	extraBytes int64      // bytes reserved in addition to size, for the writes in flight on a busy server
 	isOwnFile  bool       // the file has been verified to be midge's reserve file
 
-	// Owned by the caller of update.
+	// These fields are used only by the goroutine that calls the update method.
 	refusalLogged bool  // the last line logged was "messages are refused", not "messages are stored again"
-	lastWritten   int64 // total bytes written, as of the last update
+	lastWritten   int64 // value of writtenBytes at the last call of update
 }
 
 // newReserve returns the reserve for a directory. The reserve's file is not created until fill is called.
@@ -102,9 +102,9 @@ func (r *reserve) logRefusals() {
 	r.refusalLogged = !r.refusalLogged
 }
 
-// raiseTargetSize raises the target size of the reserve according to the bytes written in the last second, and reports
-// whether the file must grow. If another program fills the disk, a clustered server cannot abort its writes in
-// flight, so the reserve must cover them. Those writes amount to less than one second's worth.
+// raiseTargetSize makes the reserve large enough for one second's worth of writes, and reports whether the file must
+// grow. The written argument is the number of bytes written in the last second. The reserve needs that size because a
+// clustered server must finish its writes in flight even if another program suddenly fills the disk.
 func (r *reserve) raiseTargetSize(written int64) bool {
 	if r.opt.FreeBytes == nil || written < r.fileBytes.Load()/2 || r.isFull() {
 		return false
@@ -134,7 +134,8 @@ func (r *reserve) fill() {
 	if r.size == 0 {
 		return
 	}
-	// Leave r.depleted unchanged if the error is a shortage of something else, such as file descriptors.
+	// Record whether the disk is still too full to refill the file. If the refill failed for lack of another resource,
+	// such as file descriptors, that is unknown, and r.depleted keeps its value.
 	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
 		r.depleted.Store(vfs.IsNoSpace(err) && r.fileBytes.Load() < r.size)
 	}

@@ -17,21 +17,21 @@ const (
 	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
-	// failedClaimUpdates is the number of calls of update (one per second) for which the disk counts as full after
-	// claimSpace has failed. That period is longer than a leader takes to resend refused entries.
+	// failedClaimUpdates is how long the disk counts as full after claimSpace has failed, in calls of update, which are
+	// one second apart. It is longer than a leader takes to resend the Raft entries that this server has refused.
 	failedClaimUpdates = 4
 )
 
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
 	full       atomic.Bool
-	spareBytes atomic.Int64 // bytes available for messages: the free space, plus the reserve's excess over Size/2
+	spareBytes atomic.Int64 // bytes available for messages: the free space, plus whatever the reserve holds above half its Size
 	nextCheck  atomic.Int64 // value of reserve.writtenBytes at which the next check is due
 
 	mu                     sync.Mutex // held during a check; guards the fields below
 	claimedBytes           int64      // bytes claimed by claimSpace and not written yet
-	writtenAtLastReduction int64      // value of reserve.writtenBytes when claimSpace last reduced claimedBytes
-	fullUpdatesLeft        int        // remaining calls of update during which the disk counts as full; see markFullFor
+	writtenAtLastReduction int64      // value of reserve.writtenBytes when written bytes were last subtracted from claimedBytes
+	fullUpdatesLeft        int        // the disk counts as full for this many more calls of update (seconds); see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
@@ -81,8 +81,9 @@ func (r *reserve) markFullFor(updates int) {
 	r.checkSpace()
 }
 
-// expireClaims halves the claimed bytes, and counts down the period set by markFullFor. Claims must expire because some
-// are never used, for example those for entries that the Raft log rejects.
+// expireClaims halves the disk space that claimSpace has promised to future writes. The promises must expire because
+// some of those writes never happen, for example if the Raft log rejects an entry. expireClaims also counts down the
+// period set by markFullFor.
 func (r *reserve) expireClaims() {
 	r.space.mu.Lock()
 	r.space.claimedBytes /= 2

@@ -23,7 +23,8 @@ type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
 
-	// pendingReplicaBytes is this restore's share of account.pendingReplicaBytes, in bytes.
+	// pendingReplicaBytes is the space that the restored stream's replicas will need on other servers. It is included
+	// in account.pendingReplicaBytes while the restore runs.
 	pendingReplicaBytes int64
 	// remoteUsage is the account's usage on other servers, or nil if it has not been requested yet. The servers'
 	// periodic usage reports are not used: they are up to a second old, and a restore can store any amount in that
@@ -77,7 +78,7 @@ func (l *restoreLimits) checkFinalSize() error {
 	return l.AdmitBytes(0)
 }
 
-// release subtracts this restore's share from account.pendingReplicaBytes.
+// release gives up the space that this restore has reserved in the account for the stream's replicas on other servers.
 func (l *restoreLimits) release() {
 	l.account.pendingReplicaBytes.Add(l.stream.Config(), -l.pendingReplicaBytes)
 }

@@ -21,13 +21,13 @@ type Standby struct {
 	policy standbyPolicy
 }
 
-// standbyPolicy decides which servers this server stands by for. There are two policies, singleLeaderPolicy and
-// clusteredPolicy. The decision cannot be left to the meta group, because servers without a name are not members of it,
-// and neither is a nats-server that runs alongside midge.
+// standbyPolicy decides whether this server serves streams or leaves that to another server and becomes a standby.
+// There are two policies, singleLeaderPolicy and clusteredPolicy. The meta group cannot make this decision, because the
+// other server may not be a member: it may be a midge that is not clustered, or a nats-server.
 type standbyPolicy interface {
-	initialRole(alone bool) Role                      // see Standby.InitialRole
-	ownClaim() *api.Claim                             // see Standby.Claim
-	noteClaimLocked(server string, c *api.Claim) bool // see Standby.NoteClaim
+	initialRole(alone bool) Role                      // returns the role at startup; alone means that no other servers are configured
+	ownClaim() *api.Claim                             // returns the claim that this server announces, or nil if it serves no streams
+	noteClaimLocked(server string, c *api.Claim) bool // records another server's claim; reports whether this server must now stand by
 	noteStreamOpened()                                // called whenever a stream is opened
 	explain(leader string) string                     // describes why this server stands by, and what to do about it
 }
@@ -46,12 +46,12 @@ type standbyOptions struct {
 type standbyState struct {
 	// Immutable after construction.
 	opt      standbyOptions
-	replaced chan struct{} // closed when this server begins to stand by for another server
+	replaced chan struct{} // closed when this server becomes a standby
 
 	mu          sync.Mutex // guards the fields below; held while the record is written
 	record      standbyRecord
-	leader      string            // the server that this server stands by for, or "" if this server serves
-	leaderClaim api.Claim         // the claim to serve streams that the leader announced
+	leader      string            // the server that serves the streams while this one is a standby; otherwise ""
+	leaderClaim api.Claim         // the announcement with which the leader said that it serves streams
 	rivals      map[string]*rival // other servers that also serve streams although they should stand by, by name
 }
 
@@ -62,9 +62,10 @@ const standbyFileName = "leader"
 type standbyRecord struct {
 	// Since is when the first stream was created on this server, or zero if none has been created.
 	Since time.Time `json:"since,omitzero"`
-	// Leader is the server that this server stands by for. It is recorded only once that server has streams.
+	// Leader is the server that serves the streams while this server is a standby. It is recorded only once that server
+	// has streams.
 	Leader string `json:"leader,omitempty"`
-	// Claim is the claim to serve streams that Leader announced.
+	// Claim is the announcement with which Leader said that it serves streams.
 	Claim api.Claim `json:"claim,omitzero"`
 }
 
@@ -86,17 +87,17 @@ func newSingleLeaderStandby(opt standbyOptions) *Standby {
 }
 
 // newClusteredStandby returns the Standby of a clustered server.
-func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaUsable func() bool) *Standby {
+func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaBootstrapped func() bool) *Standby {
 	st := &standbyState{opt: opt, replaced: make(chan struct{})}
-	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaUsable: isMetaUsable}}
+	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaUsable: isMetaBootstrapped}}
 }
 
 // InitialRole returns the role in which this server starts, based on its previous run. The argument is true if the
 // server is configured without links to other servers.
 func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alone) }
 
-// Claim returns the claim to serve streams that this server announces to the other servers, or nil if it does not
-// serve streams.
+// Claim returns the announcement with which this server tells the other servers that it serves streams. It returns nil
+// if this server does not serve streams.
 func (s *Standby) Claim() *api.Claim { return s.policy.ownClaim() }
 
 // NoteClaim records another server's claim to serve streams; c is nil if that server does not serve streams. It reports
@@ -107,7 +108,8 @@ func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 	return s.policy.noteClaimLocked(server, c)
 }
 
-// Replaced returns a channel that is closed when this server begins to stand by for another server.
+// Replaced returns a channel that is closed when another server takes over the streams, and this server becomes a
+// standby.
 func (s *Standby) Replaced() <-chan struct{} { return s.replaced }
 
 // StandsBy reports whether this server stands by while another server serves the streams.
@@ -121,8 +123,8 @@ func (s *Standby) ClearRecord() {
 	s.saveLocked()
 }
 
-// savedLeader returns the server that this server stood by for according to the saved standbyRecord, or "" if there
-// is none.
+// savedLeader returns the server that served the streams while this server was a standby, according to the saved
+// standbyRecord. It returns "" if the record names no server.
 func (s *Standby) savedLeader() string {
 	var r standbyRecord
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
@@ -211,6 +213,7 @@ const rivalTimeout = 2 * time.Second
 
 func (r *rival) isOverdue() bool { return time.Since(r.since) >= rivalTimeout }
 
+// rivalText returns the warning that the named server also serves streams although it should stand by.
 func rivalText(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// clusteredPolicy is the standbyPolicy of a clustered server. Such a server stands by only for a nats-server, and only
-// if its own meta group has not been bootstrapped yet.
+// clusteredPolicy is the standbyPolicy of a clustered server. Such a server becomes a standby only if a nats-server
+// serves the streams, and only while its own meta group has not been bootstrapped.
 type clusteredPolicy struct {
 	*standbyState
 	isMetaUsable func() bool // reports whether the meta group has been bootstrapped
 	hadMeta      bool        // the meta group was already in use in an earlier run of this server
 }
 
-// clusteredSince is the Since time in the claim of every clustered server. It is earlier than that of any other
-// claim, so that servers which are not clustered stand by for clustered servers.
+// clusteredSince is the time since which every clustered server claims to have served streams. The earlier claim wins,
+// so using the Unix epoch makes servers that are not clustered yield to clustered servers.
 var clusteredSince = time.Unix(0, 0).UTC()
 
 func (s *clusteredPolicy) initialRole(alone bool) Role {

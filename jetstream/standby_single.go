@@ -16,17 +16,18 @@ import (
 // and the others stand by.
 //
 // A server with streams takes precedence over a server without streams. Between equals, the server that began to serve
-// first takes precedence. All servers reach the same result from the claims that they exchange. A server that has stood
-// by for a leader with streams records that on disk. Without the record, if it happened to start before the leader next
-// time, it would serve different streams under the same names.
+// first takes precedence. All servers reach the same result from the claims that they exchange. Once the leader has
+// streams, a standby records the leader's name on disk. Without that record, a standby that restarted before the leader
+// would take over, and serve different streams under the same names.
 type singleLeaderPolicy struct {
 	*standbyState
 	started time.Time // when the policy was created at startup; immutable
 	serving bool      // this server serves streams, or is about to; guarded by mu
 }
 
-// initialRole implements standbyPolicy. It treats an unreadable record like a missing one. A server without links to
-// other servers ignores the leader in the record.
+// initialRole implements standbyPolicy. It reads the standbyRecord that the previous run saved, and treats an
+// unreadable record like a missing one. If no other servers are configured, it ignores the leader that the record
+// names.
 func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -67,7 +67,8 @@ func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 	return stream.Replicas
 }
 
-// OfConsumer derives a consumer's ClusterInfo from its stream's ClusterInfo, c. The id argument is the stream's ID.
+// OfConsumer returns the ClusterInfo of a consumer. The receiver is the ClusterInfo of the consumer's stream, and id is
+// the ID of that stream.
 func (c *ClusterInfo) OfConsumer(stream *StreamConfig, consumer *ConsumerConfig, id string) *ClusterInfo {
 	replicas := consumer.Copies(stream)
 	if replicas <= 1 {

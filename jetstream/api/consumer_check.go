@@ -15,8 +15,8 @@ type ConsumerEnv struct {
 	Stream        *StreamConfig
 	MaxAckPending int // the smaller of the server's and the account's limit
 	MaxBatch      int // the server's limit on the messages per pull request
-	// Stays is set when updating a consumer that has no inactive threshold, so that the update does not give it the
-	// default threshold.
+	// Stays means that the consumer stays however long it is inactive, and so must not get the default inactive
+	// threshold. It is set when a consumer without a threshold is updated.
 	Stays      bool
 	MaxSubject int // maximum subject length, in bytes
 
@@ -452,8 +452,8 @@ func checkPriority(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 // CheckWorkQueue checks a new consumer of a work-queue stream against the stream's other consumers: no message may
 // match the filters of two consumers. [J-27] [jetstream-consumers.md 3]
 func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
-	// Besides explicit acks, one other policy is allowed: flow control for a consumer that a user creates for a
-	// mirror or source, or no acks for a direct consumer. [J-106]
+	// A work queue requires explicit acks, with two exceptions for consumers that feed a mirror or source. A direct
+	// consumer may use AckNone, and a consumer that a user creates may use AckFlowControl. [J-106]
 	other := AckFlowControl
 	if c.Direct {
 		other = AckNone

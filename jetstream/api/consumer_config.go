@@ -17,7 +17,7 @@ type ConsumerConfig struct {
 	FilterSubject      string            `json:"filter_subject,omitempty"`
 	FilterSubjects     []string          `json:"filter_subjects,omitempty"`
 	ReplayPolicy       ReplayPolicy      `json:"replay_policy"`
-	RateLimit          uint64            `json:"rate_limit_bps,omitempty"`
+	RateLimit          uint64            `json:"rate_limit_bps,omitempty"` // bits per second
 	SampleFrequency    string            `json:"sample_freq,omitempty"`
 	MaxWaiting         int               `json:"max_waiting,omitempty"` // maximum number of waiting pull requests
 	MaxAckPending      int               `json:"max_ack_pending,omitempty"`
@@ -38,7 +38,7 @@ type ConsumerConfig struct {
 	PauseUntil         *time.Time        `json:"pause_until,omitempty"`
 	PriorityGroups     []string          `json:"priority_groups,omitempty"`
 	PriorityPolicy     PriorityPolicy    `json:"priority_policy,omitempty"`
-	PinnedTTL          time.Duration     `json:"priority_timeout,omitempty"`
+	PinnedTTL          time.Duration     `json:"priority_timeout,omitempty"` // how long a pinned client may be idle before it is unpinned
 }
 
 // Filters returns the consumer's filter subjects. An empty result means that all subjects match.

@@ -13,15 +13,15 @@ type ServerConfig struct {
 	SyncInterval time.Duration `json:"sync_interval"` // 0 if data is synced before each acknowledgement
 	SyncAlways   bool          `json:"sync_always,omitempty"`
 	Domain       string        `json:"domain,omitempty"`
-	CompressOK   bool          `json:"compress_ok,omitempty"`
-	UniqueTag    string        `json:"unique_tag,omitempty"`
-	Strict       bool          `json:"strict,omitempty"`
+	CompressOK   bool          `json:"compress_ok,omitempty"` // the server supports compressed streams; always true
+	UniqueTag    string        `json:"unique_tag,omitempty"`  // tag prefix, such as "az:", in which a stream's servers must differ
+	Strict       bool          `json:"strict,omitempty"`      // unknown fields in requests are rejected
 }
 
 // ServerStats holds the JetStream usage totals of a server or an account.
 type ServerStats struct {
-	Memory          uint64 `json:"memory"`
-	Storage         uint64 `json:"storage"`
+	Memory          uint64 `json:"memory"`  // bytes in memory streams
+	Storage         uint64 `json:"storage"` // bytes in file streams
 	ReservedMemory  uint64 `json:"reserved_memory"`
 	ReservedStorage uint64 `json:"reserved_storage"`
 	Accounts        int    `json:"accounts"`
@@ -34,8 +34,8 @@ type ServerLimits struct {
 	DefaultMaxConsumers int           `json:"default_max_consumers,omitempty"`
 	MaxRequestBatch     int           `json:"max_request_batch,omitempty"`
 	MaxAckPending       int           `json:"max_ack_pending,omitempty"`
-	MaxHAAssets         int           `json:"max_ha_assets,omitempty"`
-	MaxDuplicate        time.Duration `json:"max_duplicate_window,omitempty"`
+	MaxHAAssets         int           `json:"max_ha_assets,omitempty"`        // maximum number of Raft groups
+	MaxDuplicate        time.Duration `json:"max_duplicate_window,omitempty"` // maximum duplicate window
 }
 
 // Shown returns the limits in the form that the monitoring endpoints report.
@@ -79,7 +79,7 @@ type JszOptions struct {
 // Jsz is the /jsz page.
 type Jsz struct {
 	ServerStats
-	ID           string           `json:"server_id"`
+	ID           string           `json:"server_id"` // the server's ID
 	Now          time.Time        `json:"now"`
 	Disabled     bool             `json:"disabled,omitempty"`
 	Config       ServerConfig     `json:"config"`
@@ -108,7 +108,7 @@ type MetaGroup struct {
 	Leader   string     `json:"leader,omitempty"`
 	Peer     string     `json:"peer,omitempty"` // the leader's peer ID
 	Replicas []*Replica `json:"replicas,omitempty"`
-	Size     int        `json:"cluster_size"`
+	Size     int        `json:"cluster_size"`     // number of members
 	Needed   int        `json:"quorum_needed"`    // number of members that form a quorum
 	Pending  int        `json:"pending"`          // all queued API requests: Requests plus Infos
 	Requests int        `json:"pending_requests"` // queued requests that are not read-only
@@ -177,12 +177,12 @@ type HealthProblem struct {
 type Claim struct {
 	Since   time.Time `json:"since"`            // when the server began to serve streams
 	Streams bool      `json:"streams"`          // the server has at least one stream
-	Shared  bool      `json:"shared,omitempty"` // the server is clustered, so it does not compete with others that set Shared
+	Shared  bool      `json:"shared,omitempty"` // the server is clustered; clustered servers serve streams side by side
 	Foreign bool      `json:"-"`                // the server is a nats-server, not midge
 }
 
-// Before reports whether claim c takes precedence over the other claim. The strings name the servers that made the
-// claims. A claim with streams wins; ties go to the earlier claim, and then to the smaller server name.
+// Before reports whether claim c, made by the server named server, takes precedence over the claim that otherServer
+// made. A server that has streams wins; ties go to the earlier claim, and then to the smaller server name.
 func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	if c.Streams != other.Streams {
 		return c.Streams
@@ -204,15 +204,15 @@ type RaftzOptions struct {
 // [JC-103]
 type Raftz map[string]map[string]*RaftGroup
 
-// ListGroup is the name of the meta group.
+// ListGroup is the name of the meta group, the Raft group that records the stream assignments.
 const ListGroup = "_meta_"
 
 // RaftGroup is the state of a Raft group as seen by one of its members. Servers are identified by their peer IDs, as
 // in Replica.Peer.
 type RaftGroup struct {
-	ID            string               `json:"id"` // this server's peer ID
-	State         string               `json:"state"`
-	Size          int                  `json:"size"`
+	ID            string               `json:"id"`            // this server's peer ID
+	State         string               `json:"state"`         // this member's Raft role, such as "LEADER"
+	Size          int                  `json:"size"`          // number of members
 	Needed        int                  `json:"quorum_needed"` // number of members that form a quorum
 	Committed     uint64               `json:"committed"`
 	Applied       uint64               `json:"applied"`
@@ -223,8 +223,8 @@ type RaftGroup struct {
 	LeaderSince   *time.Time           `json:"leader_since,omitempty"` // set only on the leader
 	EverHadLeader bool                 `json:"ever_had_leader"`
 	Term          uint64               `json:"term"`
-	Vote          string               `json:"voted_for,omitempty"`
-	LastTerm      uint64               `json:"pterm"` // term of the last entry in this server's log
+	Vote          string               `json:"voted_for,omitempty"` // the member that this server voted for
+	LastTerm      uint64               `json:"pterm"`               // term of the last entry in this server's log
 	LastIndex     uint64               `json:"pindex"`
 	SystemAccount bool                 `json:"system_account"`  // the group's traffic uses the system account
 	Traffic       string               `json:"traffic_account"` // the account that carries the group's traffic

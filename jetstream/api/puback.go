@@ -1,6 +1,6 @@
 package api
 
-// Hot path.
+// Hot path: this code runs for every publish that is acknowledged.
 
 import "strconv"
 

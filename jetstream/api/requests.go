@@ -11,9 +11,9 @@ var Imported = []string{
 	"$JS.API.CONSUMER.UNPIN.>", "$JS.API.CONSUMER.RESET.>", "$JS.API.CONSUMER.LEADER.>",
 }
 
-// IsRepeatable reports whether a request of the given type can safely be executed twice, by two different servers. It
-// returns false for info and list requests, although they are always safe: callers check for those separately. typ is a
-// request type such as "stream_create".
+// IsRepeatable reports whether a request of the given type, such as "stream_create", can safely be executed twice, by
+// two different servers. It does not cover info and list requests, for which it returns false. Those are always safe to
+// repeat, and callers check for them separately.
 func IsRepeatable(typ string) bool {
 	return slices.Contains([]string{"stream_msg_get", "stream_create", "consumer_create"}, typ)
 }

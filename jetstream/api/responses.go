@@ -54,16 +54,16 @@ type Lost struct {
 
 // ClusterInfo names the leader of a stream or consumer, and its other replicas.
 type ClusterInfo struct {
-	Name   string `json:"name,omitempty"`
+	Name   string `json:"name,omitempty"` // cluster name
 	Leader string `json:"leader,omitempty"`
 
 	// The remaining fields are set only for a replicated stream. [JC-10]
 	Group          string     `json:"raft_group,omitempty"`
-	Since          *time.Time `json:"leader_since,omitempty"`
-	SystemAccount  bool       `json:"system_account,omitempty"`
+	Since          *time.Time `json:"leader_since,omitempty"`   // when the current leader was elected
+	SystemAccount  bool       `json:"system_account,omitempty"` // the group's traffic uses the system account
 	TrafficAccount string     `json:"traffic_account,omitempty"`
 	Replicas       []*Replica `json:"replicas,omitempty"`
-	Desired        *Desired   `json:"desired,omitempty"`
+	Desired        *Desired   `json:"desired,omitempty"` // the target set of replicas, while the replicas are being changed
 }
 
 // Desired describes the target set of replicas while replicas are being added, removed or moved. [JC-14]
@@ -83,7 +83,7 @@ type DesiredOrigin struct {
 // Peer is a server's name and its ID in Raft groups.
 type Peer struct {
 	Name string `json:"name"`
-	Peer string `json:"peer"`
+	Peer string `json:"peer"` // the server's peer ID
 }
 
 // DesiredStatus describes what an ongoing change of a stream's replicas is waiting for.
@@ -99,9 +99,9 @@ type DesiredStatus struct {
 type SourceInfo struct {
 	Name              string             `json:"name"`
 	External          *ExternalStream    `json:"external,omitempty"`
-	Lag               uint64             `json:"lag"` // origin messages that are not stored yet
-	Seq               uint64             `json:"seq,omitempty"`
-	Active            time.Duration      `json:"active"` // time since the origin was last heard from, or -1
+	Lag               uint64             `json:"lag"`           // origin messages that are not stored yet
+	Seq               uint64             `json:"seq,omitempty"` // last origin sequence that a source has processed; 0 for a mirror
+	Active            time.Duration      `json:"active"`        // time since the origin was last heard from, or -1
 	Error             *Error             `json:"error,omitempty"`
 	FilterSubject     string             `json:"filter_subject,omitempty"`
 	SubjectTransforms []SubjectTransform `json:"subject_transforms,omitempty"`
@@ -160,7 +160,7 @@ type StreamCreateResponse struct {
 // ListRequest is the body of a request for one page of streams or stream names.
 type ListRequest struct {
 	Offset  int    `json:"offset"`
-	Subject string `json:"subject"`
+	Subject string `json:"subject"` // list only the streams that capture this subject
 }
 
 // StreamNamesResponse is one page of stream names. If there are no streams, the list is JSON null.
@@ -175,7 +175,7 @@ type StreamListResponse struct {
 	Response
 	Paged
 	Streams []*StreamInfo     `json:"streams"`
-	Missing []string          `json:"missing,omitempty"`
+	Missing []string          `json:"missing,omitempty"` // streams that are offline, or whose servers did not respond
 	Offline map[string]string `json:"offline,omitempty"` // why each offline stream is offline, by name
 }
 
@@ -232,7 +232,7 @@ type MsgGetResponse struct {
 // MsgDeleteRequest is the body of a request to delete one message.
 type MsgDeleteRequest struct {
 	Seq     uint64 `json:"seq"`
-	NoErase bool   `json:"no_erase"`
+	NoErase bool   `json:"no_erase"` // do not overwrite the message's data
 }
 
 // SequenceInfo is a consumer's position, as a pair of consumer sequence and stream sequence.
@@ -288,7 +288,7 @@ type ConsumerResponse struct {
 type ConsumerResetResponse struct {
 	Response
 	*ConsumerInfo
-	ResetSeq uint64 `json:"reset_seq"`
+	ResetSeq uint64 `json:"reset_seq"` // stream sequence at which the consumer restarts
 }
 
 // ConsumerNamesResponse is one page of consumer names.
@@ -356,8 +356,8 @@ var Unlimited = AccountLimits{-1, -1, -1, -1, -1, -1, -1, false}
 
 // Usage is the resource usage of an account, or of one of its tiers, together with the limits that apply.
 type Usage struct {
-	Memory          uint64        `json:"memory"`
-	Storage         uint64        `json:"storage"`
+	Memory          uint64        `json:"memory"`  // bytes in memory streams
+	Storage         uint64        `json:"storage"` // bytes in file streams
 	ReservedMemory  uint64        `json:"reserved_memory"`
 	ReservedStorage uint64        `json:"reserved_storage"`
 	Streams         int           `json:"streams"`
@@ -368,7 +368,7 @@ type Usage struct {
 // Stats holds the counts of API requests, and the API level.
 type Stats struct {
 	Level    int    `json:"level"` // the API level that the server supports
-	Total    uint64 `json:"total"`
+	Total    uint64 `json:"total"` // number of API requests
 	Errors   uint64 `json:"errors"`
 	Inflight uint64 `json:"inflight,omitempty"`
 }
@@ -416,8 +416,8 @@ type SnapshotRequest struct {
 	DeliverSubject string `json:"deliver_subject"`
 	NoConsumers    bool   `json:"no_consumers"`
 	ChunkSize      int    `json:"chunk_size"`
-	WindowSize     int    `json:"window_size"`
-	CheckMsgs      bool   `json:"jsck"`
+	WindowSize     int    `json:"window_size"` // maximum unacknowledged bytes in flight
+	CheckMsgs      bool   `json:"jsck"`        // verify the stored messages first
 }
 
 // SnapshotResponse is the response to a SnapshotRequest. It is sent before the snapshot's chunks.

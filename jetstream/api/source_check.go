@@ -184,7 +184,8 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 }
 
 // checkCycles rejects a stream that would source from itself, directly or through other streams. It also rejects a
-// stream that would receive another stream's messages twice: directly, and through a source that is listed later.
+// stream that would receive the same messages twice, because one of its sources reads from a stream that comes earlier
+// in its list of sources.
 func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
 	for _, s := range c.origins() {
@@ -257,8 +258,8 @@ func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
 	return found
 }
 
-// originSubjects returns the subject patterns in the origin stream whose messages can match the given pattern once the
-// source's filter and transforms have been applied.
+// originSubjects maps a subject pattern back through the source's filter and transforms. It returns the patterns of the
+// origin stream's subjects that can end up matching the given pattern.
 func (s *StreamSource) originSubjects(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {

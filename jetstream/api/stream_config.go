@@ -19,7 +19,7 @@ type StreamConfig struct {
 	Storage                Storage              `json:"storage"`
 	Replicas               int                  `json:"num_replicas"`
 	NoAck                  bool                 `json:"no_ack,omitempty"`
-	Duplicates             time.Duration        `json:"duplicate_window,omitempty"`
+	Duplicates             time.Duration        `json:"duplicate_window,omitempty"` // how long message IDs are remembered to detect duplicates
 	Placement              *Placement           `json:"placement,omitempty"`
 	Mirror                 *StreamSource        `json:"mirror,omitempty"`
 	Sources                []*StreamSource      `json:"sources,omitempty"`
@@ -28,7 +28,7 @@ type StreamConfig struct {
 	SubjectTransform       *SubjectTransform    `json:"subject_transform,omitempty"`
 	RePublish              *RePublish           `json:"republish,omitempty"`
 	AllowDirect            bool                 `json:"allow_direct"`
-	MirrorDirect           bool                 `json:"mirror_direct"`
+	MirrorDirect           bool                 `json:"mirror_direct"` // a mirror also serves direct gets for its origin
 	DiscardNewPerSubject   bool                 `json:"discard_new_per_subject,omitempty"`
 	Sealed                 bool                 `json:"sealed"`
 	DenyDelete             bool                 `json:"deny_delete"`

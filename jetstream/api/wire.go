@@ -6,8 +6,8 @@ const HeaderVersion = "NATS/1.0"
 // The subject prefixes of the API and of flow control, and the names of request headers.
 const (
 	Prefix       = "$JS.API."
-	PullPrefix   = "CONSUMER.MSG.NEXT." // follows Prefix
-	DirectPrefix = "DIRECT.GET."        // follows Prefix
+	PullPrefix   = "CONSUMER.MSG.NEXT." // subjects of pull requests, after "$JS.API."
+	DirectPrefix = "DIRECT.GET."        // subjects of direct gets, after "$JS.API."
 	FlowPrefix   = "$JS.FC."
 
 	RequestInfoHeader   = "Nats-Request-Info"

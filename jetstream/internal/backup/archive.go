@@ -42,7 +42,7 @@ const (
 // archiveEntry is one entry of an archive: a message, a consumer or the stream's state.
 type archiveEntry struct {
 	name            string
-	time            int64
+	time            int64 // Unix nanoseconds
 	seq             uint64
 	header, payload []byte
 }
@@ -90,8 +90,8 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	return e, nil
 }
 
-// beginsAsJSON reports whether a JSON object begins at offset skip of the unread input. It consumes nothing, so the
-// offset must lie within r's buffer. The entry name of any valid consumer is short enough for that.
+// beginsAsJSON reports whether a JSON object begins after the next skip bytes of r. It only peeks, so skip must be
+// smaller than r's buffer. The caller skips an entry's name and header, which fit for any valid consumer.
 func beginsAsJSON(r *bufio.Reader, skip int) bool {
 	b, err := r.Peek(skip + 1)
 	return err == nil && b[skip] == '{'

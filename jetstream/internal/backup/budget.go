@@ -14,10 +14,11 @@ import (
 // During a restore, an archive's messages count against the storage limits and its consumers against the consumer
 // limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
-	// Decompression costs time, so its output may be at most maxCompressionRatio times the bytes that the client has
-	// sent. S2 compresses a megabyte of zeros into 20 bytes, but shrinks a real index by a factor of 40 at most.
-	// Messages and consumers are exempt from the limit, but they are recognized only after decompression.
-	// decompressionAllowance therefore raises the limit by enough for the largest message or consumer.
+	// Decompression costs time, so an archive may expand to at most maxCompressionRatio times the bytes that the client
+	// has sent. Real data stays well below that: S2 shrinks an index by a factor of 40 at most, whereas it shrinks a
+	// megabyte of zeros to 20 bytes. Messages and consumers are exempt from the limit, but they can be recognized only
+	// after decompression. So decompressionAllowance, which fits the largest message or consumer, is added to the
+	// limit.
 	maxCompressionRatio    = 128
 	decompressionAllowance = 2 * store.MaxRecordBytes
 
@@ -97,7 +98,8 @@ func (b *budget) accountForConsumer(config []byte, state *store.ConsumerState) e
 	b.decompressedBytes -= consumerOverheadBytes + int64(len(config)) + entries*pendingTextBytes
 	b.entryMemory = memoryUsage{}
 	b.retainedMemory.total += int64(consumerOverheadBytes+configMemory(config)) + entries*natsstore.PendingBytes
-	// Two entries per message are exempt from the limit, because each message may be both pending and redelivered.
+	// A valid consumer has at most two state entries per message, one as pending and one as redelivered. Only the
+	// entries beyond that count against memoryAllowance.
 	b.retainedMemory.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
 	return b.addUsage(0, 0)
 }
@@ -121,8 +123,8 @@ func (b *budget) ReserveBuffer(n int) error { return b.addUsage(int64(n), 0) }
 // ReservePending implements natsstore.Memory.
 func (b *budget) ReservePending(n int) error { return b.reserveState(int64(n), natsstore.PendingBytes) }
 
-// reserveState reserves n bytes for a consumer's state. Of these, perMessage bytes for each message in the stream are
-// exempt from memoryAllowance.
+// reserveState reserves n bytes for a consumer's state. The state may take perMessage bytes for each message in the
+// stream; only the excess counts against memoryAllowance.
 func (b *budget) reserveState(n, perMessage int64) error {
 	return b.addUsage(n, max(n-perMessage*b.messageCount(), 0))
 }
@@ -130,8 +132,8 @@ func (b *budget) reserveState(n, perMessage int64) error {
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
 func (b *budget) Release() { b.entryMemory = memoryUsage{} }
 
-// addUsage reserves more memory for the current file or entry. The arguments mean the same as the fields of
-// memoryUsage. It returns an error if the allowance or the pool is exhausted.
+// addUsage reserves total more bytes from the server's Pool for the file or entry being read. Of these, limited bytes
+// also count against the restore's memoryAllowance. It returns an error if the allowance or the pool is exhausted.
 func (b *budget) addUsage(total, limited int64) error {
 	b.entryMemory.total += total
 	b.entryMemory.limited += limited

@@ -26,8 +26,8 @@ type Consumer struct {
 // ignores unknown ones.
 type archivedConsumer struct {
 	Created time.Time           `json:"created,omitzero"`
-	Start   uint64              `json:"start,omitempty"`
-	Resume  uint64              `json:"resume,omitempty"`
+	Start   uint64              `json:"start,omitempty"`  // first stream sequence that the consumer may deliver
+	Resume  uint64              `json:"resume,omitempty"` // for last_per_subject: the sequence after which every message is delivered
 	Config  *api.ConsumerConfig `json:"config"`
 	State   archivedState       `json:"state"`
 }
@@ -88,8 +88,8 @@ func (p *archivedState) state() *store.ConsumerState {
 type legacyConsumer struct {
 	Name    string              `json:"name"`
 	Created time.Time           `json:"created"`
-	Start   uint64              `json:"start"`
-	Resume  uint64              `json:"resume,omitempty"`
+	Start   uint64              `json:"start"`            // first stream sequence that the consumer may deliver
+	Resume  uint64              `json:"resume,omitempty"` // for last_per_subject: the sequence after which every message is delivered
 	Config  *api.ConsumerConfig `json:"config"`
 	State   []byte              `json:"state"` // an encoded store.ConsumerState
 }
