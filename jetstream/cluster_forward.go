@@ -29,9 +29,9 @@ type forwardingInfo struct {
 	Servers []string `json:"servers,omitempty"`
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which the receiver may still have.
 	ReplacesStreamID string `json:"replaces,omitempty"`
-	// TombstoneKnown is set if ReplacesStreamID is valid even when it is empty. Older versions of midge set neither
-	// field. The meta leader then refuses to assign the new stream if the name has a deletion record (tombstone) with a
-	// different ID, because that means that the new stream was already created and deleted.
+	// TombstoneKnown is set if ReplacesStreamID is valid, even if empty; older versions of midge do not fill it in.
+	// With TombstoneKnown, the meta leader refuses the new stream if the name has a deletion record (tombstone) with
+	// a different ID, because such a record shows that the new stream has already been created and deleted.
 	TombstoneKnown bool `json:"vacant,omitempty"`
 	// StreamName is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
