@@ -19,7 +19,7 @@ type Delegation struct {
 	XKey    string // public key to encrypt requests for; "" for no encryption
 	// UserClaims is the user JWT that the client presented.
 	UserClaims *jwt.UserClaims
-	// MaySign reports whether a key may sign on behalf of the account.
+	// MaySign reports whether a JWT with the given issuer and issuer_account claims counts as issued by the account.
 	MaySign func(issuer, issuerAccount string) bool
 }
 

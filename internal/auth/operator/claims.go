@@ -97,9 +97,9 @@ func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", updateResponse{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
 }
 
-// parseDeleteRequest parses and validates a request to delete accounts, and returns the accounts that it lists. The
-// request is a generic JWT, self-signed with an operator's key. The requester result is the JWT's subject, which is
-// that key, or "" if the JWT cannot be decoded.
+// parseDeleteRequest parses and validates a request to delete accounts. The request is a generic JWT, self-signed with
+// an operator's key. parseDeleteRequest returns that key, taken from the JWT's "sub" claim, and the accounts to delete.
+// The key is "" if the JWT cannot be decoded.
 func (s *Service) parseDeleteRequest(token string) (requester string, ids []string, err error) {
 	defer resolver.RecoverPanic(&err)
 	c, err := jwt.DecodeGeneric(strings.TrimSpace(token))

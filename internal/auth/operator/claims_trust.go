@@ -6,7 +6,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// NewTrustFromClaims is like NewTrust, but takes operator claims that the caller has already decoded.
+// NewTrustFromClaims returns a Trust for operators whose claims are already decoded. The version argument is this
+// server's version, which is checked against the minimum version that an operator requires.
 func NewTrustFromClaims(operators []*jwt.OperatorClaims, version string) (*Trust, error) {
 	t := &Trust{keys: make(map[string]bool), strictKeys: make(map[string]bool)}
 	for _, c := range operators {

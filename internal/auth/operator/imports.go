@@ -55,9 +55,9 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 	return streams, services, until, problems
 }
 
-// importSubjects returns an import's subject in the exporting account (remote) and in the importing account (local).
-// The deprecated field "to" is a prefix for the local subject in a stream import, but is the remote subject in a
-// service import.
+// importSubjects returns an import's subject in the exporting account (remote) and in the importing account (local). It
+// also handles the deprecated "to" field of an import. In a stream import, that field is a prefix for the local
+// subject. In a service import, it is the remote subject.
 func importSubjects(im *jwt.Import) (remote, local string) {
 	remote, local = string(im.Subject), string(im.LocalSubject)
 	to := im.GetTo()

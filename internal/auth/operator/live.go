@@ -165,16 +165,16 @@ func (m *Manager) SetPinned(ids []string) {
 	}
 }
 
-// mayConnect reports whether the list of pinned accounts allows the users of an account to connect. Users of the
-// system account may always connect.
+// mayConnect reports whether the users of an account may connect. They may if no accounts are pinned, if the account is
+// pinned, or if it is the system account.
 func (m *Manager) mayConnect(id string) bool {
 	pinned := *m.pinnedAccounts.Load()
 	return len(pinned) == 0 || id == m.SystemAccount || slices.Contains(pinned, id)
 }
 
-// Opened implements core.Events. It rechecks a newly opened connection if the account's claims or the pinned accounts
-// changed after the connection was authenticated. Such a change rechecks only open connections, so it misses a
-// connection that is authenticated but not yet open.
+// Opened implements core.Events. It checks the connection's user again if the account's claims or the pinned accounts
+// have changed since the user was authenticated. This is needed because the code that applies such a change checks only
+// the connections that are already open.
 func (m *Manager) Opened(c *core.Conn) {
 	g := c.Grant()
 	if g == nil {

@@ -52,12 +52,12 @@ type Manager struct {
 	fetches        singleflight.Group     // merges concurrent fetches of the same account's JWT
 	context        context.Context        // canceled by Stop
 	cancel         context.CancelFunc
-	delegate       Delegate // nil unless SetDelegate was called
-	pinnedAccounts atomic.Pointer[[]string]
-	sentinel       atomic.Pointer[string] // the user JWT for clients that present no JWT
+	delegate       Delegate                 // nil unless SetDelegate was called
+	pinnedAccounts atomic.Pointer[[]string] // the only accounts whose users may connect; empty allows all
+	sentinel       atomic.Pointer[string]   // the user JWT for clients that present no JWT
 
-	mu       sync.Mutex // guards the fields below, and the state of the accounts in core
-	accounts map[string]*account
+	mu       sync.Mutex          // guards the fields below; also held while claims are applied to a core.Account
+	accounts map[string]*account // the loaded accounts, by public key
 	stopped  bool
 }
 
@@ -116,7 +116,8 @@ func (m *Manager) loadAccount(id string) (*account, error) {
 
 func (m *Manager) warnf(format string, v ...any) { m.Broker.Log().Warnf(format, v...) }
 
-// loadAccountWith is like loadAccount, but uses warnf to log a failed or slow fetch.
+// loadAccountWith returns the account with the given public key, loading it first if necessary. It reports a failed or
+// slow fetch through the warnf function.
 func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)) (*account, error) {
 	before := m.loadedAccount(id)
 	if before != nil && !before.expired(time.Now()) {

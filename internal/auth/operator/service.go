@@ -26,13 +26,13 @@ type Service struct {
 	manager       *Manager
 	dir           *resolver.Dir // nil unless the resolver keeps JWTs in files
 	syncInterval  time.Duration // how often JWTs are compared with other servers; 0 for never
-	refusesPushes bool          // the resolver would lose a pushed JWT at the next restart
+	refusesPushes bool          // pushed JWTs are refused, because the resolver would lose them at the next restart
 	gatewayName   string        // this server's cluster name; empty without gateways
 
-	inbox   string // prefix of reply subjects of this server's own requests
-	jobs    *queue.Queue[func(p *core.Publisher)]
-	stop    chan struct{}
-	done    chan struct{}
+	inbox   string                                // prefix of reply subjects of this server's own requests
+	jobs    *queue.Queue[func(p *core.Publisher)] // requests that are waiting for the goroutine
+	stop    chan struct{}                         // closed to end the goroutine
+	done    chan struct{}                         // closed when the goroutine has ended
 	started atomic.Bool
 	nextID  atomic.Uint64 // numbers the reply subjects of JWT lookups
 
@@ -51,7 +51,7 @@ type ServiceConfig struct {
 	// RefusePushes makes the Service refuse all pushed JWTs. It is set if the resolver would lose a pushed JWT at the
 	// next restart, because users that the JWT revoked could then connect again.
 	RefusePushes bool
-	// GatewayName is the name of this server's cluster if it has gateways, else empty.
+	// GatewayName is the name of this server's cluster. It is empty if no gateways are configured.
 	GatewayName string
 }
 
@@ -125,9 +125,10 @@ func (s *Service) subscribeDirSubjects() error {
 	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
 }
 
-// packClustersSubject is a variant of the CLAIMS.PACK subject with one queue group for each cluster, so that every
-// cluster responds. The plain CLAIMS.PACK subject is not enough: it has a single queue group, so the response always
-// comes from the requester's own cluster, and a cluster that has missed a push would never receive the JWT.
+// packClustersSubject is the subject on which a server requests the account JWTs of every cluster. Each cluster
+// subscribes with its own queue group, so one server of each cluster responds. On the plain CLAIMS.PACK subject, all
+// servers share one queue group, and the response always comes from the requester's own cluster. With only that
+// subject, a cluster that has missed a push would never receive the JWT.
 const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher, r *claimsRequest)) error {
@@ -279,8 +280,7 @@ func (s *Service) reply(p *core.Publisher, r *claimsRequest, payload []byte) {
 	}
 }
 
-// replyJSON sends a JSON object with two fields. The field "server" describes this server; the key and value arguments
-// give the other field.
+// replyJSON responds with the JSON object {"server": <this server's description>, <key>: <value>}.
 func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, value any) {
 	server := json.RawMessage("{}")
 	if b := s.broker.Server(); b != nil {
@@ -298,16 +298,16 @@ func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, val
 type updateResponse struct {
 	Account     string `json:"account,omitempty"`
 	Code        int    `json:"code"`
-	Message     string `json:"message,omitempty"`
-	Description string `json:"description,omitempty"`
+	Message     string `json:"message,omitempty"`     // set on success
+	Description string `json:"description,omitempty"` // the error text; set on failure
 }
 
-// replyError logs a failed request and sends an error response. The what argument is the text that precedes the error.
-func (s *Service) replyError(p *core.Publisher, r *claimsRequest, account, what string, err error) {
+// replyError logs a failed request and sends an error response with the text "<summary> - <err>".
+func (s *Service) replyError(p *core.Publisher, r *claimsRequest, account, summary string, err error) {
 	if account == "" {
-		s.broker.Log().Errorf("%s - %v", what, err)
+		s.broker.Log().Errorf("%s - %v", summary, err)
 	} else {
-		s.broker.Log().Errorf("%s - %s - %v", what, account, err)
+		s.broker.Log().Errorf("%s - %s - %v", summary, account, err)
 	}
-	s.replyJSON(p, r, "error", updateResponse{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", what, err)})
+	s.replyJSON(p, r, "error", updateResponse{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", summary, err)})
 }

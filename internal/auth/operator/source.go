@@ -22,8 +22,8 @@ type Source struct {
 // ErrNotOpen is returned by every attempt to load or save an account's JWT before Open is called.
 var ErrNotOpen = errors.New("the account resolver is not open yet")
 
-// Open sets the source of account JWTs. The Manager is created before its resolver, and other goroutines may already
-// be using the Manager, so the source is set atomically.
+// Open makes the Manager ready to load accounts, by giving it the source of account JWTs. This is a separate step
+// because the Manager is created before its resolver. Other goroutines may already be using the Manager.
 func (m *Manager) Open(s Source) { m.source.Store(&s) }
 
 // IsOpen reports whether Open was called.

@@ -17,13 +17,15 @@ type template struct {
 	account *jwt.AccountClaims
 }
 
-// maxExpandedSubjects is the maximum number of subjects that one template may expand to. The number can grow quickly,
-// because there is a subject for each combination of the values of the tags in the template.
+// maxExpandedSubjects is the maximum number of subjects that one entry of a permission template may expand to. The
+// number can grow quickly: a placeholder such as {{tag(team)}} can have many values, and each combination of values
+// yields a subject.
 const maxExpandedSubjects = 4096
 
 var (
 	placeholderPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{([^{}]*)\}\}`) })
-	functionPattern    = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
+	// functionPattern matches the text inside a placeholder, such as "tag(team)".
+	functionPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
 )
 
 // expandPermissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value,

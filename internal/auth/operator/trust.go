@@ -24,7 +24,7 @@ type Trust struct {
 	ServerURL string
 
 	keys       map[string]bool // public keys that may sign accounts
-	strictKeys map[string]bool // all keys of the operators that require the use of signing keys
+	strictKeys map[string]bool // true for each key of an operator that sets strict_signing_key_usage
 }
 
 // The errors for a JWT whose issuer is not accepted. [accounts.md 10]

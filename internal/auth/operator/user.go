@@ -21,7 +21,7 @@ import (
 type User struct {
 	Claims     *jwt.UserClaims
 	Token      string   // the encoded JWT; empty if an authorization service issued the claims
-	admittedBy *account // the account, with the claims it had when the user was last checked
+	admittedBy *account // the version of the account against which the user was last checked
 }
 
 // decodeUser decodes a user JWT and checks its signature, its structure and its validity period. It does not check
@@ -98,8 +98,9 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	}, nil
 }
 
-// GrantFor returns the grant for a user that an authorization service has assigned to the given account. That account
-// is defined in the configuration file, not by a JWT. The caller must check who signed the user's claims.
+// GrantFor checks a user whose claims come from an auth callout service, and returns the user's grant. The to argument
+// is the account that the service has chosen for the user. It is defined in the configuration file, not by a JWT. The
+// caller must check who signed the user's claims.
 func GrantFor(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
 	return a.admit(c, u, now)
@@ -143,8 +144,8 @@ func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, e
 }
 
 // compilePermissions compiles a user's permissions, or the account's default permissions if the user has none. If the
-// account has an authorization service, the user is also denied publishing to the service's subject, because only
-// this server may send authorization requests. [ADR-26]
+// account uses auth callout, the result also forbids publishing to the callout subject, because only this server may
+// send authorization requests. [ADR-26]
 func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permissions, error) {
 	r := convertPermissions(&l.Permissions)
 	if hasNoRules(r) {

@@ -44,16 +44,16 @@ type Dir struct {
 	settings Settings
 	stepHook func(name string) error // called between the steps of a write, so that tests can simulate a crash
 
-	mu         sync.Mutex // guards the fields below and the directory
-	entries    map[string]*entry
+	mu         sync.Mutex        // guards the fields below and the directory
+	entries    map[string]*entry // the index of token files, by account public key
 	hash       [sha256.Size]byte // XOR of the hashes of all tokens
 	useCounter uint64            // incremented at each use of a token, for LRU eviction
 }
 
 // entry is the in-memory index entry for one token file.
 type entry struct {
-	hash     [sha256.Size]byte
-	issuedAt int64 // when the token was issued, in Unix seconds
+	hash     [sha256.Size]byte // SHA-256 of the token
+	issuedAt int64             // when the token was issued, in Unix seconds
 	savedAt  time.Time
 	lastUse  uint64 // the value of Dir.useCounter when the token was last used
 }
@@ -216,9 +216,9 @@ func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	})
 }
 
-// Preload writes a token from the configuration file unless the stored token was signed later. If both were signed in
-// the same second, the stored token is kept: it must have been pushed while the server ran with the configured token,
-// so it is the newer one.
+// Preload stores a token that is listed in the configuration file, unless the directory already has a token for the
+// account that was signed at the same second or later. On a tie, the stored token is the newer one, because it must
+// have been pushed while the server was running with the configured token.
 func (d *Dir) Preload(id, token string) error {
 	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.issuedAt })
 	return err
@@ -285,7 +285,7 @@ func (d *Dir) remove(id string, hard bool) error {
 		err = os.Remove(d.path(id))
 	} else {
 		deleted := filepath.Join(d.settings.Dir, id+deletedSuffix)
-		// Keep the file from any earlier deletion of this account.
+		// If the account was deleted before, a file with that name exists. Move it away so that it is not overwritten.
 		if err := d.quarantine(deleted); err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func (u *URL) Save(string, string) error { return nil }
 // Close closes the idle HTTP connections.
 func (u *URL) Close() { u.client.Load().CloseIdleConnections() }
 
-// get fetches a path below the base URL. Its errors do not show the credentials in the URL.
+// get fetches the token of the account with the given public key. Its errors do not show the credentials in the URL.
 func (u *URL) get(id string) (token string, err error) {
 	where := redact.URL(u.base + id)
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, u.base+id, nil)

@@ -60,7 +60,7 @@ func responders(list []string) (urls []string) {
 type query struct {
 	certWithIssuer
 	urls    []string      // responder URLs; never empty
-	timeout time.Duration // total for all responders
+	timeout time.Duration // time limit for trying all the responders
 }
 
 // fetchResult is the result of a request: a verified response or an error.
@@ -97,7 +97,7 @@ func (m *Manager) fetch(q query) (*response, error) {
 				return o.response, nil
 			}
 			failed++
-			// Report an invalid response in preference to an unreachable responder.
+			// If one responder is unreachable and another sends an invalid response, report the invalid response.
 			if err == nil || errors.Is(err, errUnreachable) {
 				err = o.err
 			}

@@ -13,7 +13,7 @@ type hooks struct {
 	manager    *Manager
 	plan       *Plan
 	original   *tls.Config // the configuration without OCSP callbacks
-	kind       string      // Client, Leafnode, Router or Gateway
+	kind       string      // the kind of connection: "Client", "Leafnode", "Router" or "Gateway"
 	peerPolicy *peerPolicy // nil without ocsp_peer
 	// isStapledLink is set for routes and gateways that use OCSP stapling. On such connections this server checks the
 	// peer's staple, and sends its own staple even when it is the TLS client.
@@ -33,7 +33,7 @@ func (h *hooks) config() *tls.Config {
 	return cfg
 }
 
-// configForClient returns the configuration of one accepted connection, with the current staples.
+// configForClient returns the TLS configuration for one accepted connection. It includes the current staples.
 func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	base := h.original
 	// A program that embeds the server may have set its own callback.
@@ -51,8 +51,8 @@ func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	if h.peerPolicy == nil {
 		return cfg, nil
 	}
-	// Extend the handshake deadline by the time allowed for OCSP responders, because the peer does not cause that
-	// delay. A peer that sends nothing never reaches this callback, so it gets only the TLS timeout.
+	// Extend the handshake deadline by the time allowed for OCSP responders, so that a slow responder does not make the
+	// peer time out. This callback runs only after a ClientHello, so a silent peer gets no extension.
 	return cfg, hello.Conn.SetDeadline(time.Now().Add(h.handshakeTimeout + h.peerPolicy.timeout))
 }
 

@@ -74,8 +74,8 @@ func (m *Manager) CheckStaplePresent(kind string, conn fmt.Stringer, s tls.Conne
 	case predatesStapling(info):
 		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since it is a midge too old to staple; upgrade it", conn, kind)
 	case !p.stapleRequired && !mustStaple(c.cert):
-		// The configuration does not ask for this check, and with default settings a peer does not staple a
-		// certificate that is not Must-Staple.
+		// Accept the peer, because nothing requires a staple: the ocsp option is not set, and by default a server
+		// staples only Must-Staple certificates.
 		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since its certificate is not Must-Staple and ocsp is not set", conn, kind)
 	default:
 		return fmt.Errorf("%s peer missing OCSP Staple", kind)

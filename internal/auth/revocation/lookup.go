@@ -8,10 +8,9 @@ import (
 )
 
 const (
-	// optionalResponseTimeout is a shortened wait for an OCSP response. It applies if the handshake may succeed without
-	// a response and the previous request for the same certificate timed out. A peer's handshake timeout is often no
-	// longer than ca_timeout, so if every handshake waited for ca_timeout, the peer could never connect while a
-	// responder hangs.
+	// optionalResponseTimeout is how long a handshake waits for an OCSP response that it can do without, if the
+	// previous request for the same certificate timed out. The usual wait, ca_timeout, is often at least as long as the
+	// peer's handshake timeout. Without a shorter wait, the peer could never connect while a responder hangs.
 	optionalResponseTimeout = 500 * time.Millisecond
 	// maxTimedOutCerts limits the size of Manager.timedOutCerts, the set of certificates whose last request timed out.
 	maxTimedOutCerts = 100_000
@@ -20,21 +19,21 @@ const (
 // flightKey identifies an OCSP request in flight. Handshakes with the same key share one request. [V-6]
 type flightKey struct {
 	cert    fingerprint
-	timeout time.Duration
+	timeout time.Duration // the request's time limit
 }
 
 // flight is an OCSP request in progress, which one or more handshakes wait for.
 type flight struct {
 	done    chan struct{} // closed when outcome is set
 	outcome fetchResult
-	isRetry bool // the previous request timed out
+	isRetry bool // the previous request for this certificate timed out
 }
 
 // lookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
 type lookup struct {
 	certWithIssuer
 	cached  *response
-	flight  *flight // nil if cached is the result
+	flight  *flight // the request to wait for; nil if the cached response is still fresh
 	started time.Time
 }
 

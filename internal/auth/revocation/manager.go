@@ -50,8 +50,8 @@ type Manager struct {
 	timedOutCerts map[fingerprint]bool  // certificates whose last request timed out
 }
 
-// New returns a Manager for the options o, which must be valid. Like Prepare, it replaces the TLS configurations in
-// o. The Manager opens no file or connection until Start is called.
+// New returns a Manager for the options o, which must be valid. It replaces the TLS configurations in o with
+// configurations that have OCSP callbacks. The Manager opens no file or connection until Start is called.
 func New(deps Deps, o *conf.Options) (*Manager, error) {
 	m := &Manager{
 		deps: deps, client: newClient(), peerCache: newCache(deps.Log), stapleCache: newCache(deps.Log), wake: make(chan struct{}, 1),
@@ -82,8 +82,8 @@ func (m *Manager) Start() error {
 // FetchNewStaples returns an error, p must not be applied.
 func (m *Manager) FetchNewStaples(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
 
-// fetchStaples fetches the staples of the plan p. It skips staples that the old plan already has with the same
-// settings, so that an outage of the responder does not block unrelated reloads.
+// fetchStaples fetches the OCSP responses that the plan p needs for stapling. It skips a certificate if the old plan
+// staples it with the same settings, so that an outage of the responder does not block unrelated reloads.
 func (m *Manager) fetchStaples(p, old *Plan) error {
 	for key, s := range p.staples {
 		unchanged := old.staples[key] == s && old.mode == p.mode && old.stapleRequired == p.stapleRequired

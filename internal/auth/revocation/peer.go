@@ -58,7 +58,7 @@ func seconds(s float64) time.Duration {
 // resumed sessions. [V-2]
 func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, refusal error) error {
 	if len(s.PeerCertificates) == 0 {
-		// The TLS configuration decides whether a certificate is required.
+		// There is nothing to check. If a certificate is required, crypto/tls refuses the peer itself.
 		return nil
 	}
 	peer := s.PeerCertificates[0]
@@ -91,8 +91,8 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 	return refusal
 }
 
-// lookUpChains starts a lookup for each certificate that names a responder, except for
-// trust anchors.
+// lookUpChains starts looking up the OCSP status of each certificate in the chains. It skips trust anchors, and
+// certificates without a responder URL.
 func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[fingerprint]*lookup {
 	lookups := make(map[fingerprint]*lookup)
 	for _, chain := range chains {

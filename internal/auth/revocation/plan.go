@@ -29,7 +29,7 @@ type Plan struct {
 	urls           []string           // responder URLs that override those in the certificates
 	staples        map[string]*staple // by DER-encoded certificate
 	staplingKinds  map[string]bool    // the kinds of connection that use stapling
-	warnings       []error
+	warnings       []error            // logged when the plan is applied
 
 	checksPeers  bool // at least one tls block has ocsp_peer
 	peerCache    cacheSettings
@@ -41,23 +41,24 @@ type Plan struct {
 
 // endpoint describes one tls block of the options: a listener, a remote gateway or a leafnode remote.
 type endpoint struct {
-	name         string // names the block in error messages
-	kind         string
+	name         string       // names the block in error messages
+	kind         string       // the kind of connection: "Client", "Leafnode", "Router" or "Gateway"
 	config       **tls.Config // points to the field in the options, so that Prepare can replace it
-	block        *conf.TLS
-	timeout      float64 // TLS handshake timeout, in seconds
-	usesStapling bool
+	block        *conf.TLS    // the parsed tls block
+	timeout      float64      // TLS handshake timeout, in seconds
+	usesStapling bool         // false for leafnode remotes and for listeners that are not in use
 }
 
 // isLink reports whether the endpoint is for routes or gateways, where both sides of a connection staple.
 func (e endpoint) isLink() bool { return e.kind == Router || e.kind == Gateway }
 
-// endpoints returns the tls blocks of o that are in use. It first replaces the remote gateways and leafnode remotes
-// in o with copies, because o may share them with the caller's options.
+// endpoints returns the tls blocks of o that are in use. The result points into o, so that Prepare can replace the TLS
+// configurations. o may share its remote gateways and leafnode remotes with other options, so endpoints clones those
+// first.
 func endpoints(o *conf.Options) []endpoint {
 	c, g, l, w := &o.Cluster, &o.Gateway, &o.LeafNode, &o.Websocket
 	list := []endpoint{
-		{"tls", Client, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // also used for monitoring
+		{"tls", Client, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // the HTTPS monitoring port uses this block too
 		{"websocket", Client, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
 		{"cluster", Router, &c.TLSConfig, c.TLSBlock, c.TLSTimeout, c.Port != 0},
 		{"gateway", Gateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
@@ -95,8 +96,8 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	}
 	list := endpoints(o)
 	for _, e := range list {
-		// If o is a copy of the running options, its configuration already has OCSP callbacks. Start from the
-		// original.
+		// If o is a copy of the running options, this TLS configuration already has OCSP callbacks. Go back to the
+		// configuration without them, so that they are not added twice.
 		if plain := old.originalConfigs[*e.config]; plain != nil {
 			*e.config = plain
 		}
@@ -197,7 +198,7 @@ func (p *Plan) planCaches(o *conf.Options) {
 	}
 	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)
 	if dir := filepath.Clean(o.StoreDir); o.StoreDir != "" && len(p.staples) > 0 {
-		// Stay out of the jetstream directory, because each of its subdirectories is an account.
+		// Do not put the cache inside the jetstream directory, where every subdirectory is taken for an account.
 		if filepath.Base(dir) == "jetstream" {
 			dir = filepath.Dir(dir)
 		}

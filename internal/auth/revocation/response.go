@@ -19,7 +19,7 @@ import (
 // certWithIssuer is a certificate together with its issuer. The pair identifies the certificate in an OCSP request.
 type certWithIssuer struct{ cert, issuer *x509.Certificate }
 
-// response is an OCSP response whose signature and subject have been verified.
+// response is an OCSP response that has been verified: its signature is valid, and it is about the right certificate.
 type response struct {
 	raw                    []byte
 	status                 int               // ocsp.Good, ocsp.Revoked or ocsp.Unknown
@@ -128,8 +128,8 @@ func (r *response) isCurrent(w validityWindow) bool {
 	return !now.Add(-w.skew).After(r.expiresAt(w))
 }
 
-// isFresh reports whether a stored response can be used without a new request. Unlike isCurrent, it does not extend the
-// expiry time by the tolerated clock skew, because that would delay learning of a revocation.
+// isFresh reports whether a stored response is valid and unexpired, so that no new request is needed. It does not
+// extend the expiry time by the tolerated clock skew, because that would delay learning of a revocation.
 func (r *response) isFresh(w validityWindow) bool {
 	return r != nil && r.isCurrent(w) && time.Now().Before(r.expiresAt(w))
 }

@@ -1,5 +1,5 @@
 // Package bufpool is a pool of byte blocks in four sizes. The smallest holds a few protocol control lines. The largest
-// holds all the output for one receiver that can result from one full read buffer of a publisher. Blocks contain no
+// is big enough for all the messages that one read from a publisher can produce for one receiver. Blocks contain no
 // pointers, so the garbage collector does not scan them.
 package bufpool
 
@@ -24,7 +24,7 @@ var (
 )
 
 // Get returns a block of length size. Its capacity is the smallest pooled size that fits, or exactly size if size
-// exceeds Full. The block is not zeroed.
+// exceeds the largest pooled size. The block is not zeroed.
 func Get(size int) []byte {
 	switch {
 	case size <= Small:

@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Group is a set of running goroutines that have names. It is implemented as a series of errgroups. The zero value is
-// ready to use, and all methods are safe for concurrent use.
+// Group is a set of running goroutines that have names. The zero value is ready to use, and all methods are safe for
+// concurrent use.
 //
 // A Group does not stop its goroutines: the caller of Go must arrange for fn to return.
 type Group struct {
 	// Guarded by mu.
 	mu          sync.Mutex
-	members     *errgroup.Group // the running goroutines; replaced when all have ended
+	members     *errgroup.Group // waits for the running goroutines; replaced when all have ended
 	numRunning  int
 	countByName map[string]*int // number of running goroutines, by name
 }

@@ -80,8 +80,8 @@ func ReachableHosts(host string) []string {
 }
 
 // TLSServerName returns the name to verify in the TLS certificate of the server at the given host. Normally this is the
-// host itself. If the host is an IP address, as it is for a server that was discovered through other servers,
-// TLSServerName returns the first DNS name in otherAddrs, if there is one.
+// host itself. But a discovered server is often known only by its IP address. For an IP address, TLSServerName
+// therefore returns the first DNS name, if any, in otherAddrs, which lists other addresses of the same cluster.
 func TLSServerName(host string, otherAddrs []string) string {
 	if net.ParseIP(host) == nil {
 		return host
@@ -108,8 +108,9 @@ func PublicAddress(host, advertise string, port int) (string, int) {
 	return host, port
 }
 
-// AllHosts returns all addresses of the machine, including loopback addresses, if host is a wildcard. Otherwise it
-// returns just host. It is used for the ports file. [C-13]
+// AllHosts returns the addresses at which a listener on the given host accepts connections. For a wildcard, these are
+// all addresses of the machine, including loopback addresses. The server lists them in the file that it writes to
+// ports_file_dir. [C-13]
 func AllHosts(host string) []string {
 	if !IsWildcard(host) {
 		return []string{host}

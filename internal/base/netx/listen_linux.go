@@ -35,8 +35,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return nc, err
 }
 
-// Close implements net.Listener. It shuts the socket down first, which also stops the copies in child processes from
-// listening.
+// Close implements net.Listener. It calls shutdown(2) first, so that the socket stops listening even if a forked child
+// process still has its descriptor.
 func (l *listener) Close() error {
 	l.closing.Store(true)
 	if raw, err := l.SyscallConn(); err == nil {

@@ -37,8 +37,10 @@ type Dialer struct {
 }
 
 const (
+	// minSelfRetryDelay is the first delay before an address that led to this server itself is dialed again.
 	minSelfRetryDelay = 2 * time.Second
-	// A long delay does no harm: if another server starts in the meantime, that server dials this one.
+	// maxSelfRetryDelay is the longest delay before an address that led to this server itself is dialed again. A long
+	// delay does no harm: if another server starts in the meantime, that server dials this one.
 	maxSelfRetryDelay = time.Hour
 )
 

@@ -59,9 +59,9 @@ type NonBlockingWriter struct {
 	rc        syscall.RawConn
 	writeFunc func(fd uintptr) // closure for rc.Control; created once, so that writes do not allocate
 
-	// The write in progress.
+	// The argument and the results of the current call to writeFunc.
 	buf []byte
-	n   int
+	n   int // number of bytes written
 	err error
 }
 

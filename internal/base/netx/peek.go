@@ -31,7 +31,7 @@ type peekedConn struct {
 	peeked []byte
 }
 
-// WritesTo returns the socket itself, so that publishers can write to it without blocking.
+// WritesTo returns the underlying socket. This wrapper does not change writes, so non-blocking writes can bypass it.
 func (p *peekedConn) WritesTo() net.Conn { return p.Conn }
 
 // Read returns the peeked bytes first, and then reads from the socket.

@@ -118,5 +118,5 @@ func (p *ProxyConn) RemoteAddr() net.Addr {
 	return p.Conn.RemoteAddr()
 }
 
-// WritesTo returns the socket itself, so that publishers can write to it without blocking.
+// WritesTo returns the underlying socket. This wrapper does not change writes, so non-blocking writes can bypass it.
 func (p *ProxyConn) WritesTo() net.Conn { return p.Conn }

@@ -24,11 +24,11 @@ const (
 
 // The values of the two bytes that follow the signature in a version 2 header.
 const (
-	// The first byte holds the version and the command.
+	// The first byte after the signature holds the version and the command.
 	proxyLocal   = 0x20 // the proxy's own connection, such as a health check
 	proxyProxied = 0x21 // a connection on behalf of a client
 
-	// The second byte holds the address family and the transport.
+	// The second byte after the signature holds the address family and the transport.
 	proxyUnspecified = 0x00
 	proxyTCP4        = 0x11
 	proxyTCP6        = 0x21

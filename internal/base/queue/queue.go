@@ -95,8 +95,9 @@ func (q *Queue[T]) popLocked(into []T) []T {
 	return items
 }
 
-// PopUnlessSignalled is like PopAll, for a caller that has used PushQuietly. If the consumer has already been signalled,
-// PopUnlessSignalled leaves the values to the consumer and returns false.
+// PopUnlessSignalled lets a producer that has used PushQuietly take all queued values itself. If the consumer has
+// already been signalled, it leaves the values to the consumer and returns false. The argument becomes the queue's next
+// buffer, as in PopAll.
 func (q *Queue[T]) PopUnlessSignalled(into []T) (items []T, ok bool) {
 	clear(into)
 	q.mu.Lock()

@@ -52,8 +52,8 @@ func Config(text string, secretKeys ...string) string {
 	for _, name := range secretKeys {
 		names[name] = true
 	}
-	// A variable is defined before it is used, so one backward pass finds every variable that a secret refers to,
-	// even through other variables.
+	// Go backward, because a variable is defined before it is used. When a secret refers to a variable, the variable's
+	// definition is then still to come, and is hidden too.
 	for _, m := range slices.Backward(findKeyCandidates(text)) {
 		key := text[m.key:m.keyEnd]
 		secret := IsSecretName(key) || names[key]
@@ -109,9 +109,9 @@ func findKeyCandidates(text string) (list []keyCandidate) {
 	return list
 }
 
-// valueEnd returns the end offset of the value that begins at text[at]. The value may be an unquoted password that
-// contains a separator, such as a comma. A separator therefore does not end the value if it is followed by a lone word,
-// which cannot be the next key.
+// valueEnd returns the end offset of the value that begins at text[at]. A separator, such as a comma, normally ends the
+// value. But if the word after the separator has no value of its own, it cannot be the next key. It may be the rest of
+// an unquoted password, so it counts as part of the value.
 func valueEnd(text string, at, limit int) int {
 	depth := 0
 	for i := at; i < limit; i++ {

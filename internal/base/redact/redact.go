@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// Placeholder is the replacement text for a secret. In URLs, urlPlaceholder is used instead, as in net/url.
+// The texts that replace a secret. urlPlaceholder is for secrets in URLs, and is the text that net/url uses.
 const (
 	Placeholder    = "[REDACTED]"
 	urlPlaceholder = "xxxxx"
@@ -42,7 +42,7 @@ func Keys(text string) string {
 	return text
 }
 
-// Text hides the same secrets as Keys, and also the passwords and tokens in URLs.
+// Text hides the JWTs, nkey seeds and PEM-encoded private keys in a text, and the passwords and tokens in its URLs.
 func Text(text string) string {
 	text = Keys(text)
 	return replaceSecret(userinfoPattern(), text, func(string) string { return urlPlaceholder + "@" })

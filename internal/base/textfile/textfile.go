@@ -19,8 +19,8 @@ import (
 
 // EncodingError reports the first byte of a text that is not valid UTF-8.
 type EncodingError struct {
-	Line, Column int // from 1; the column counts bytes
-	Byte         byte
+	Line, Column int  // from 1; the column counts bytes
+	Byte         byte // the invalid byte
 }
 
 // Error implements error.

@@ -28,8 +28,9 @@ var digitValues = func() (v [256]uint8) {
 	return v
 }()
 
-// New returns a token whose low bits hold the given index into a table. The table's size must be a power of two. The
-// token's other bits are random, and the token is never 0.
+// New returns a random token that encodes an index, so that the caller can later find the token's entry in a table. The
+// size argument is the size of that table, and must be a power of two. The index is kept in the token's low bits. The
+// token is never 0.
 func New(index, size int) Token {
 	of := uint64(halfTokenRange*halfTokenRange)>>bits.TrailingZeros64(uint64(size)) - 1
 	random, _ := bits.Mul64(rand.Uint64(), of)

@@ -12,7 +12,7 @@ import (
 // A generator builds the Go file that uses the API. It emits line directives, so that a compile error names the
 // affected API identifier instead of a line of the generated file.
 type generator struct {
-	body        strings.Builder
+	body        strings.Builder          // the generated functions that use the API
 	helpers     strings.Builder          // the generic helper functions that useSignature generates
 	imports     map[string]string        // import names, by package path
 	publicNames map[types.Type]string    // qualified name of the exported alias for each aliased type
@@ -66,42 +66,41 @@ func (g *generator) newName() string {
 	return fmt.Sprint("v", g.numNames)
 }
 
-// emit writes one statement, preceded by a line directive that makes the compiler report errors in the statement under
-// apiName.
+// emit writes one statement. A line directive before it makes the compiler show apiName as the file name in errors.
 func (g *generator) emit(apiName, format string, args ...any) {
 	fmt.Fprintf(&g.body, "//line %s:1\n%s\n", apiName, fmt.Sprintf(format, args...))
 }
 
 // useObject emits a function that uses the package-level object o.
 func (g *generator) useObject(o types.Object) {
-	what, name := o.Pkg().Name()+"."+o.Name(), g.qualify(o.Pkg())+"."+o.Name()
-	g.emit(what, "func _() {")
+	apiName, name := o.Pkg().Name()+"."+o.Name(), g.qualify(o.Pkg())+"."+o.Name()
+	g.emit(apiName, "func _() {")
 	switch o.(type) {
 	case *types.Const:
-		g.emit(what, "const _ = %s", name)
+		g.emit(apiName, "const _ = %s", name)
 		if b, ok := o.Type().(*types.Basic); !ok || b.Info()&types.IsUntyped == 0 {
-			g.useValue(what, name, o.Type())
+			g.useValue(apiName, name, o.Type())
 		}
 	case *types.TypeName:
-		g.emit(what, "var v %s", name)
-		g.useMembers(what, "v", types.Unalias(o.Type()))
+		g.emit(apiName, "var v %s", name)
+		g.useMembers(apiName, "v", types.Unalias(o.Type()))
 	default:
-		g.useValue(what, name, o.Type())
+		g.useValue(apiName, name, o.Type())
 	}
-	g.emit(what, "}")
+	g.emit(apiName, "}")
 }
 
 // useMembers emits statements that use the exported fields and methods of the variable v. If t is comparable, it also
 // emits a comparison.
-func (g *generator) useMembers(what, v string, t types.Type) {
-	g.emit(what, "_ = %s", v)
+func (g *generator) useMembers(apiName, v string, t types.Type) {
+	g.emit(apiName, "_ = %s", v)
 	if types.Comparable(t) {
-		g.emit(what, "_ = %[1]s == %[1]s", v)
+		g.emit(apiName, "_ = %[1]s == %[1]s", v)
 	}
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		for f := range s.Fields() {
 			if f.Exported() {
-				g.useValue(what+"."+f.Name(), v+"."+f.Name(), f.Type())
+				g.useValue(apiName+"."+f.Name(), v+"."+f.Name(), f.Type())
 			}
 		}
 	}
@@ -109,46 +108,46 @@ func (g *generator) useMembers(what, v string, t types.Type) {
 		t = types.NewPointer(t)
 	} else if name, ok := g.formatType(i); ok {
 		// Check that a user's type with exactly these methods still implements the interface.
-		g.emit(what, "%s = (%s)(nil)", v, name)
+		g.emit(apiName, "%s = (%s)(nil)", v, name)
 	}
 	for m := range types.NewMethodSet(t).Methods() {
 		if o := m.Obj(); o.Exported() {
-			g.useValue(what+"."+o.Name(), v+"."+o.Name(), m.Type())
+			g.useValue(apiName+"."+o.Name(), v+"."+o.Name(), m.Type())
 		}
 	}
 }
 
 // useValue emits statements that compile only if expr has exactly the type t. If code outside the module cannot name
 // t, it checks the components of t instead, such as its elements, fields and methods.
-func (g *generator) useValue(what, expr string, t types.Type) {
+func (g *generator) useValue(apiName, expr string, t types.Type) {
 	v := g.newName()
-	g.emit(what, "%s := %s; _ = %[1]s", v, expr)
+	g.emit(apiName, "%s := %s; _ = %[1]s", v, expr)
 	if name, ok := g.formatType(t); ok {
-		g.emit(what, "var _ *%s = &%s", name, v)
+		g.emit(apiName, "var _ *%s = &%s", name, v)
 		return
 	}
 	switch t := types.Unalias(t).(type) {
 	case *types.Pointer:
-		g.useValue(what, "*"+v, t.Elem())
+		g.useValue(apiName, "*"+v, t.Elem())
 	case *types.Slice:
-		g.useValue(what, v+"[0]", t.Elem())
+		g.useValue(apiName, v+"[0]", t.Elem())
 	case *types.Map:
-		g.emit(what, "for _, element := range %s {", v)
-		g.useValue(what, "element", t.Elem())
-		g.emit(what, "}")
+		g.emit(apiName, "for _, element := range %s {", v)
+		g.useValue(apiName, "element", t.Elem())
+		g.emit(apiName, "}")
 	case *types.Signature:
-		g.useSignature(what, v, t)
+		g.useSignature(apiName, v, t)
 	case *types.Named:
 		if !g.visited[t.Obj()] {
 			g.visited[t.Obj()] = true
-			g.useMembers(what, v, t)
+			g.useMembers(apiName, v, t)
 		}
 	}
 }
 
 // useSignature emits a check for the type of each parameter and result of the function f. It obtains a value of each
 // type through type inference on a generic helper function.
-func (g *generator) useSignature(what, f string, s *types.Signature) {
+func (g *generator) useSignature(apiName, f string, s *types.Signature) {
 	vars := slices.AppendSeq(slices.Collect(s.Params().Variables()), s.Results().Variables())
 	names := make([]string, len(vars))
 	for i := range names {
@@ -163,9 +162,9 @@ func (g *generator) useSignature(what, f string, s *types.Signature) {
 	split, all := g.newName(), strings.Join(names, ", ")
 	fmt.Fprintf(&g.helpers, "func %s[%s any](func(%s) (%s)) (%[2]s) { panic(0) }\n",
 		split, all, strings.Join(params, ", "), strings.Join(names[len(params):], ", "))
-	g.emit(what, "%s := %s(%s)", all, split, f)
+	g.emit(apiName, "%s := %s(%s)", all, split, f)
 	for i, v := range vars {
-		g.useValue(what, names[i], v.Type())
+		g.useValue(apiName, names[i], v.Type())
 	}
 }
 

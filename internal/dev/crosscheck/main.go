@@ -26,11 +26,11 @@ import (
 
 // listedPackage is a package as printed by go list -json.
 type listedPackage struct {
-	ImportPath string // "p [p.test]" if it is built for a test
+	ImportPath string // has the form "p [p.test]" if the package p is built for a test
 	Dir        string
 	GoFiles    []string
-	ImportMap  map[string]string
-	Standard   bool
+	ImportMap  map[string]string // maps an import path in the source to the ImportPath that it resolves to
+	Standard   bool              // the package is in the standard library
 }
 
 func main() {
@@ -62,6 +62,7 @@ func check(dir, arch string, args ...string) error {
 	return errors.Join(c.errs...)
 }
 
+// checker type-checks packages and collects their errors.
 type checker struct {
 	files           *token.FileSet
 	sizes           types.Sizes
@@ -90,6 +91,7 @@ func (c *checker) checkPackage(p listedPackage) {
 	c.checkedPackages[p.ImportPath], _ = config.Check(path, c.files, files, nil) // errors are collected by config.Error
 }
 
+// importer is a types.Importer that looks up packages that are already checked.
 type importer func(path string) *types.Package
 
 // Import implements types.Importer.

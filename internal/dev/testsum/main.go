@@ -21,8 +21,8 @@ import (
 
 const module = "github.com/midge-nats/midge/"
 
-// deferredSkipText appears in the skip message that test/harness logs when make test skips a test that needs an external
-// program.
+// deferredSkipText identifies a test that "make test" skipped because it needs an external program. Package
+// test/harness puts this text in the skip message.
 const deferredSkipText = "left to another target"
 
 // event is one line of go test -json.
@@ -47,8 +47,8 @@ const (
 // summary collects the results of the tests.
 type summary struct {
 	out            io.Writer
-	outcomes       map[string]outcome  // by package and test
-	output         map[string][]string // by package and test
+	outcomes       map[string]outcome  // how each test ended, by package and test name
+	output         map[string][]string // the lines that each running test has printed, by package and test name
 	numTestsRun    map[string]int      // number of tests that ran, by package
 	failedPackages map[string]bool     // packages that failed
 	brief          bool                // the -brief flag
@@ -80,7 +80,8 @@ func main() {
 }
 
 // report prints the failed tests, followed by the number of tests with each outcome. It returns true if no test failed.
-// If the complete argument is set, a deferred test that no make target ran counts as failed.
+// If the complete argument is set, a test also counts as failed if "make test" left it to another make target and no
+// target ran it.
 func (s *summary) report(complete bool) bool {
 	count := make(map[outcome]int)
 	for _, key := range slices.Sorted(maps.Keys(s.outcomes)) {
