@@ -1,5 +1,5 @@
-// Package logging writes the server's log. The destination is an io.Writer, a rotated file or syslog. The first two
-// take either JSON lines or text with nats-server's levels and line format. [C-14]
+// Package logging writes the server's log to an io.Writer, a rotated file or syslog. Except for syslog, lines are
+// either JSON or text with nats-server's levels and line format. [C-14]
 //
 // A server logs to a Log. The Log passes each line to a Logger, which is either one of this package's implementations
 // or the embedding program's own. The Log drops debug and trace lines unless those levels are enabled. A reload may

@@ -135,7 +135,7 @@ func (s *rotatingFile) rotate() {
 			s.removeOldBackups()
 			return
 		}
-		// The new file could not be opened, so logging continues in the renamed file. Try to undo the rename, since
+		// The new file could not be opened, so logging continues in the old file. Try to give it its name back, since
 		// nobody would look for the log under the backup name.
 		err = errors.Join(err, os.Rename(backup, s.name))
 	}

@@ -24,7 +24,7 @@ type AccountDetail struct {
 	Updated   time.Time    `json:"update_time"` // when the configuration was loaded
 	IsSystem  bool         `json:"is_system,omitempty"`
 	Expired   bool         `json:"expired"`  // the account's JWT has expired
-	Complete  bool         `json:"complete"` // always true
+	Complete  bool         `json:"complete"` // always true; for compatibility with nats-server
 	JetStream bool         `json:"jetstream_enabled"`
 	Leafs     int          `json:"leafnode_connections"`
 	Clients   int          `json:"client_connections"`

@@ -28,12 +28,12 @@ type ConnInfo struct {
 	RTT            string         `json:"rtt,omitempty"`
 	Uptime         string         `json:"uptime"`
 	Idle           string         `json:"idle"`
-	Pending        int            `json:"pending_bytes"`
+	Pending        int            `json:"pending_bytes"` // bytes waiting to be written
 	InMsgs         int64          `json:"in_msgs"`
 	OutMsgs        int64          `json:"out_msgs"`
 	InBytes        int64          `json:"in_bytes"`
 	OutBytes       int64          `json:"out_bytes"`
-	Stalls         int64          `json:"stalls,omitempty"`
+	Stalls         int64          `json:"stalls,omitempty"` // how often this connection has stalled a publisher
 	NumSubs        uint32         `json:"subscriptions"`
 	Name           string         `json:"name,omitempty"`
 	Lang           string         `json:"lang,omitempty"`
@@ -45,8 +45,8 @@ type ConnInfo struct {
 	AuthorizedUser string         `json:"authorized_user,omitempty"`
 	Account        string         `json:"account,omitempty"`
 	JWT            string         `json:"jwt,omitempty"`
-	IssuerKey      string         `json:"issuer_key,omitempty"`
-	NameTag        string         `json:"name_tag,omitempty"` // the account's display name
+	IssuerKey      string         `json:"issuer_key,omitempty"` // public key that signed the user's JWT
+	NameTag        string         `json:"name_tag,omitempty"`   // the account's display name
 	Tags           jwt.TagList    `json:"tags,omitempty"`
 	Subs           []string       `json:"subscriptions_list,omitempty"`
 	SubsDetail     []SubDetail    `json:"subscriptions_list_detail,omitempty"`

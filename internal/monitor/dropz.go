@@ -20,7 +20,7 @@ type Dropz struct {
 // AccountDrops reports the discarded messages of one account.
 type AccountDrops struct {
 	Account string           `json:"acc"`
-	Name    string           `json:"name"`
+	Name    string           `json:"name"`    // the account's display name
 	Dropped map[string]int64 `json:"dropped"` // message count by reason
 	// Last holds the most recently discarded messages for each reason, oldest first.
 	Last map[string][]drops.Example `json:"last"`

@@ -17,7 +17,7 @@ type ExportInfo struct {
 	Subject      string       `json:"subject"`
 	Type         string       `json:"type"`
 	ResponseType string       `json:"response_type,omitempty"`
-	Approved     []string     `json:"approved_accounts,omitempty"`
+	Approved     []string     `json:"approved_accounts,omitempty"` // the accounts that may import it
 	AllowTrace   bool         `json:"allow_trace,omitempty"`
 	Latency      *LatencyInfo `json:"service_latency,omitempty"`
 }
@@ -38,19 +38,17 @@ func latencyInfo(l *core.Latency) *LatencyInfo {
 	return &LatencyInfo{Sampling: l.Sampling, Results: l.Subject}
 }
 
-// ImportInfo describes one stream or service import of an account. Subject is the subject in the exporting account,
-// and LocalSubject is the subject in the importing account. To is set only for a service import, and equals
-// LocalSubject.
+// ImportInfo describes one stream or service import of an account.
 type ImportInfo struct {
-	Subject      string       `json:"subject"`
-	Account      string       `json:"account"` // the exporting account
-	To           string       `json:"to,omitempty"`
-	LocalSubject string       `json:"local_subject,omitempty"`
+	Subject      string       `json:"subject"`                 // the subject in the exporting account
+	Account      string       `json:"account"`                 // the exporting account
+	To           string       `json:"to,omitempty"`            // same as LocalSubject; set only for a service import
+	LocalSubject string       `json:"local_subject,omitempty"` // the subject in the importing account
 	Type         string       `json:"type"`
-	Share        bool         `json:"share"` // the service is told the requester's details
+	Share        bool         `json:"share"` // requests carry the requester's connection details
 	AllowTrace   bool         `json:"allow_trace,omitempty"`
-	Invalid      bool         `json:"invalid"`  // always false
-	Tracking     bool         `json:"tracking"` // always false
+	Invalid      bool         `json:"invalid"`  // always false; for compatibility with nats-server
+	Tracking     bool         `json:"tracking"` // always false; for compatibility with nats-server
 	Latency      *LatencyInfo `json:"latency,omitempty"`
 }
 

@@ -52,7 +52,7 @@ type RemoteGatewayOptsVarz struct {
 type AccountGatewayz struct {
 	Name                  string `json:"name"`
 	InterestMode          string `json:"interest_mode,omitempty"`
-	InterestOnlyThreshold int    `json:"interest_only_threshold,omitempty"`
+	InterestOnlyThreshold int    `json:"interest_only_threshold,omitempty"` // for compatibility with nats-server; has no effect
 	TotalSubscriptions    int    `json:"num_subs,omitempty"`
 	NumQueueSubscriptions int    `json:"num_queue_subs,omitempty"`
 
@@ -82,14 +82,13 @@ type Gatewayz struct {
 	InboundGateways  map[string][]*RemoteGatewayz `json:"inbound_gateways"`
 }
 
-// GatewayzOptions are the parameters of /gatewayz. Name restricts the page to one remote cluster. Accounts includes the
-// subject interest of every account in the page. AccountName includes that of one account only.
+// GatewayzOptions are the parameters of /gatewayz.
 type GatewayzOptions struct {
-	Name                       string `json:"name"`
-	Accounts                   bool   `json:"accounts"`
-	AccountName                string `json:"account_name"`
-	AccountSubscriptions       bool   `json:"subscriptions"`
-	AccountSubscriptionsDetail bool   `json:"subscriptions_detail"`
+	Name                       string `json:"name"`                 // show only this remote cluster
+	Accounts                   bool   `json:"accounts"`             // show the interest of every account
+	AccountName                string `json:"account_name"`         // show the interest of this account only
+	AccountSubscriptions       bool   `json:"subscriptions"`        // list each account's subjects
+	AccountSubscriptionsDetail bool   `json:"subscriptions_detail"` // list each account's subjects in detail
 }
 
 // selectsCluster reports whether the page should include the named remote cluster.

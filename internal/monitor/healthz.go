@@ -54,8 +54,8 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	case m.IsLameDuck != nil && m.IsLameDuck():
 		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
 	case !m.IsReady():
-		// The server may be unready because of a JetStream problem. That is no reason to restart the process, so a
-		// js-enabled-only probe still succeeds.
+		// If a JetStream problem keeps the server from being ready, report that problem. A request with js-enabled-only
+		// succeeds anyway, because it serves as a liveness probe and the problem is no reason to restart the process.
 		if h, code := m.jetStreamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
 			if o.JSEnabledOnly {
 				return &HealthStatus{Status: "ok"}, http.StatusOK

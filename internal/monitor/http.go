@@ -146,7 +146,7 @@ type queryParser struct {
 	err    error
 }
 
-// firstError returns the first error from parsing the parameters, or err if all parameters were valid.
+// firstError returns the first error from parsing the parameters. If there was none, it returns its argument.
 func (q *queryParser) firstError(err error) error {
 	if q.err != nil {
 		return q.err

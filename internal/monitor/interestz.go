@@ -23,9 +23,9 @@ type Interestz struct {
 type LinkInterest struct {
 	Type string `json:"type"` // route, gateway or leafnode
 	Peer string `json:"peer"` // the other server's name
-	// Told is the interest that this server announced to the peer, and Held is the interest that the peer announced
-	// to this server. On a gateway connection interest flows in one direction, so one of the two fields is nil.
+	// Told is the interest that this server has announced to the peer. It is nil on an outbound gateway connection.
 	Told InterestSet `json:"told"`
+	// Held is the interest that this server has received from the peer. It is nil on an inbound gateway connection.
 	Held InterestSet `json:"held"`
 }
 
@@ -59,18 +59,17 @@ func (m *Monitor) Interestz() *Interestz {
 	return z
 }
 
-// InterestDifference describes a subject for which two servers disagree about the interest. The server named in Wants
-// announced the count in Told, but the server named in Knows recorded the count in Held.
+// InterestDifference describes a subject for which the interest that one server has announced differs from the interest
+// that its peer has recorded.
 type InterestDifference struct {
-	Type    string `json:"type"`
-	Wants   string `json:"wants"`
-	Knows   string `json:"knows"`
+	Type    string `json:"type"`  // route, gateway or leafnode
+	Wants   string `json:"wants"` // name of the server that announced the interest
+	Knows   string `json:"knows"` // name of the peer that should have recorded it
 	Account string `json:"account,omitempty"`
 	Subject string `json:"subject,omitempty"` // "subject" or "subject queue"
-	Told    int32  `json:"told"`
-	Held    int32  `json:"held"`
-	// Missing is set if only one side reports the link: the server named in Wants lists it, but the server named in
-	// Knows does not.
+	Told    int32  `json:"told"`              // announced interest: 0 for none, 1 for plain, or the number of queue members
+	Held    int32  `json:"held"`              // recorded interest: 0 for none, 1 for plain, or the number of queue members
+	// Missing is set if the announcing server reports the link, but its peer does not.
 	Missing bool `json:"missing,omitempty"`
 }
 

@@ -29,8 +29,8 @@ func (m *Monitor) Jsz(o api.JszOptions) *api.Jsz {
 	return p
 }
 
-// setSyncAlways sets c.SyncAlways to the configured sync_always option, which is what tools expect to see. A
-// sync_interval of 0 also syncs every write, but is not shown as sync_always.
+// setSyncAlways makes c report the sync_always option as it was configured, because tools expect that. So SyncAlways is
+// false if the server syncs every write only because sync_interval is 0.
 func (m *Monitor) setSyncAlways(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
 
 // AccountJsz describes the streams of one account. [M-11]
@@ -45,6 +45,7 @@ func (m *Monitor) AccountJsz(account string, o api.JszOptions) (*api.AccountDeta
 	return nil, fmt.Errorf("account %q not jetstream enabled", account)
 }
 
+// errNotLeader is the error for a leader-only /jsz request to a server that is not the meta leader.
 var errNotLeader = errors.New("filtered response: not leader")
 
 func (m *Monitor) jszPage(q *queryParser) (any, int, error) {

@@ -10,8 +10,8 @@ import (
 type LeafInfo struct {
 	ID          uint64 `json:"id"`
 	Name        string `json:"name"`
-	IsSpoke     bool   `json:"is_spoke"`
-	IsIsolated  bool   `json:"is_isolated,omitempty"`
+	IsSpoke     bool   `json:"is_spoke"`              // this server is the spoke, and the peer is the hub
+	IsIsolated  bool   `json:"is_isolated,omitempty"` // the peer is not sent other leafnodes' interest
 	Account     string `json:"account"`
 	IP          string `json:"ip"`
 	Port        int    `json:"port"`

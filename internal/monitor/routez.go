@@ -91,10 +91,10 @@ type Routez struct {
 	Name string    `json:"server_name"`
 	Now  time.Time `json:"now"`
 
-	Import *protocol.SubjectPermission `json:"import,omitempty"`
-	Export *protocol.SubjectPermission `json:"export,omitempty"`
+	Import *protocol.SubjectPermission `json:"import,omitempty"` // subjects that this server may import over routes
+	Export *protocol.SubjectPermission `json:"export,omitempty"` // subjects that this server may export over routes
 
-	Num    int          `json:"num_routes"`
+	Num    int          `json:"num_routes"` // number of routes
 	Routes []*RouteInfo `json:"routes"`
 }
 

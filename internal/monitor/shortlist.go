@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// topConns collects connections in any order and keeps the maxLen connections that sort first. /connz usually lists
-// only a few of very many connections, so entries that sort after the last kept entry (the cutoff) are not even copied.
+// topConns keeps the first maxLen connections in sort order, out of connections that are added in any order. The last
+// kept entry is the cutoff. An entry that sorts after the cutoff is not even copied, which matters because /connz
+// usually lists only a few of very many connections.
 type topConns struct {
 	compare func(a, b *connEntry) int
 	maxLen  int

@@ -16,8 +16,8 @@ import (
 type Varz struct {
 	ID                string             `json:"server_id"`
 	Name              string             `json:"server_name"`
-	Version           string             `json:"version"`
-	Build             string             `json:"midge_version"`
+	Version           string             `json:"version"`       // the nats-server version whose protocol midge implements
+	Build             string             `json:"midge_version"` // midge's own version
 	Proto             int                `json:"proto"`
 	Go                string             `json:"go"`
 	Host              string             `json:"host"`
@@ -25,13 +25,13 @@ type Varz struct {
 	AuthRequired      bool               `json:"auth_required,omitempty"`
 	TLSRequired       bool               `json:"tls_required,omitempty"`
 	TLSVerify         bool               `json:"tls_verify,omitempty"`
-	OCSPPeer          bool               `json:"tls_ocsp_peer_verify,omitempty"`
+	OCSPPeer          bool               `json:"tls_ocsp_peer_verify,omitempty"` // clients' certificates are checked with OCSP
 	ConnectURLs       []string           `json:"connect_urls,omitempty"`
 	WSConnectURLs     []string           `json:"ws_connect_urls,omitempty"`
 	MaxConn           int                `json:"max_connections"`
 	MaxSubs           int                `json:"max_subscriptions,omitempty"`
 	PingInterval      time.Duration      `json:"ping_interval"`
-	PingMax           int                `json:"ping_max"`
+	PingMax           int                `json:"ping_max"` // maximum number of PINGs without a PONG
 	HTTPHost          string             `json:"http_host"`
 	HTTPPort          int                `json:"http_port"`
 	HTTPBasePath      string             `json:"http_base_path"`
@@ -43,7 +43,7 @@ type Varz struct {
 	Cluster           ClusterOptsVarz    `json:"cluster"`
 	Gateway           GatewayOptsVarz    `json:"gateway"`
 	Leaf              LeafNodeOptsVarz   `json:"leaf"`
-	MQTT              struct{}           `json:"mqtt"`
+	MQTT              struct{}           `json:"mqtt"` // always empty, because midge has no MQTT
 	WebSocket         WebsocketOptsVarz  `json:"websocket"`
 	JetStream         api.Varz           `json:"jetstream"`
 	TLSTimeout        float64            `json:"tls_timeout"`
@@ -57,7 +57,7 @@ type Varz struct {
 	MemLimit          int64              `json:"gomemlimit,omitempty"`
 	CPU               float64            `json:"cpu"` // percent of one CPU
 	Connections       int                `json:"connections"`
-	TotalConnections  uint64             `json:"total_connections"`
+	TotalConnections  uint64             `json:"total_connections"` // client connections accepted since startup
 	Routes            int                `json:"routes"`
 	Remotes           int                `json:"remotes"` // number of servers that the routes lead to
 	Leafs             int                `json:"leafnodes"`
@@ -71,7 +71,7 @@ type Varz struct {
 	OutClientBytes    int64              `json:"out_client_bytes"`
 	SlowConsumers     int64              `json:"slow_consumers"`
 	StaleConnections  int64              `json:"stale_connections"`
-	StalledClients    int64              `json:"stalled_clients"`
+	StalledClients    int64              `json:"stalled_clients"` // how often a slow receiver has stalled a publisher
 	Subscriptions     int64              `json:"subscriptions"`
 	HTTPReqStats      map[string]uint64  `json:"http_req_stats"`
 	ConfigLoadTime    time.Time          `json:"config_load_time"`
@@ -79,7 +79,7 @@ type Varz struct {
 	Tags              []string           `json:"tags,omitempty"`
 	Metadata          map[string]string  `json:"metadata,omitempty"`
 	FeatureFlags      map[string]bool    `json:"feature_flags,omitempty"`
-	Operators         []string           `json:"trusted_operators_jwt,omitempty"`
+	Operators         []string           `json:"trusted_operators_jwt,omitempty"` // JWTs of the trusted operators
 	OperatorClaims    []json.RawMessage  `json:"trusted_operators_claim,omitempty"`
 	SystemAccount     string             `json:"system_account,omitempty"`
 	TLSCertNotAfter   time.Time          `json:"tls_cert_not_after,omitzero"`
@@ -112,8 +112,8 @@ func trustedProxies(keys []string) *ProxiesOptsVarz {
 	return p
 }
 
-// DiskWaits reports how long streams have queued for disk I/O. In midge streams do not queue, so all fields are zero;
-// they exist because tools expect them.
+// DiskWaits holds the disk I/O wait statistics that tools expect in /varz. All fields are zero, because midge's streams
+// do not queue for disk I/O.
 type DiskWaits struct {
 	Waiters int           `json:"waiters"`
 	Waits   int64         `json:"waits"`
@@ -185,7 +185,8 @@ func (m *Monitor) Varz() *Varz {
 	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.ConfigLoadTime().UTC(), m.ConfigDigest()
 	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
 	if b := m.Broker.Server(); b != nil {
-		// The options hold only the configured feature flags. The broker's server description also has the defaults.
+		// Prefer the broker's feature flags: they include the defaults, while the options have only the configured
+		// flags.
 		v.FeatureFlags = b.FeatureFlags
 	}
 	v.Operators, v.OperatorClaims, v.TLSCertNotAfter = o.Operators, decodeAllClaims(o.Operators), earliestCertExpiry(o.TLSConfig)

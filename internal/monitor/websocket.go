@@ -12,7 +12,7 @@ type WebsocketOptsVarz struct {
 	HandshakeTimeout  time.Duration `json:"handshake_timeout,omitempty"`
 	AuthTimeout       float64       `json:"auth_timeout,omitempty"` // seconds
 	NoTLS             bool          `json:"no_tls,omitempty"`
-	TLSMap            bool          `json:"tls_map,omitempty"`
+	TLSMap            bool          `json:"tls_map,omitempty"` // client certificates are mapped to users
 	SameOrigin        bool          `json:"same_origin,omitempty"`
 	AllowedOrigins    []string      `json:"allowed_origins,omitempty"`
 	Compression       bool          `json:"compression,omitempty"`

@@ -67,12 +67,12 @@ func findTests(dir string) ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
 }
 
-// addReferrers records which names the declarations in file refer to. The users argument maps each name to the declarations
-// that refer to it. Methods are recorded as ".name", and exported names of test/harness as "harness.Name".
-func addReferrers(users map[string][]string, file *ast.File) {
-	add := func(user string, body ast.Node) {
+// addReferrers adds the declarations in file to the referrers map, which lists for each name the declarations that
+// refer to it. Methods are recorded as ".name", and exported names of test/harness as "harness.Name".
+func addReferrers(referrers map[string][]string, file *ast.File) {
+	add := func(referrer string, body ast.Node) {
 		for _, name := range referencedNames(body) {
-			users[name] = append(users[name], user)
+			referrers[name] = append(referrers[name], referrer)
 		}
 	}
 	ast.Inspect(file, func(n ast.Node) bool {

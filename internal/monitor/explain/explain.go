@@ -38,20 +38,19 @@ const (
 	ByPermission Rule = "permission"     // publishing or receiving is not permitted
 	ByImport     Rule = "missing import" // another account exports the service, but it is not imported
 	ByLeader     Rule = "no leader"      // the stream for the subject has no leader
-	ByInterest   Rule = "no interest"    // nobody subscribes, or nobody may
+	ByInterest   Rule = "no interest"    // nobody subscribes, or no subscriber may receive the message
 )
 
-// Reasons for non-delivery that other packages also report. They are exported so that the text is the same everywhere.
+// Texts that say why a message is not delivered. They are exported so that other packages can use the same words.
 const (
 	NobodySubscribes = "nobody subscribes to it"
 	MayNotReceive    = "its user may not receive this subject"
 )
 
-// Step describes one thing that happens to the message. At is the position in the configuration file that causes it,
-// or "" if there is none.
+// Step describes one thing that happens to the message.
 type Step struct {
 	Text string `json:"text"`
-	At   string `json:"at,omitempty"`
+	At   string `json:"at,omitempty"` // position of the configuration entry that causes it, or ""
 }
 
 // Receiver is an actual or potential recipient of the message.
@@ -61,7 +60,7 @@ type Receiver struct {
 	Queue   string `json:"queue,omitempty"`
 	Who     string `json:"who"`               // description of the receiver, such as "user alice"
 	Refused string `json:"refused,omitempty"` // why the message is not delivered to this receiver
-	At      string `json:"at,omitempty"`      // configuration position of the rule behind Refused
+	At      string `json:"at,omitempty"`      // position of the configuration entry that forbids delivery
 
 	User string `json:"-"` // user name, if the receiver is a client
 }
@@ -70,12 +69,12 @@ type Receiver struct {
 type Answer struct {
 	Question
 	Verdict   Verdict    `json:"verdict"`
-	Rule      Rule       `json:"rule,omitempty"`
+	Rule      Rule       `json:"rule,omitempty"`    // the rule that prevents delivery, if any
 	Because   *Step      `json:"because,omitempty"` // details of the rule that prevents delivery
 	Steps     []Step     `json:"steps"`             // what happens to the message, in order
 	Receivers []Receiver `json:"receivers"`
 	Notes     []Step     `json:"notes,omitempty"`   // warnings, such as a missing import
-	Nearest   []string   `json:"nearest,omitempty"` // similar subjects with subscribers
+	Nearest   []string   `json:"nearest,omitempty"` // similar subjects with subscribers, in case of a typo
 
 	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
@@ -85,7 +84,7 @@ type Answer struct {
 type Interest interface {
 	// Receivers returns the subscribers that match a subject in an account.
 	Receivers(account, subject string) []Receiver
-	// Patterns returns the subjects that are subscribed to in an account.
+	// Patterns returns the subjects of an account's subscriptions. They may contain wildcards.
 	Patterns(account string) []string
 	// Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
 	Stream(account, subject string) string

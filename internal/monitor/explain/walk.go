@@ -264,8 +264,9 @@ func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	}
 }
 
-// addRefusalRule explains why r may not receive the message, if r.Refused is set. It appends the responsible subscribe
-// permission to r.Refused, and sets r.At to that permission's position in the configuration.
+// addRefusalRule adds detail for a receiver that may not receive the message. It appends the subscribe permission that
+// forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
+// r.Refused is empty.
 func (w *Model) addRefusalRule(r *Receiver, subj string) {
 	u := w.users[r.User]
 	if r.Refused == "" || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
@@ -348,8 +349,8 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	}
 }
 
-// missingImports returns a note for each service that another account exports on the message's subject and that acc
-// does not import.
+// missingImports looks for services that other accounts export on the message's subject. It returns a note for each
+// such service that acc does not import.
 func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
 	subj := k.result.Subject
 	for _, name := range slices.Sorted(maps.Keys(k.model.accounts)) {

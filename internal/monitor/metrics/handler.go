@@ -15,9 +15,9 @@ import (
 // concurrently. [M-1]
 type Source func() (*monitor.Snapshot, error)
 
-// Handler serves /metrics in the Prometheus text format. It serves the monitoring pages that the source function
-// returns, the Go runtime's metrics (go_*, process_*), and the results of the extras functions, which cover components
-// without a monitoring page. A page that cannot be read is left out and reported in midge_scrape_failed.
+// Handler serves /metrics in the Prometheus text format. The metrics come from the monitoring pages that the source
+// function returns, and from the Go runtime (go_*, process_*). Each function in extras adds the metrics of a component
+// that has no monitoring page. A page that cannot be read is left out and reported in midge_scrape_failed.
 //
 // The collectors are created on the first scrape, so a server that is never scraped does not pay for them.
 func Handler(source Source, extras ...func() []ExtraMetric) http.Handler {

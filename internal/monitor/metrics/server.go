@@ -15,9 +15,9 @@ import (
 // in its "value" label.
 var varzStringKeys = []string{"server_id", "server_name", "version", "midge_version", "domain"}
 
-// varzSkippedKeys lists the keys of /varz that do not become metrics because they are not measurements: free-form text
-// from the configuration, and the ports and timeouts of links. http_req_stats is skipped here because emitVarz emits it
-// separately.
+// varzSkippedKeys lists the keys of /varz that are not converted to metrics automatically. Most hold configuration
+// rather than measurements, such as free-form text or the ports and timeouts of leafnodes. The exception is
+// http_req_stats, which emitVarz emits separately.
 var varzSkippedKeys = []string{"tags", "metadata", "feature_flags", "trusted_operators_jwt", "trusted_operators_claim", "leaf", "proxies", "http_req_stats"}
 
 // emitVarz emits every number in /varz as a gauge. Fields of nested objects are prefixed with the object's key, as in

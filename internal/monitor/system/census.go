@@ -32,8 +32,8 @@ type remoteConns struct {
 // connCounts is how many connections an account has on a server.
 type connCounts struct{ clients, leafnodes int }
 
-// excessConnsTimeout is how long a server waits for others to close an account's excess
-// connections.
+// excessConnsTimeout is how long this server waits for other servers to close connections of an account that is over
+// its connection limit. After that, it closes connections itself.
 const excessConnsTimeout = 200 * time.Millisecond
 
 // LimitsChanged is called when an account's limits have changed. It publishes the account's connection counts and, if

@@ -27,8 +27,8 @@ type ClientInfo struct {
 	Lang       string         `json:"lang,omitempty"`
 	Version    string         `json:"ver,omitempty"`
 	RTT        *time.Duration `json:"rtt,omitempty"`
-	Stop       *time.Time     `json:"stop,omitempty"`
-	NameTag    string         `json:"name_tag,omitempty"`
+	Stop       *time.Time     `json:"stop,omitempty"`     // when the connection was closed
+	NameTag    string         `json:"name_tag,omitempty"` // the account's display name
 	Kind       string         `json:"kind,omitempty"`
 	ClientType string         `json:"client_type,omitempty"`
 	JWT        string         `json:"jwt,omitempty"`
@@ -44,8 +44,8 @@ func clientInfo(c *core.Conn) *ClientInfo {
 	}
 	ci.Host, _ = c.RemoteHost()
 	if o := c.Connect(); o != nil {
-		// Leave out the JWT from CONNECT. Even if this server rejected it, it may be a bearer token that is valid on
-		// another server or at a later time.
+		// Do not include the JWT that the client sent in CONNECT. Even if this server rejected it, it may be a bearer
+		// token that is valid on another server or at a later time.
 		ci.Lang, ci.Version, ci.User = o.Lang, o.Version, o.ShownUser()
 	}
 	if g := c.Grant(); g != nil {
@@ -119,7 +119,7 @@ func (s *System) disconnectEvent(c *core.Conn, reason protocol.CloseReason) any 
 	switch {
 	case ci.Account != "":
 	case c.Kind().IsClient():
-		ci.Account = core.GlobalAccount // not authenticated
+		ci.Account = core.GlobalAccount // the client never authenticated, so it has no account
 	default:
 		ci.Account = "N/A"
 	}

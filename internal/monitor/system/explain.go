@@ -14,8 +14,8 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	var more []*conf.Account
 	for acc := range s.broker.Accounts() {
 		if acc.Name() != core.GlobalAccount {
-			// If the account is also in the configuration, explain.New prefers the configured account, which has
-			// positions in the configuration file.
+			// An account that is also in the configuration does no harm here. explain.New then uses the configured one,
+			// because it can point to lines of the configuration file.
 			more = append(more, toConfAccount(acc))
 		}
 	}

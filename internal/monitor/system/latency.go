@@ -14,17 +14,17 @@ import (
 
 const typeLatency = "io.nats.server.metric.v1.service_latency"
 
-// ServiceLatency is the event that tells the account that exports a service how long one request took. Total is the sum
-// of Service, System and the round-trip times of the requester and the responder. [A-14] [ADR-3]
+// ServiceLatency is the event that reports how long one service request took. It is published in the exporting account.
+// Total is the sum of Service, System and the round-trip times of the requester and the responder. [A-14] [ADR-3]
 type ServiceLatency struct {
 	Type        string          `json:"type"`
 	ID          string          `json:"id"`
 	Timestamp   time.Time       `json:"timestamp"`
-	Status      int             `json:"status"`
+	Status      int             `json:"status"` // an HTTP-style status code
 	Description string          `json:"description,omitempty"`
 	Requestor   json.RawMessage `json:"requestor,omitempty"`
 	Responder   json.RawMessage `json:"responder,omitempty"`
-	Header      http.Header     `json:"header,omitempty"`
+	Header      http.Header     `json:"header,omitempty"` // the request's tracing headers
 	Start       time.Time       `json:"start"`
 	Service     time.Duration   `json:"service"` // time spent in the responder
 	System      time.Duration   `json:"system"`  // time spent in and between servers
@@ -39,8 +39,8 @@ var latencyStatusTexts = map[core.LatencyStatus]string{
 	core.LatencyServiceTimeout: "Service Timeout",
 }
 
-// ShortName returns a short form of the server's name. It is a token of the subjects on which other servers send
-// responses and latency reports to this server.
+// ShortName returns an 8-character hash of the server's name. The hash identifies this server in the subjects on which
+// other servers send it responses and latency reports.
 func (s *System) ShortName() string { return token.HashName(s.broker.Server().Name, 8) }
 
 // remoteLatencyPrefix begins the subject on which the responder's server sends its half of a latency measurement to the
@@ -110,8 +110,9 @@ func (s *System) subscribeRemoteLatency() error {
 	return nil
 }
 
-// latencyHalves holds the latency measurements that are waiting for their other half, keyed by the request's reply
-// subject.
+// latencyHalves pairs up the two halves of latency measurements. If a request's responder is on another server, this
+// server measures one half and that server sends the other. The half that comes first is stored here, under the
+// request's reply subject.
 type latencyHalves struct {
 	mu      sync.Mutex
 	byReply map[string]latencyHalf
@@ -163,8 +164,8 @@ func (h *latencyHalves) remove(reply string) bool {
 	return there
 }
 
-// publishLatency publishes the measurement m. If remote, the half from the responder's server, is not nil, the two are
-// merged first.
+// publishLatency publishes the measurement m. The remote argument is what the responder's server measured; if it is not
+// nil, it is merged into the event.
 func (s *System) publishLatency(m *core.Measurement, remote *ServiceLatency) {
 	now := time.Now().UTC()
 	s.jobs.Push(func(p *core.Publisher) {

@@ -63,9 +63,9 @@ func (p *peerSet) list() (list []Peer) {
 // Peers returns the other servers whose statistics this server receives.
 func (s *System) Peers() []Peer { return s.peers.list() }
 
-// remove removes the server with the given ID and returns it. The second result reports whether it was the only known
-// server with its name and domain. That result is false if the ID is unknown, or if the server has restarted and is
-// already known under a new ID.
+// remove removes the server with the given ID and returns it. The result last is true if no server with the same name
+// and domain remains. One remains if the server has restarted and is already known under a new ID. For an unknown ID,
+// last is false.
 func (p *peerSet) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,16 +142,17 @@ func (s *System) WatchServers() error {
 	return nil
 }
 
-// JetStreamFlags is the "flags" value in the "server" object of the events that a midge server with JetStream sends. It
-// has the bits for JetStream and for binary snapshots. nats-server sets more bits. [trace.md 4]
+// JetStreamFlags is the value of the "server.flags" field in the events of a midge server that has JetStream. It has
+// the bits for JetStream and for binary snapshots. nats-server sets more bits, so the value tells the two apart.
+// [trace.md 4]
 const JetStreamFlags = 3
 
 // handleServerStatsz handles a STATSZ message from another server. If that server was unknown, this server
 // immediately publishes its own statistics and connection counts.
 //
-// The remote argument is true if this server's JetStream API requests cannot reach the other server. The other server's
-// claim to serve streams (see api.Claim) is then ignored. [M-9]
-func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote bool) {
+// The apiUnreachable argument is true if this server's JetStream API requests cannot reach the other server. In that
+// case it does not matter whether the other server serves streams, so its api.Claim is ignored. [M-9]
+func (s *System) handleServerStatsz(p *core.Publisher, id, body string, apiUnreachable bool) {
 	var m struct {
 		Server struct {
 			Name      string `json:"name"`
@@ -169,12 +170,13 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote b
 		s.broker.Log().Debugf("Statistics of server %s: %v", id, err)
 		return
 	}
-	if remote {
+	if apiUnreachable {
 		m.Claim = nil
 	}
-	natsServer := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != JetStreamFlags
-	// A nats-server serves streams without sending a claim, and never goes into standby. Create a claim on its behalf,
-	// so that this server can go into standby instead.
+	natsServer := !apiUnreachable && m.Claim == nil && m.Server.JetStream && m.Server.Flags != JetStreamFlags
+	// A midge server announces with an api.Claim that it serves streams. A nats-server sends no claim, and never gives
+	// way to another server. Create a claim on its behalf, so that this server can go into standby and serve no
+	// streams.
 	if natsServer {
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}

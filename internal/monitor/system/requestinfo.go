@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// RequestInfo returns the full description of the requester c as JSON. The service argument names the account that
-// forwards the request, or is "" if there is none.
+// RequestInfo describes the connection c in the JSON format of the Nats-Request-Info header, with all details. The
+// service argument names the account that forwards c's request, or is "" if there is none.
 func (s *System) RequestInfo(c *core.Conn, service string) []byte {
 	ci := clientInfo(c)
 	info := protocol.RequestInfo{

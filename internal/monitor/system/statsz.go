@@ -23,7 +23,7 @@ type Statsz struct {
 	CPU                 float64           `json:"cpu"`
 	Connections         int               `json:"connections"`
 	TotalConnections    uint64            `json:"total_connections"`
-	ActiveAccounts      int               `json:"active_accounts"`
+	ActiveAccounts      int               `json:"active_accounts"` // accounts with at least one connection
 	NumSubs             int64             `json:"subscriptions"`
 	Sent                monitor.DataStats `json:"sent"`
 	SentToClients       monitor.DataStats `json:"sent_to_clients"`
@@ -37,7 +37,7 @@ type Statsz struct {
 
 	Routes        []RouteStat   `json:"routes,omitempty"`
 	Gateways      []GatewayStat `json:"gateways,omitempty"`
-	ActiveServers int           `json:"active_servers,omitempty"`
+	ActiveServers int           `json:"active_servers,omitempty"` // known servers, including this one
 	JetStream     *api.Varz     `json:"jetstream,omitempty"`
 	MaxProcs      int           `json:"gomaxprocs"`
 }
@@ -48,7 +48,7 @@ type RouteStat struct {
 	Name     string            `json:"name,omitempty"` // name of the remote server
 	Sent     monitor.DataStats `json:"sent"`
 	Received monitor.DataStats `json:"received"`
-	Pending  int64             `json:"pending"` // bytes
+	Pending  int64             `json:"pending"` // bytes waiting to be written
 }
 
 // GatewayStat holds the traffic exchanged with one remote cluster. Sent counts the single outbound connection, and
@@ -58,7 +58,7 @@ type GatewayStat struct {
 	Name     string            `json:"name"` // name of the remote cluster
 	Sent     monitor.DataStats `json:"sent"`
 	Received monitor.DataStats `json:"received"`
-	Inbound  int               `json:"inbound_connections"`
+	Inbound  int               `json:"inbound_connections"` // number of inbound connections
 }
 
 // linkStats returns the traffic of this server's routes and gateways.

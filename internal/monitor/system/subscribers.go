@@ -51,8 +51,8 @@ func (s *System) serveSubscriberCounts() error {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
 		if len(m.Reply) == 0 || len(f) == 0 || c != nil && (c.Kind().IsRoute() || c.Kind().IsGateway()) {
-			// Ignore invalid requests. A request that arrived over a route or gateway is handled by the server where
-			// it was published.
+			// Ignore invalid requests. Also ignore a request that arrived over a route or gateway, because the server
+			// where it was published handles it.
 			return true
 		}
 		i := subscriberQuery{Account: s.account.Name(), Subject: f[0]}

@@ -32,9 +32,9 @@ func (s *System) NewSurvey(receive func(page string, body []byte)) (*Survey, err
 	return v, nil
 }
 
-// Ask requests pages from all servers. The map keys are page names, such as ROUTEZ, and the values are the options
-// for each page. Responses go to the function passed to NewSurvey. All requests are sent together, so that one
-// request does not show up as pending bytes in the response to another.
+// Ask requests monitoring pages from all servers. The map keys are page names, such as ROUTEZ, and the values are the
+// options for each page. Responses go to the function passed to NewSurvey. All requests are sent in one batch.
+// Otherwise a request could still be in a route's buffer when a page is built, and inflate the route's pending bytes.
 func (v *Survey) Ask(pages map[string]any) error {
 	payloads := make(map[string][]byte, len(pages))
 	for page, options := range pages {
