@@ -35,8 +35,8 @@ type catchUp struct {
 	fetching       bool
 	attempts       int          // how many transfers this replica has started
 	from           uint64       // the member that serves the snapshot
-	lastRequest    uint64       // the number of the last request
-	lastResponse   uint64       // the number of the last request that got a response
+	lastRequest    uint64       // the ID of the last request for a part of the snapshot
+	lastResponse   uint64       // the ID of the last such request that got a response
 	nextRequest    []byte       // the state machine's request for the next part; nil for the first part
 	waitedTicks    int          // ticks since the last request
 	position       journal.Mark // the index and term of the snapshot; zero until the first part arrives
@@ -151,13 +151,13 @@ func (g *Group) requestNextPart(p *peer) {
 // snapshotRequest is a request for a part of a snapshot, as kept by the member that serves the snapshot.
 type snapshotRequest struct {
 	from         *peer
-	part         framePart
-	deadlineTick int // a leader with uncommitted entries retries the request until this tick
+	part         framePart // the request as it was received
+	deadlineTick int       // a leader with uncommitted entries retries the request until this tick
 }
 
-// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so. That includes a new
-// leader that has not committed its first entry, because it may need the requesting replica for that commit. The
-// argument appliedAtRequest is the applied index at the time when the part was first requested from the state machine.
+// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can serve a snapshot, even a new
+// leader that has not committed an entry yet: such a leader may be unable to commit until the replica has caught up.
+// appliedAtRequest is the applied index when the state machine was first asked for this part.
 func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	// Serve nothing while this replica is incomplete, or while replay of the log after a restart has not yet reached
 	// the state machine's index.
@@ -177,7 +177,8 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	data, err := g.machine.Snapshot(index, request)
 	if errors.Is(err, ErrPending) {
 		if x.logPosition.Index, x.data = index, request; request == nil {
-			// An empty, non-nil request asks for the first part of the snapshot that was already taken at this index.
+			// Make the retry pass an empty request instead of nil, so that the state machine uses the snapshot that it
+			// is already taking instead of starting another.
 			x.data = []byte{}
 		}
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, appliedAtRequest) })
@@ -190,8 +191,8 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		}
 		g.snapshotRequests = append(g.snapshotRequests, r)
 		if g.applied != appliedAtRequest && len(g.uncommitted) == 0 {
-			// The leader's entries were committed while the state machine handled the request. Retry immediately,
-			// because the state machine holds back new proposals while it waits for the retry.
+			// The uncommitted entries that prevented the snapshot have been committed in the meantime. Retry
+			// immediately, because the state machine holds back new proposals until the retry.
 			g.serveSnapshotRequests()
 		}
 		return

@@ -186,7 +186,7 @@ func (g *Group) proposeVoters(promote, remove []uint64) {
 func (g *Group) proposeChange(c *pb.ConfChangeV2) {
 	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
-	// If etcd/raft refused the change, it has appended an empty entry at this index instead.
+	// The last entry is now the change. If etcd/raft refused the change, it is an empty entry instead.
 	g.proposedChangeIndex = g.lastIndex
 }
 
@@ -222,8 +222,8 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	g.members = m
 	g.changes = append(g.changes, membershipChange{e.GetIndex(), m})
 	g.host.addPeers(&m)
-	// This member was removed if it is missing from the list, unless its ID is above highestID. Such an ID means that
-	// the entry which adds the member has not been applied yet.
+	// A member that is missing from the new membership was removed, unless its ID is above highestID. In that case it
+	// is a new member, and has not yet applied the entry that adds it.
 	if m.find(g.id) == nil && g.id <= m.highestID {
 		g.end(ErrRemoved)
 		return nil

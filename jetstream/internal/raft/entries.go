@@ -29,11 +29,10 @@ var (
 	ErrTransferring = errors.New("a leadership transfer is in progress")
 )
 
-// Propose appends an entry to the log. It gets the entry's data by calling the entry argument with the next log index,
-// and appends nothing if that function returns nil. The state machine must have applied the entry by the time the
-// function returns. Later the group calls StateMachine.Committed when the entry is committed, or StateMachine.Follow if
-// leadership is lost first.
-func (g *Group) Propose(entry func(index uint64) []byte) error {
+// Propose appends an entry to the log. It calls encode with the entry's index to get the entry's data, and appends
+// nothing if encode returns nil. The state machine must have applied the entry by the time encode returns. Later the
+// group calls StateMachine.Committed when the entry is committed, or StateMachine.Follow if leadership is lost first.
+func (g *Group) Propose(encode func(index uint64) []byte) error {
 	// etcd/raft may have appended entries of its own, which change the next index.
 	g.processReady()
 	switch {
@@ -46,7 +45,7 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 	}
 	g.wake()
 	index := g.lastIndex + 1
-	data := entry(index)
+	data := encode(index)
 	if data == nil {
 		return nil
 	}

@@ -40,7 +40,7 @@ const (
 
 	// frameFlushBytes is the size at which a frame is sent immediately, and a new frame is started.
 	frameFlushBytes = 1 << 20
-	// MaxReusedFrameBytes is the size up to which a frame's buffer is reused.
+	// MaxReusedFrameBytes is the size of the largest frame buffer that is kept for reuse.
 	MaxReusedFrameBytes = 256 << 10
 	// MaxPartBytes is the maximum size of one part of a snapshot.
 	MaxPartBytes = 1 << 20
@@ -54,6 +54,7 @@ const (
 	maxFrameBytes = maxEntryBytes + 2*frameFlushBytes
 )
 
+// partKind is the type of a framePart, which is one message within a frame.
 type partKind uint8
 
 const (
@@ -61,7 +62,7 @@ const (
 	partQuiesce                              // the leader quiesces the group and stops sending heartbeats
 	partRemoved                              // the receiver was removed from the group
 	partSnapshotRequest                      // requests a part of a snapshot
-	partSnapshot                             // a part of a snapshot
+	partSnapshot                             // the response to partSnapshotRequest, with snapshot data
 	partVerifyPosition                       // asks the receiver whether its journal still contains a position
 	partPositionVerified                     // the positive response to partVerifyPosition
 	partLeftOut                              // the receiver was left out of a rescue, and its data may differ (rescue.go)
@@ -105,15 +106,15 @@ type framePart struct {
 	group       string
 	to, from    uint64       // member IDs
 	message     *pb.Message  // for partMessage
-	logPosition journal.Mark // for partQuiesce, partSnapshotRequest, partSnapshot, partRecovering and partLogEnd
+	logPosition journal.Mark // the index and term of a snapshot, or else of the sender's last entry
 	committed   journal.Mark // for partRecovering: the last entry that the sender knows to be committed
-	// In a partRecovering, known means that the sender already accepts the receiver as its leader. In a partLogEnd,
-	// it means that the sender has the entry that the request reported as committed.
+	// known has a different meaning in each of two kinds. In partRecovering: the sender already accepts the receiver as
+	// its leader. In partLogEnd: the sender has the entry that the recovering member knows to be committed.
 	known   bool
 	number  uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
 	members members         // for partSnapshot
 	data    []byte          // for partSnapshotRequest and partSnapshot
-	mark    journalPosition // for partVerifyPosition and partPositionVerified
+	mark    journalPosition // the position to verify, for partVerifyPosition and partPositionVerified
 }
 
 func appendPart(b []byte, p *framePart) []byte {
@@ -191,6 +192,7 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	return p, checkPart(v, len(p.data) <= MaxPartBytes)
 }
 
+// checkPart returns errMalformedFrame if decoding from v has failed, or if ok is false.
 func checkPart(v *store.Varints, ok bool) error {
 	if v.Bad || !ok {
 		return errMalformedFrame
@@ -213,8 +215,8 @@ var peerMessageTypes = map[pb.MessageType]bool{
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
 
-// isHeartbeat reports whether a message is a heartbeat or a heartbeat response. These messages use the hint field of
-// the wire format for etcd/raft's counter of read index requests. The field is 0 if no request is pending.
+// isHeartbeat reports whether a message is a heartbeat or a heartbeat response. These two types are encoded
+// differently: their hint field carries etcd/raft's counter of read index requests, or 0 if no request is pending.
 func isHeartbeat(kind pb.MessageType) bool {
 	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
 }

@@ -35,7 +35,7 @@ type Group struct {
 	// lastAcked is the last log position that this member has acknowledged to the leader.
 	lastAcked journal.Mark
 
-	// The state of applying entries.
+	// What has been applied so far.
 	applied      uint64             // the index of the last applied entry
 	members      members            // the membership at the applied index
 	changes      []membershipChange // the applied membership changes after the base of the log
@@ -71,7 +71,7 @@ type Group struct {
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
 	campaignTicks int    // remaining ticks during which campaignSoon tries to start an election
-	newcomer      Member // the last member that sent a message although it is not in members yet
+	newcomer      Member // the last sender whose addition to the group has not been applied here yet
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -195,8 +195,8 @@ func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	return g, g.start()
 }
 
-// joinGroup creates the local member of a group when a leader that has added this server first contacts it. It
-// returns nil if x is not such a message, or if this server must not join.
+// joinGroup creates this server's member of a group. It does so when x is the first message from a leader that has
+// added this server. It returns nil for any other message, or if this server must not join.
 func (h *Host) joinGroup(x *framePart) *Group {
 	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
 		return nil
@@ -285,8 +285,9 @@ func (g *Group) callRaft(f func() error) {
 	}
 }
 
-// end stops the group on this server, and normally keeps its log. If the member was removed, the log is emptied, and
-// only records the member's ID and its removal. If the member was left out of a rescue, AbandonMember does that later.
+// end stops the group on this server. The log is kept, unless the member was removed from the group: the log is then
+// emptied, and records only the member's ID and its removal. For ErrLeftOut the log is kept until AbandonMember is
+// called.
 func (g *Group) end(err error) {
 	if g.err != nil {
 		return

@@ -17,9 +17,9 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// QuiescedTicks is how many tick intervals the host's owner may sleep while all groups are quiesced, before it makes up
-// for the missed calls of Tick. The value is far below unreachableTicks, so the server still counts as reachable if its
-// heartbeat is most of a second late.
+// QuiescedTicks is how many calls of Tick the host's owner may postpone, and then make at once, while all groups are
+// quiesced. It is far below unreachableTicks, so other servers still consider this server reachable even if its
+// heartbeat is delayed by almost another second.
 const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
@@ -57,7 +57,7 @@ type Host struct {
 	peerPositions        []journalPosition // the last known journal positions of other servers, one per disk
 	peerPositionsChanged bool              // peerPositions has changes that are not in the journal yet
 	peerPositionsLog     *journal.Log      // stores peerPositions
-	bootLog              *journal.Log      // see bootLogName
+	bootLog              *journal.Log      // stores Options.Boot while the journal may have unsynced entries
 	selfSeqIsStale       bool              // groups have written records that self.seq does not count yet
 	lostPower            bool              // the power may have failed after this server acknowledged unsynced entries
 
@@ -80,8 +80,8 @@ type Host struct {
 // Batch is a set of journal writes, together with the messages that may be sent only after those writes are on disk.
 type Batch struct {
 	journal *journal.Batch
-	groups  []*Group
-	replies []deferredReply
+	groups  []*Group        // the groups that have data in the batch
+	replies []deferredReply // the messages to send once the batch is written
 	// groupsToReopen lists the groups whose logs this batch resets. They are reopened once the batch is written.
 	groupsToReopen []*Group
 	installs       []func() // each installs a snapshot part once the batch is written
@@ -335,8 +335,8 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
 		}
-	// This server was added again under a new member ID. Send a message under the old ID, so that the sender responds
-	// that the old member was removed.
+	// The sender addresses a newer member on this server, so the local member must have been removed without learning
+	// of it. Ask the sender about the local member's ID, so that it reports the removal.
 	case g.id < x.to:
 		h.send(p, &framePart{kind: partCheckMembership, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescuedID && g.members.find(x.from) == nil:
@@ -386,8 +386,10 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		return
 	}
 	h.opt.Journal.Finish(b.journal)
+	// Advance self.seq only for the groups' records, and only once they are synced. A batch that contains nothing but
+	// peerPositions does not count.
 	h.selfSeqIsStale = h.selfSeqIsStale || len(b.groups) > 0
-	if h.selfSeqIsStale && b.journal.WaitsForDisk() { // a write of only peerPositions does not advance self.seq
+	if h.selfSeqIsStale && b.journal.WaitsForDisk() {
 		h.self.seq, h.selfSeqIsStale = h.opt.Journal.SyncedSeq(), false
 	}
 	for _, g := range b.groups {

@@ -75,8 +75,8 @@ func parsePersistentState(b []byte) (s persistentState, err error) {
 	return s, nil
 }
 
-// storage adapts a group's log to etcdraft.Storage. The log includes entries that are not on disk yet, which is safe
-// because etcd/raft requests entries only after it has been told that they are written.
+// storage adapts a group's log to etcdraft.Storage. The log also contains entries that are not on disk yet. That is
+// safe, because etcd/raft reads an entry from storage only after it has been told that the entry is written.
 type storage struct{ *Group }
 
 // InitialState implements etcdraft.Storage.

@@ -34,10 +34,10 @@ const (
 	diskLogName          = "$disk"  // the log that stores this journal's disk ID and runs
 	peerPositionsLogName = "$heard" // the log that stores the journal positions of other servers
 
-	// maxRuns limits how many of its own runs this server remembers. If another server asks about a position in an
-	// older run, the journal is treated as reverted, to be safe. maxPeerPositions limits the length of
-	// Host.peerPositions.
-	maxRuns          = 1000
+	// maxRuns is how many of its own runs (from startup to exit) this server remembers. It cannot verify a journal
+	// position from an older run, so to be safe it then treats its journal as reverted.
+	maxRuns = 1000
+	// maxPeerPositions is how many disks of other servers this server remembers a journal position for.
 	maxPeerPositions = 1000
 )
 
@@ -57,7 +57,9 @@ type peer struct {
 	unreachable  bool
 }
 
-// encodeIdentity encodes the state that is stored in diskLogName: disk | (run id, first record number)...; 8 bytes each.
+// encodeIdentity encodes the journal's disk ID and this server's runs. Each number takes 8 bytes:
+//
+//	disk ID | (run ID, first record number)...
 func (h *Host) encodeIdentity() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, h.self.disk)
 	for _, r := range h.runs {
@@ -95,8 +97,9 @@ func (h *Host) containsPosition(m journalPosition) bool {
 	return m.seq <= end
 }
 
-// acceptRun reports whether to accept a frame from p, given the journal position in the frame's header. If the run is
-// new or the position has gone backwards, acceptRun sends p the last recorded position, which p has to confirm first.
+// acceptRun reports whether to accept a frame from p, given the journal position in the frame's header. If p has
+// restarted or its position has gone backwards, its disk may have been reverted. acceptRun then rejects the frame, and
+// asks p to confirm that its journal still contains the last position recorded here.
 func (h *Host) acceptRun(p *peer, now journalPosition) bool {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {

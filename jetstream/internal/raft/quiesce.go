@@ -146,8 +146,8 @@ func (g *Group) wake() {
 	}
 }
 
-// wakeFollowers sends a last heartbeat when the leader's member stops. Without it, the followers of a quiesced group
-// would never wake and notice that they have lost their leader.
+// wakeFollowers sends a last heartbeat when the group stops on the leader. The heartbeat wakes quiesced followers, so
+// that their election timers run again. Otherwise they would never notice that the leader is gone.
 func (g *Group) wakeFollowers() {
 	term := g.term
 	for i := range g.members.list {
@@ -291,8 +291,8 @@ func (g *Group) findPeer(id uint64) *peer {
 	if m == nil && g.newcomer.ID == id && id != 0 {
 		m = &g.newcomer
 	}
-	// A member on this server needs no peer: it is either this member, or a former member on this server's previous
-	// disk.
+	// Send nothing to this server itself. A member with this server's name is either this member, or a former member
+	// that was on a previous disk.
 	if m == nil || m.Server == g.host.opt.Server {
 		return nil
 	}

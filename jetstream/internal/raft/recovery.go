@@ -38,7 +38,7 @@ const (
 
 // recovery is the state of a member that may have lost entries in a power failure.
 type recovery struct {
-	termAtFailure uint64            // the last term in which this member may have acknowledged entries and lost them
+	termAtFailure uint64            // this member's term when it may have lost entries
 	ticks         int               // ticks since recovery began
 	logEnds       map[uint64]logEnd // where the other members' logs end, by member ID
 
@@ -46,7 +46,9 @@ type recovery struct {
 	term         uint64 // the term of that leader
 	targetIndex  uint64 // recovery ends when the log matches the leader's up to this index
 	resetPending bool   // set while a reset of the log is waiting to be written
-	requestedAt  int    // the last tick at which an ignored message triggered a partRecovering request
+	// requestedAt is the last tick at which this member ignored a message and instead asked the sender where its log
+	// ends.
+	requestedAt int
 }
 
 // logEnd is the last log position that another member has reported.
@@ -122,10 +124,11 @@ func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 	return true
 }
 
-// lastPosition returns the position of the last entry that this member has, in its log or its state machine. After a
-// power failure the state machine may be ahead of the log, and the term of its last entry is then unknown. In that
-// case lastPosition uses the term of the log's last entry, which is never too high, so that this member cannot outrank a
-// member with a more recent log.
+// lastPosition returns the index and term of the last entry that this member has, in its log or its state machine.
+//
+// After a power failure the state machine may contain entries that the log has lost, and their terms are unknown.
+// lastPosition then reports the term of the log's last entry. That term is never too high, so this member cannot win an
+// election against a member with a more recent log.
 func (g *Group) lastPosition() journal.Mark {
 	last := g.log.Last()
 	switch {
@@ -183,9 +186,11 @@ func (g *Group) tickRecovery() {
 	}
 }
 
-// hasLeadersLog reports whether a recovering member has written every entry that its leader had. Usually recovery ends
-// when the member acknowledges the last of those entries, but not if it knew of no leader at that time. An idle leader
-// sends nothing more to acknowledge, so without this check recovery would never end.
+// hasLeadersLog reports whether a recovering member has written every entry that its leader had when it responded.
+//
+// Recovery usually ends when the member acknowledges the last of those entries. This check covers a member that sent
+// that acknowledgement before it knew of a leader: an idle leader sends nothing more to acknowledge, so recovery would
+// never end.
 func (g *Group) hasLeadersLog() bool {
 	d, last := g.recovery, g.log.Last()
 	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.machineIndex) && g.pendingBatch == nil && !g.catchUp.needed
@@ -202,7 +207,8 @@ func (g *Group) requestLogEnd(id uint64) {
 	if last := g.log.Last(); committed.Index <= last.Index {
 		committed.Term, _ = g.log.Term(committed.Index)
 	} else if last.Term == g.recovery.termAtFailure {
-		// This member has seen no later term, so the lost entry has the same term as the last entry in the log.
+		// The committed entry is missing from the log, so its term has to be inferred. The log's last entry is from the
+		// latest term that this member had seen, so the missing entry is from that term too.
 		committed.Term = last.Term
 	}
 	g.host.send(p, &framePart{
@@ -267,8 +273,8 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 		return known
 	case pb.MsgVote, pb.MsgPreVote:
 		best, ok := g.findLongestLog()
-		// Too few members have responded. Vote anyway after the timeout, because the members in g.members may all have
-		// left the group, and would then never respond.
+		// Too few members have reported where their logs end, so do not vote until the timeout. Waiting forever is not
+		// an option: all members that this replica knows of may have left the group.
 		if !ok {
 			return d.ticks >= recoveryTimeoutTicks && d.leader == 0
 		}
@@ -302,9 +308,8 @@ func (g *Group) serveRecovery(p *peer, x *framePart) {
 	g.host.send(p, w)
 }
 
-// hasEntry reports whether the log contains the entry m, or contained it before compaction. If the term of m is unknown
-// (zero), m matches no entry that is still in the log, because an equal index does not prove that the entries are the
-// same.
+// hasEntry reports whether the log contains, or has compacted, the entry at position m. An entry that is still in the
+// log must have the same index and term. So it never matches if m.Term is 0, which stands for an unknown term.
 func (g *Group) hasEntry(m journal.Mark) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
@@ -347,25 +352,26 @@ func (g *Group) receiveLogEnd(x *framePart) {
 		if d.leader == x.from {
 			d.leader, d.term = 0, 0
 		}
-		// The sender leads in an outdated term. Pass etcd/raft a heartbeat from it, so that etcd/raft responds with
-		// the current term.
+		// A nonzero term here means that the sender is a leader whose term is outdated. Feed the local etcd/raft node a
+		// heartbeat in the sender's name, so that the node responds and tells the sender the current term.
 		if x.number > 0 {
 			g.stepRaft(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &x.from, To: &g.id, Term: &x.number})
 		}
 	case x.number == d.term:
 	case !x.known:
 		g.saved.unusable = true
-		// Empty the log. No leader's log reaches back to index 0, so the leader will send a snapshot.
+		// The leader lacks an entry that this member knows as committed, so their data may differ. Empty the log. No
+		// leader's log reaches back to index 0, so the leader will send a snapshot.
 		g.resetLogAndReopen(journal.Mark{}, 0)
 	default:
 		d.leader, d.term, d.targetIndex = x.from, x.number, x.logPosition.Index
 	}
 }
 
-// resetLogAndReopen resets the log so that it begins after the given position, and reopens the group once the reset is
-// written. The installed argument becomes the state machine's index.
-func (g *Group) resetLogAndReopen(at journal.Mark, installed uint64) {
-	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, installed, true
+// resetLogAndReopen empties the log, makes it continue after the given position, and reopens the group once the reset
+// is written. The machineIndex argument is the index of the last entry that the state machine contains.
+func (g *Group) resetLogAndReopen(at journal.Mark, machineIndex uint64) {
+	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, machineIndex, true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))
 		return

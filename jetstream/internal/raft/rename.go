@@ -11,10 +11,11 @@ func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(se
 // that has been renamed.
 func (h *Host) AddPeer(server string) { h.peer(server) }
 
-// SetDiskName records the latest name of the server that has the given disk. The logs keep only the name under which a
-// member was added, so a restarted host needs this call to learn the new name of a member that is offline or lost. The
-// groups use the new name from the next tick on, unless a frame with that disk ID arrives from a server with another
-// name.
+// SetDiskName records the current name of the server that has the given disk. The groups use that name from the next
+// tick on. If a server with another name later sends a frame with that disk ID, its name takes over.
+//
+// A restarted host needs this call to learn that an offline or lost member was renamed, because the logs keep only the
+// name under which a member was added.
 func (h *Host) SetDiskName(disk uint64, server string) {
 	if h.namesByDisk[disk] != server {
 		h.namesByDisk[disk], h.namesChanged = server, true

@@ -23,11 +23,12 @@ import (
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
 // stays, and the other is left out.
 
-// ErrLeftOut is the error with which a group ends on this server if it was rescued on another server, and so has
-// continued without this member. It wraps ErrRemoved, and means in addition that the state machine's data must not be
-// used in the group again.
+// ErrLeftOut is the error with which a group ends on this server after another member has rescued the group (see
+// Host.Rescue) and continued without this member. It wraps ErrRemoved. Unlike after a plain removal, the state
+// machine's data may differ from the group's, and must not be used in the group again.
 var ErrLeftOut = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
+// errRescuing is a group's error while its rescue entry is being written. It suspends the group until then.
 var errRescuing = errors.New("the group is about to go on alone")
 
 // rescueIDRange is the size of the range from which the new ID of a rescued member is chosen at random.
@@ -44,7 +45,8 @@ func (h *Host) Rescue(name string) error {
 	if err := g.checkRescue(); err != nil {
 		return err
 	}
-	// Skip the next maxMembers IDs, because uncommitted entries in the log may add members beyond highestID.
+	// The new ID must be higher than every ID in use. Uncommitted entries may have added members with IDs above
+	// highestID, so leave a gap of maxMembers.
 	id := g.members.highestID + maxMembers + randomID()%rescueIDRange
 	if !validMemberID(id + rescueIDRange) {
 		return fmt.Errorf("group %s has no numbers left for members", name)
@@ -120,8 +122,8 @@ func (g *Group) checkRescue() error {
 	return nil
 }
 
-// memberLostTicks is how long a server must be silent before its member counts as lost. A server that
-// merely restarts is back sooner.
+// memberLostTicks is how long a server must be silent before its member counts as lost. It is longer than a server
+// takes to restart.
 const memberLostTicks = 50
 
 // lacksMajority reports whether too many members are lost to elect a leader: at least half of the voters or, in a
@@ -165,10 +167,10 @@ func (g *Group) reopenAfterReset() {
 	}
 }
 
-// applyRescue reduces etcd/raft's configuration to one member. Every replica does so when it applies the
-// rescue entry.
-func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
-	steps := []*pb.ConfChangeV2{{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: &alone}}}}
+// applyRescue reduces etcd/raft's configuration to the member with the given ID, and returns the new configuration.
+// Every replica calls it when it applies the entry that Host.Rescue has appended.
+func (g *Group) applyRescue(survivorID uint64) (now *pb.ConfState) {
+	steps := []*pb.ConfChangeV2{{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: &survivorID}}}}
 	if g.members.isJoint() {
 		// First leave the joint configuration of the unfinished membership change.
 		steps = slices.Insert(steps, 0, &pb.ConfChangeV2{})
@@ -196,8 +198,9 @@ func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	g.host.send(p, &framePart{kind: kind, group: g.name, to: from, from: g.id})
 }
 
-// AskIfRemoved asks the given servers whether this member still belongs to the group. Their member IDs are not known
-// here, so the request is addressed to this member's own ID. They respond only if this member was removed.
+// AskIfRemoved asks the given servers whether this member still belongs to the group. A server responds only if this
+// member was removed. The receivers' member IDs are unknown, so the request carries this member's ID as both sender and
+// receiver.
 func (g *Group) AskIfRemoved(servers []string) {
 	for _, server := range servers {
 		if server != g.host.opt.Server && g.err == nil {
@@ -206,8 +209,9 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// endLeftOut ends the group because it was rescued without this member. It first passes all remaining entries of the
-// log to the state machine, because some of them may have been acknowledged.
+// endLeftOut ends the group on this server, after another member has rescued the group and continued without this
+// member. It first passes the log's unapplied entries to the state machine, because some of them may have been
+// acknowledged.
 func (g *Group) endLeftOut() {
 	from := max(g.applied, g.machineIndex) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {

@@ -30,17 +30,17 @@ type StateMachine interface {
 	// Applied returns index. The argument first is true for the first part of each transfer, even if an earlier
 	// transfer was left unfinished.
 	InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error)
-	// Snapshot and InstallSnapshot may do their work on another goroutine, and return ErrPending meanwhile. After
-	// Group.Retry they are called again with the same arguments, except that a nil request is replaced by an empty
-	// slice. The empty slice marks the call as a retry, for which Snapshot must use the snapshot that it took at the
-	// first call.
+	// Snapshot and InstallSnapshot may do their work on another goroutine, and return ErrPending meanwhile. Once the
+	// result is ready, Group.Retry repeats the call with the same arguments. There is one exception: a repeated call of
+	// Snapshot for the first part has an empty request instead of a nil one. This tells Snapshot to use the snapshot
+	// that it has already taken, rather than take a new one.
 
 	// End is called when the group has ended on this server, with the reason.
 	End(err error)
 }
 
-// Replayer is a state machine with extra state that is not saved along with its applied index, and so has to be
-// rebuilt from the log. After a restart, it is passed each already applied entry that is still in the log.
+// Replayer is a state machine that keeps part of its state only in memory, and rebuilds that part from the log. After a
+// restart, Replay is called for each entry in the log that the state machine had already applied.
 type Replayer interface {
 	Replay(index uint64, entry []byte) error
 }
@@ -71,9 +71,9 @@ type AsyncMachine interface {
 	Notify()
 }
 
-// FollowerReader is a state machine whose followers may serve reads. While ServesReads is false, the leader sends followers a
-// new commit index only with the next entry or after a tick, which saves a third of the messages between servers. If
-// a state machine does not implement this interface, the commit index is always sent immediately.
+// FollowerReader is a state machine that tells its group whether followers serve reads. If they do, the leader sends
+// them each new commit index immediately. If they do not, the commit index waits for the next entry or tick, which
+// saves a third of the messages between servers. Without this interface, followers are assumed to serve reads.
 type FollowerReader interface {
 	// ServesReads reports whether followers currently serve reads. Any goroutine may call it.
 	ServesReads() bool

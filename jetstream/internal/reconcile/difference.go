@@ -13,7 +13,8 @@ type Member struct {
 }
 
 // Difference describes how the members of a Raft group differ from the assigned servers, or returns "" if they match.
-// The obstacle argument returns the reason why a server cannot open its replica, or "" if no reason is known.
+// For each server whose replica is missing or incomplete, it calls obstacle, which returns why the server cannot open
+// the replica, or "" if that is not known.
 func Difference(assigned []string, members []Member, obstacle func(server string) string) string {
 	var list []string
 	for _, server := range assigned {

@@ -16,8 +16,8 @@ type LocalState struct {
 	MetaCurrent bool
 	// AccountLoaded is set if the account is loaded and has JetStream. Otherwise none of its streams is open.
 	AccountLoaded bool
-	// ID is the ID of the open stream, or "" if no stream is open. If the account is not loaded, it is instead the ID of a
-	// deleted stream whose files are still on this server.
+	// ID is the ID of the open stream, or "" if no stream is open. An account that is not loaded has no open streams;
+	// ID is then set only if the files of a deleted stream are still on this server, and identifies that stream.
 	ID string
 	// Replica is set if the open stream is replicated.
 	Replica *Replica
@@ -50,7 +50,7 @@ type OfflineCause uint8
 // The causes.
 const (
 	OtherCause OfflineCause = iota // any other reason, or the stream is not offline
-	NameTaken                      // the assignment is for another stream, or another server
+	NameTaken                      // another stream has its name or subjects, or it is assigned to another server
 	Unassigned                     // there was no assignment when the replica was opened
 )
 
@@ -69,8 +69,9 @@ type Replica struct {
 	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
 	// removed from the cluster.
 	PartnerRemoved bool
-	// BootstrapServerLost is set if the stream is still being created (meta.Record.Forming) and the group's first member is
-	// offline or has lost its disk. It is set only if this replica is empty and knows of no other leader.
+	// BootstrapServerLost is set if the server that bootstrapped the group went offline or lost its disk while the
+	// stream was still being created (meta.Record.Forming). It is set only if this replica is empty and knows of no
+	// other leader.
 	BootstrapServerLost bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
@@ -94,8 +95,8 @@ const (
 	Discard                             // discard an empty replica that never joined its group
 	ResolveUnconfirmed                  // serve or discard an empty stream that has no assignment
 	Unassign                            // delete the assignment of a stream whose creation was abandoned
-	Withdraw                            // delete a new stream whose bootstrap server is lost, unless its creation completes first
-	ContinueAlone                       // continue as the only member of the group, which loses no data
+	Withdraw                            // delete a half-created stream, because the server that was creating it is lost
+	ContinueAlone                       // continue without the lost member of a two-member group; no data is lost
 	Create                              // create an empty replica, which the group then adds as a member
 	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
 	Recover                             // open an offline stream
@@ -111,10 +112,10 @@ const (
 	Dissolve                            // dissolve the Raft group, and continue as an unreplicated stream
 )
 
-// Step is the next action to take. Why describes the mismatch that persists until the action has been taken.
+// Step is the next action to take, with the reason for it.
 type Step struct {
 	Action Action
-	Why    string
+	Why    string // how the local state differs from the assignment
 }
 
 // dissolveDelay gives the most recently removed members time to learn of their removal from the group.
@@ -147,7 +148,8 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 		return Step{QuarantineSuperseded, "a newer stream has its name or subjects"}
 	case have.Superseded:
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
-	// Recover the stream even if it is assigned to other servers or deleted: opening it handles those cases too.
+	// The stream went offline for lack of an assignment, and now has one. Open it even if the assignment names other
+	// servers or records a deletion, because the code that opens a stream handles those cases too.
 	case want != nil && have.Cause == Unassigned:
 		return Step{Recover, "it is offline: " + have.OfflineReason}
 	case want == nil || want.StreamConfig == nil:
@@ -157,11 +159,13 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.Replica != nil:
 		return nextForReplica(want, have, assigned)
-	case have.OfflineID == want.ID && want.BootstrapServer == have.Server: // the server was renamed since
+	// The stream went offline because it was assigned to a former name of this server. It is now assigned to the
+	// current name.
+	case have.OfflineID == want.ID && want.BootstrapServer == have.Server:
 		return Step{Recover, "it is offline: " + have.OfflineReason}
 	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
-		// The stream is not assigned to this server, so there is nothing to do. The condition excludes a stream that is
-		// moving away from this server, because the server must first bootstrap the stream's group.
+		// The stream is not assigned to this server, so there is nothing to do. The exception is an unreplicated stream
+		// that is moving away from here: it skips this case, because this server must first bootstrap its group.
 		return Step{}
 	case !have.AccountLoaded:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
@@ -218,8 +222,9 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	// have lost their disks.
 	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed:
 		return Step{Replace, "another stream has taken its name"}
+	// The assignment no longer has a group, but the replica still does: finish dissolving the group.
 	case want.Group == "" && assigned:
-		return nextForLeader(want, have) // the group was being dissolved
+		return nextForLeader(want, have)
 	case r.Removed && !r.LeftOut && !assigned:
 		return Step{Delete, "its replica was removed from the group and is still open"}
 	case want.Group == "" && want.ID != have.ID && !r.Removed:
@@ -232,7 +237,8 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
 		return Step{ContinueAlone, "the server of its other replica was removed"}
-	case !assigned && r.NeverJoined && have.MetaCurrent: // not a member, so no leader will remove it
+	// The replica never became a member, so no leader will remove it. This server has to discard it.
+	case !assigned && r.NeverJoined && have.MetaCurrent:
 		return Step{Discard, "its replica was assigned elsewhere before it joined the group"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}

@@ -78,7 +78,8 @@ func (rep *Replica) resolveDifference() {
 // judgeDifference asks the other voters for their totals, to decide whether this replica or the leader differs from
 // the majority.
 func (rep *Replica) judgeDifference(d *difference) {
-	// The counts start with the leader and this replica, each of which matches itself.
+	// Count the voters whose totals equal the leader's (asLeader) or this replica's (asThis). The leader and this
+	// replica are counted from the start.
 	voters, asLeader, asThis, silent := 2, 1, 1, 0
 	for _, c := range rep.Progress() {
 		if c.Role&raft.Voter == 0 || c.Server == d.leader {

@@ -28,9 +28,9 @@ func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 	return rep.streamTerm
 }
 
-// openGate ends a leadership transfer's hold on publishes, and returns the publishes that were held back. If the
-// callback is not nil, it receives the publishes instead. The callback runs between the stream's turns and under the
-// gate's lock, before the stream processes any later publish.
+// openGate stops holding publishes back at the end of a leadership transfer. It passes the held publishes to callback
+// or, if callback is nil, returns them. The callback runs on the stream's goroutine and under the gate's lock, before
+// the stream processes any later publish.
 func (rep *Replica) openGate(r *forwarding, callback func(held []catchup.Publish)) (held []catchup.Publish) {
 	rep.runBetweenTurnsAndWait(func() {
 		rep.gate.withLock(func() {

@@ -58,10 +58,10 @@ func (p *publishBuffer) takeAll() (list []catchup.Publish) {
 
 // divert is the gate's stream.Diverter. It drops duplicates of forwarded publishes, and holds back all other
 // publishes while a transfer is in progress. It returns false for a publish that the stream should process.
-func (g *publishGate) divert(m catchup.Publish, again bool) bool {
+func (g *publishGate) divert(m catchup.Publish, requeued bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !again && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consume(&m) }) {
+	if !requeued && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consume(&m) }) {
 		return true
 	}
 	if g.forwarding != nil {
@@ -98,13 +98,13 @@ func signal(c chan<- struct{}) {
 // it may be dropped without an acknowledgement, but no publish is ever stored twice.
 type duplicateFilter struct {
 	hash   maphash.Hash
-	counts map[uint64]int
+	counts map[uint64]int // the number of forwarded publishes, by fingerprint
 }
 
-func newDuplicateFilter(passed []catchup.Publish) *duplicateFilter {
-	t := &duplicateFilter{counts: make(map[uint64]int, len(passed))}
-	for i := range passed {
-		t.counts[t.fingerprint(&passed[i])]++
+func newDuplicateFilter(forwarded []catchup.Publish) *duplicateFilter {
+	t := &duplicateFilter{counts: make(map[uint64]int, len(forwarded))}
+	for i := range forwarded {
+		t.counts[t.fingerprint(&forwarded[i])]++
 	}
 	return t
 }

@@ -14,8 +14,8 @@ const (
 	// duplicateTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
 	// on a route.
 	duplicateTimeout = time.Minute
-	// duplicateMargin is how much longer the successor waits after the routes are drained, in case the publisher's
-	// server had not yet queued a duplicate for its route.
+	// duplicateMargin is how long the successor keeps filtering duplicates after the messages in flight on the routes
+	// have arrived. It covers a duplicate that the publisher's server had not yet queued on its route.
 	duplicateMargin = time.Second
 )
 
@@ -24,9 +24,9 @@ const (
 // the stream, followed by those held here.
 func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding) {
 	broker := rep.Stream.Env.Broker
-	// Publishes may already be in flight to this server, because it has other subscribers to the subjects. Wait for
-	// them to arrive, and then discard everything that the gate has held back: the leader may have stored those
-	// publishes.
+	// If this server has other subscribers to the stream's subjects, publishes may already be in flight to it. The
+	// leader may have stored those publishes, so wait for them to arrive, and then discard everything that the gate has
+	// held back.
 	broker.AwaitRoutes(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() { r.held.takeAll() })
@@ -38,7 +38,9 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 	}
 	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {
-		if r.step != catchup.StepLastPublishes || rep.streamTerm != from.Term+1 { // another leader may have stored the publishes
+		// Drop all publishes if forwarding did not finish, or if this replica does not lead in the very next term.
+		// Another leader may then have stored them.
+		if r.step != catchup.StepLastPublishes || rep.streamTerm != from.Term+1 {
 			return
 		}
 		t = newDuplicateFilter(r.forwarded.list)
@@ -56,9 +58,9 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 }
 
 // isSuccessor reports whether this replica is the successor in a leadership transfer that is in progress.
-func (g *publishGate) isSuccessor() (takes bool) {
-	g.withLock(func() { takes = g.forwarding != nil && !g.forwarding.isLeader })
-	return takes
+func (g *publishGate) isSuccessor() (yes bool) {
+	g.withLock(func() { yes = g.forwarding != nil && !g.forwarding.isLeader })
+	return yes
 }
 
 // awaitForwarded waits until the leader has forwarded all publishes that it held back, and reports whether that

@@ -32,9 +32,8 @@ func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }
 
-// IsNewlyLeaderless reports whether the event that ShouldReportLeaderless has just asked for is the first since the
-// stream lost its leader, rather than a repetition. It must be called from the same goroutine as
-// ShouldReportLeaderless.
+// IsNewlyLeaderless reports whether the latest event about a missing leader is the first since the leader was lost,
+// rather than a repetition. Call it after ShouldReportLeaderless has returned true, from the same goroutine.
 func (rep *Replica) IsNewlyLeaderless() bool {
 	return rep.leaderlessReportedAt.Sub(rep.Leadership().Since) < leaderlessTimeout+leaderlessReportInterval
 }

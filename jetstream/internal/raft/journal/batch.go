@@ -21,9 +21,9 @@ type Batch struct {
 
 // write is one record that a batch will append to the store.
 type write struct {
-	log string
-	// content.entries is kept apart from record.entries, which may be truncated before the batch is written. The batch
-	// still writes all entries, and a later record in the journal supersedes the truncated ones.
+	log string // the name of the log
+	// content is what will be written. It has its own slice of entries, because record.entries may be truncated before
+	// the batch is written. The truncated entries are written anyway, and a later record supersedes them.
 	content recordContent
 	record  *record // nil if the write contains only the log's state
 	seq     uint64  // assigned by the store
@@ -32,7 +32,7 @@ type write struct {
 // purge is a request to remove a log's old records from the store. It removes the records before the first one to
 // keep, which is either an existing record or one of the batch's writes.
 type purge struct {
-	log          string
+	log          string  // the name of the log
 	firstKept    *record // the first record to keep, or nil
 	writeIndex   int     // if firstKept is nil: the index in Batch.writes of the first record to keep
 	earlierBound uint64  // if this is a retry: the bound that the failed attempt computed
@@ -126,7 +126,7 @@ func (b *Batch) Write() error {
 	}
 	err := s.CommitAt(s.State().LastSeq, level)
 	if err == nil && b.sync && len(b.writes) == 0 {
-		// CommitAt may have had nothing to commit, so sync explicitly.
+		// CommitAt may skip the sync if there is nothing to commit, but earlier batches may still be unsynced.
 		err = s.Sync()
 	}
 	if err != nil {

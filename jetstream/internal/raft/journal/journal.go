@@ -29,7 +29,7 @@ type Options struct {
 	Store file.Options
 	// RecentBytes is how many bytes of the newest entries are kept in memory. 0 means 16 MiB.
 	RecentBytes int
-	// Unsynced allows AppendUnsynced.
+	// Unsynced lets Log.AppendUnsynced skip the sync. Without it, every append is synced.
 	Unsynced bool
 }
 
@@ -61,8 +61,8 @@ func Open(opt Options) (*Journal, error) {
 	if opt.Unsynced {
 		o.Sync = file.SyncInterval
 	}
-	// Without Mirror, the store may skip sequence numbers when it recovers from a crash, which would make SyncedSeq
-	// jump ahead.
+	// The journal is not a mirror, but it needs one effect of this option: the store skips no sequence numbers when it
+	// recovers from a crash. Skipping would make SyncedSeq jump ahead.
 	o.Mirror = true
 	o.EndAtGap = true
 	o.TailBytes = tailBytes

@@ -24,11 +24,13 @@ type Log struct {
 // record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
 // the log's next record starts at the following index.
 type record struct {
-	entries     []Entry       // their Data is nil once it has been evicted from memory
-	bytes       int           // the memory size of the entries, including their data
-	recent      *list.Element // the element in Journal.recent, or nil if the data is only on disk
-	seq         uint64        // the sequence in the store, 0 until the record is written
-	firstOnDisk uint64        // the first index in the record as written; compaction trims only entries
+	entries []Entry       // their Data is nil once it has been evicted from memory
+	bytes   int           // the memory size of the entries, including their data
+	recent  *list.Element // the element in Journal.recent, or nil if the data is only on disk
+	seq     uint64        // the sequence in the store, 0 until the record is written
+	// firstOnDisk is the index of the first entry in the record on disk. It is lower than the index of entries[0] once
+	// compaction has dropped entries from memory.
+	firstOnDisk uint64
 }
 
 // entryOverheadBytes is the memory overhead of an entry, in bytes, in addition to its data.
@@ -221,8 +223,8 @@ func (l *Log) dropThrough(base Mark) {
 // Reset drops all entries, makes the log continue after base, and sets the state.
 func (l *Log) Reset(base Mark, state []byte) error {
 	if l.Last().Index > 0 {
-		// The dropped entries may contain messages that a client has since erased. This log skips the entries that
-		// record those erasures, so nothing else would remove the messages from the files.
+		// The dropped entries may contain messages that a client has since erased. After the reset this log will never
+		// see the entries that record those erasures, so remove the dropped entries from the files now.
 		l.journal.stageSweep()
 	}
 	l.dropRecords(0, len(l.records))
@@ -247,8 +249,8 @@ func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 		l.dropThrough(c.base)
 	}
 	if len(l.records) == 0 && first > l.base.Index+1 {
-		// The records between the base and this record were removed by a later compaction. A later record contains
-		// the new base, including its term.
+		// The records before this one are gone, because the log was compacted after this record was written. Use a
+		// provisional base without a term; a later record contains the complete base.
 		l.base = Mark{Index: first - 1}
 	}
 	if len(c.entries) == 0 {

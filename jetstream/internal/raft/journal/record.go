@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The format of a journal record, which is the payload of one message in the store. A field whose name is followed by 1
-// takes one byte; all other numbers are uvarints.
+// The format of a journal record, which is the payload of one message in the store. The fields marked with a 1 are one
+// byte long; all other numbers are uvarints.
 //
 //	version 1 | reset 1 | base: index, term | state: length, bytes | first index | entries: n, (term, kind 1, length, bytes)...
 //
@@ -44,9 +44,9 @@ type Entry struct {
 
 // recordContent is a decoded record.
 type recordContent struct {
-	reset   bool
-	base    Mark
-	state   []byte
+	reset   bool   // the record discards all earlier records of its log
+	base    Mark   // the last entry that was compacted
+	state   []byte // opaque data of the log's owner; see Log.SetState
 	entries []Entry
 }
 

@@ -20,11 +20,11 @@ type sweeper struct {
 	callsToSkip      int64      // how many calls of Maintain must still skip sweeping
 }
 
-// Sweeping pauses after each sweep, so that an application that constantly erases messages cannot keep the disk busy.
-// The pause lasts one call of Maintain for every bytesPerSkippedCall bytes rewritten, and at most maxCallsToSkip calls.
+// There is a pause after each sweep, so that an application that constantly erases messages cannot keep the disk busy.
+// The pause is counted in calls of Maintain, about one a second, that skip sweeping.
 const (
-	bytesPerSkippedCall = 4 << 20
-	maxCallsToSkip      = 15
+	bytesPerSkippedCall = 4 << 20 // one call is skipped per this many bytes rewritten
+	maxCallsToSkip      = 15      // the longest pause, in calls of Maintain
 )
 
 // Expunge schedules the entries up to index to be physically removed from all files. It returns false if that is not
