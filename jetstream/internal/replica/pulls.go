@@ -85,8 +85,8 @@ func (rep *Replica) resendPullsIfDue() {
 // scanPulls sends the followers the list of waiting pulls, if the list has changed or is due to be sent again.
 func (rep *Replica) scanPulls() {
 	p := &rep.pulls
-	// Start from the term of the last report, so that a replica that no longer leads can still report that it has
-	// terminated its pulls.
+	// A replica that no longer leads has no term of its own. It uses the term of its last report, so that it can still
+	// tell the others that no pulls are waiting any more.
 	now, size := catchup.Pulls{Term: p.reported.Term}, 0
 	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)

@@ -25,8 +25,8 @@ type Groups interface {
 	Enqueue(f func())
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
-	// Notify wakes a stream when the groups' goroutine has finished its current round of work. Only that goroutine may
-	// call it.
+	// Notify schedules a stream to be woken later, when the groups' goroutine has finished its current round of work.
+	// Only that goroutine may call it.
 	Notify(l raft.AsyncMachine)
 }
 
@@ -94,15 +94,15 @@ type Replica struct {
 	term           uint64                   // the term in which this replica leads, 0 if it follows
 	desiredServers []string                 // servers that should have a replica
 	err            error                    // why the replica has failed
-	results        map[string]*streamResult // requests of runOnStreamAsync, by requestKey
-	stall          stall                    // see CloseIfStalled
-	continuedAlone bool                     // the group's first rescue was by ContinueAlone, which loses nothing
+	results        map[string]*streamResult // pending and finished calls of runOnStreamAsync, by requestKey
+	stall          stall                    // how long this leader has been unable to commit
+	continuedAlone bool                     // ContinueAlone rescued the group, and no earlier rescue may have lost data
 	hasLeft        bool                     // set once Leave has run
 
-	confirming bool // the meta group is being asked to confirm that the stream has formed
+	confirming bool // a call of Options.ConfirmFormed is in progress
 
-	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It lags behind the term
-	// field, because it is owned by the stream's goroutine.
+	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It is owned by the stream's
+	// goroutine, which learns of a change of leader later than the groups' goroutine does.
 	streamTerm uint64
 
 	pulls pullTracker
@@ -221,8 +221,8 @@ func (rep *Replica) DesiredServers() []string {
 	return nil
 }
 
-// AloneFor returns how long the group has had no other members, measured from the first call that found none. The
-// argument others must be the result of Progress.
+// AloneFor returns how long this replica has been the only member of its group. Pass it the result of Progress. The
+// time is measured from the first call in which others was empty.
 func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
 	since := rep.aloneSince.Load()
 	switch {
@@ -245,8 +245,8 @@ func (rep *Replica) applyDesiredServers() {
 // Ended reports whether this server is no longer a member of the group.
 func (rep *Replica) Ended() bool { return rep.ended.Load() }
 
-// LeftOut reports whether the group was rescued without this replica, which is therefore no longer a member. The
-// replica's data may differ from that of the other replicas, so it must be kept but not used.
+// LeftOut reports whether another member has rescued the group and continued without this replica. This replica's data
+// may differ from the group's, so it must be kept but not used.
 func (rep *Replica) LeftOut() bool { return rep.leftOut.Load() }
 
 // RejoinEmpty gives up this server's former membership, so that the group can add the server again with a new, empty
@@ -335,9 +335,9 @@ func (rep *Replica) closeFailed(err error) {
 // FailedAt returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 
-// queueOnStream queues f to run between the stream's turns, and reports whether the stream's queue had space for it.
-// The quick argument says that f is short enough to run on the groups' goroutine. If f returns an error or the queue is
-// full, the replica is closed as failed.
+// queueOnStream queues f to run between the stream's turns, and reports whether the stream's queue had space for it. If
+// quick is true, f is short, and the groups' goroutine may run it itself instead of waking the stream. If f returns an
+// error or the queue is full, the replica is marked as failed and closed.
 func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
@@ -514,9 +514,9 @@ func (rep *Replica) IsPlaceholder() (yes bool) {
 	return yes
 }
 
-// confirmFormed reports whether the stream is known to have formed (see Options.ConfirmFormed). If not, it asks the
-// meta group to record that the stream has formed. It does not ask while the group is in a joint configuration, because
-// the group cannot yet elect a leader without its bootstrap member.
+// confirmFormed reports whether the stream is known to have formed, which means that a second replica has joined its
+// group. If not, it asks the meta group in the background to record that. The request is put off while the group is in
+// a joint configuration, because the group still depends on its first member to elect a leader.
 func (rep *Replica) confirmFormed() bool {
 	confirm := rep.opt.ConfirmFormed
 	if confirm == nil || !rep.NeverHadMessages() {
@@ -542,8 +542,8 @@ func (rep *Replica) confirmFormed() bool {
 func (rep *Replica) Follow(leader string) {
 	if rep.term != 0 {
 		rep.servesDirect.Store(false)
-		// A former leader serves direct gets right away, because there may be no new leader to confirm that it is
-		// current.
+		// Let a former leader serve direct gets right away, without the usual check that it is current. That check
+		// needs a leader, and there may be none.
 		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) })
 	}
 	rep.term = 0
@@ -583,8 +583,8 @@ func (rep *Replica) End(err error) {
 // Snapshot implements raft.StateMachine.
 func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 	if request != nil && len(request) == 0 && rep.results[requestKey("state", index, nil)] == nil {
-		// The group is repeating a call to fetch its result. But that result was already returned for another replica's
-		// request, and the stream has changed since.
+		// This is a retry that expects a finished snapshot. But the snapshot was already handed out for another
+		// replica's request, and cannot be taken again because the stream has changed since.
 		return nil, errSnapshotUnavailable
 	}
 	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.machine.Snapshot(index, request) })
@@ -599,6 +599,7 @@ func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]by
 	return rep.runOnStreamAsync("install", index, part, func() ([]byte, error) { return rep.installPart(index, part, first) })
 }
 
+// requestSeed is the seed of the hash in requestKey.
 var requestSeed = maphash.MakeSeed()
 
 // requestKey returns the key of a request in Replica.results. The request's data may be a whole part of a snapshot,

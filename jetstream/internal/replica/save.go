@@ -16,7 +16,8 @@ const (
 	// earlySaveBytes triggers an early save: once the logs of all groups together have grown by this many bytes, replicas
 	// are saved without waiting for saveInterval.
 	earlySaveBytes = 64 << 20
-	// saveTimeDivisor limits early saves to 1/saveTimeDivisor of the elapsed time.
+	// saveTimeDivisor keeps early saves from occupying the disk constantly: at most 1/saveTimeDivisor of the time is
+	// spent on them.
 	saveTimeDivisor = 4
 	// diskFullSaveInterval is how often replicas are saved while a disk is full.
 	diskFullSaveInterval = 2 * time.Second

@@ -35,8 +35,8 @@ func (rep *Replica) IsFull(server string) bool {
 // messages, it returns store.ErrFull. The transfer then restarts with a newer snapshot, which includes any removals
 // made in the meantime.
 func (rep *Replica) installPart(index uint64, part []byte, first bool) ([]byte, error) {
-	// Ask for only half the space that an entry of this size needs, because a snapshot is not also written to the
-	// journal.
+	// hasSpace assumes that messages are written twice, to the journal and to the store. A snapshot is written only to
+	// the store, so pass half its size.
 	if !first && rep.machine.ExpectsMessages() && !rep.hasSpace(len(part)/2) {
 		return nil, store.ErrFull
 	}
@@ -47,7 +47,7 @@ const (
 	// stallTimeout is how long a leader waits for followers that have no space for its entries.
 	stallTimeout = 3 * time.Second
 	// electedStallTimeout replaces stallTimeout for a newly elected leader that does not serve the stream yet. It is
-	// long enough to reopen the replica of the previous leader, whose log has the uncommitted entries.
+	// longer, to give the previous leader time to reopen its replica, whose log has the uncommitted entries.
 	electedStallTimeout = 15 * time.Second
 )
 
@@ -55,13 +55,13 @@ var errStalled = errors.New("most servers of the stream have no space for the me
 
 // stall records for how long a leader's commit index has not advanced although it has uncommitted entries.
 type stall struct {
-	index uint64    // the commit index
+	index uint64    // the commit index at which the leader is stuck
 	since time.Time // when the wait began; zero if all entries are committed
 }
 
-// CloseIfStalled closes this replica if it leads and cannot get its entries committed. Such entries block all later
-// ones, including a purge that would free space. The other replicas then elect a leader that does not have those
-// entries. CloseIfStalled is called each second while most replicas are on full disks.
+// CloseIfStalled closes this replica if it leads and cannot get its entries committed, so that the other replicas elect
+// a leader that does not have those entries. Otherwise the entries would block all later ones, including a purge that
+// would free space. CloseIfStalled is called each second while most replicas are on full disks.
 func (rep *Replica) CloseIfStalled() {
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group == nil {

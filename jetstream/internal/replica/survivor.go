@@ -29,8 +29,8 @@ func (rep *Replica) ContinueAlone() error {
 	})
 }
 
-// HasAllAcknowledged reports whether the group is certain to have every acknowledged message. After a rescue it may
-// not, because a former member may have acknowledged messages that the rescued member lacked.
+// HasAllAcknowledged reports whether the group is certain to have every message that was acknowledged to a publisher.
+// That is not certain after a rescue, because the surviving member may have lacked some of those messages.
 func (rep *Replica) HasAllAcknowledged() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && (rep.continuedAlone || !rep.group.WasRescued()) })
 	return yes

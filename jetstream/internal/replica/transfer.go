@@ -138,7 +138,8 @@ func (rep *Replica) chooseSuccessor(server string) string {
 	return best.Server
 }
 
-// startRaftTransfer starts the Raft leadership transfer, once the stream has proposed all its deliveries.
+// startRaftTransfer starts the Raft leadership transfer, once the stream has proposed all outstanding changes,
+// including its consumers' deliveries.
 func (rep *Replica) startRaftTransfer(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {

@@ -13,11 +13,12 @@ import (
 // request twice. A request can arrive twice if it is repeated, or if another server also received it and forwards it
 // later.
 type Dedupe struct {
-	mu                sync.Mutex // guards the fields below
-	rotatedAt         time.Time  // when current last became previous
-	current, previous map[requestKey]struct{}
+	mu                sync.Mutex              // guards the fields below
+	rotatedAt         time.Time               // when the current set was started
+	current, previous map[requestKey]struct{} // the requests admitted since rotatedAt, and in the period before
 }
 
+// requestKey identifies a request by its reply subject, within a scope such as a stream.
 type requestKey struct{ reply, scope string }
 
 // dedupeWindow is the minimum time for which a request is remembered.

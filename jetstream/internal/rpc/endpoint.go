@@ -18,7 +18,7 @@ import (
 
 const (
 	prefix = core.ReplicationPrefix
-	// AnnounceSubject is the subject for each server's announcement.
+	// AnnounceSubject is the subject on which each server announces itself to the other servers every second.
 	AnnounceSubject = prefix + "ALL"
 	// UsageSubject is the subject on which each server reports the storage usage of its accounts.
 	UsageSubject = prefix + "USE"
@@ -38,6 +38,8 @@ const (
 	requestWorkers = 8        // number of goroutines that handle requests
 )
 
+// subjectOf returns the subject on which a server receives one kind of message. The kind is a suffix such as
+// requestSuffix.
 func subjectOf(server, kind string) string { return prefix + token.HashName(server, 16) + kind }
 
 // Options configure an Endpoint. All are required.
@@ -64,7 +66,7 @@ type Endpoint struct {
 	// lastID is the ID of the last request. It starts at a random value, so that a late response to a request from
 	// before a restart matches no new request.
 	lastID          uint64
-	pendingRequests map[uint64]chan *response
+	pendingRequests map[uint64]chan *response // the requests that wait for a response, by ID
 }
 
 type outgoingMessage struct {

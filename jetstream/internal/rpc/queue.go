@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Caller identifies a sender whose requests are kept in order. A client is identified by its connection. A link, or a
-// publisher inside the server, carries the requests of many senders. Those senders are told apart by their inbox, which
-// is the reply subject without its last token.
+// Caller identifies a sender whose requests are kept in order. A client is identified by its connection. A connection
+// to another server, or a publisher inside this server, carries the requests of many senders. Those senders are told
+// apart by their inbox, which is the reply subject without its last token.
 type Caller struct {
 	from  *core.Publisher
 	inbox string

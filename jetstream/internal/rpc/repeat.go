@@ -40,7 +40,7 @@ type Repeater struct {
 
 // Watch repeats a request until it receives a response. The request must have entered the system account through a
 // service import, and must be safe for two servers to execute. A repetition takes the same path as the original
-// request, so it cannot overtake the original. Watch retains m and does not block.
+// request, so it cannot overtake the original. The call retains m and does not block.
 func (r *Repeater) Watch(m Message) {
 	time.AfterFunc(firstRepeatDelay, func() {
 		defer r.numRepeating.Add(-1)

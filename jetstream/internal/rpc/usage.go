@@ -18,9 +18,9 @@ import (
 const (
 	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.Publish.
 	fullReportRounds = 15
-	// expiryRounds is the number of rounds after which reported usage expires unless it is reported again. Expiry is
-	// needed for older versions of midge, which do not mark their full reports, and never retract the usage that they
-	// reported before a restart.
+	// expiryRounds is how many calls of RemoteUsage.Publish another server's usage stays valid without being reported
+	// again. Expiry is needed for older versions of midge: they do not mark their full reports, so usage that they
+	// reported before a restart would never be cleared.
 	expiryRounds = 3 * fullReportRounds
 )
 
@@ -40,7 +40,7 @@ func storageIndex(kind api.Storage) int {
 // UsageMeter counts the bytes that an account has stored on this server. Tier 0 is the total, and tier n counts the
 // streams with n replicas. It is safe for concurrent use.
 type UsageMeter struct {
-	tiers [api.MaxReplicas + 1][2]atomic.Int64
+	tiers [api.MaxReplicas + 1][2]atomic.Int64 // bytes by tier, then in memory (0) or on disk (1)
 }
 
 // Add records that a stream with configuration c has stored delta more bytes. A negative delta means that bytes were
@@ -112,7 +112,8 @@ func (x *RemoteUsage) Publish(ep *Endpoint, here map[string]StoredBytes, online 
 	}
 }
 
-// nextReport runs one round and returns the report to send, or nil if there is nothing to report.
+// nextReport discards outdated reports of other servers, and returns this server's next report, or nil if there is
+// nothing to report. The here argument is the usage on this server, by account.
 func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *usageReport {
 	m := &usageReport{Usage: make(map[string]StoredBytes)}
 	m.WantsFull = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })

@@ -152,8 +152,8 @@ func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string,
 		switch {
 		// Skip a message that is not from this origin, or that was stored after the check began.
 		case at == 0, at > src.purgeCheck.seq:
-		// Skip a message that may have expired in the origin. Only a mirror stores the origin's timestamps, so a source
-		// must assume this of every message.
+		// Skip a message that may have expired in the origin. A mirror can tell from the message's timestamp. A source
+		// does not keep the origin's timestamps, so it skips every message.
 		case c.MaxAge > 0 && (!src.isMirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()):
 		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
 		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:
@@ -174,7 +174,7 @@ func (src *Source) originSeq(rec *store.Record) uint64 {
 	if len(f) != 6 || string(f[0]) != src.config.Name || string(f[4]) != string(rec.Subject) || string(f[5]) != src.originHash() {
 		return 0
 	}
-	// A client may have published this header with any text. A sequence that does not parse yields 0.
+	// The header may be malformed, because a client can set it too. An invalid sequence yields 0.
 	seq, _ := strconv.ParseUint(string(f[1]), 10, 64)
 	return seq
 }

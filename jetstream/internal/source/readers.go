@@ -47,7 +47,7 @@ type originConsumer struct {
 	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
-	Metadata map[string]string `json:"metadata"` // tells it from another client's consumer of the same name
+	Metadata map[string]string `json:"metadata"` // distinguishes the consumer from another client's of the same name
 
 	nextRequestAt     time.Time // when to send the next request
 	retryDelay        time.Duration
@@ -71,8 +71,8 @@ type consumerResponse struct {
 const (
 	// maxPendingDeletions limits the number of pending deletions in the file.
 	maxPendingDeletions = 1000
-	// maxBoundResponses is how many responses may show a subscriber bound to a consumer before the cleaner gives up
-	// deleting that consumer.
+	// maxBoundResponses is how often CONSUMER.INFO may report that a consumer still has a subscriber (push_bound)
+	// before the cleaner gives up deleting the consumer.
 	maxBoundResponses = 10
 )
 

@@ -145,9 +145,9 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	})
 }
 
-// isResetRequest reports whether endpoint resets a consumer that this Source has created itself. Such a request may
-// have no responders, because the origin's account may export only the create endpoint. The Source then sends a create
-// request, which has the same effect.
+// isResetRequest reports whether the API endpoint is the one that resets a consumer which this Source has created. Such
+// a request may have no responders, because the origin's account may export only the create endpoint. The Source then
+// sends a create request instead, which has the same effect.
 func (src *Source) isResetRequest(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
@@ -318,9 +318,9 @@ func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	return nil
 }
 
-// isOriginRecreated reports whether the origin has been deleted and recreated under the same name. A mirror makes an
-// exception, so that it can follow an origin that was restored from a backup: an origin that has reached the mirror's
-// last sequence counts as the same stream.
+// isOriginRecreated reports whether the origin has been deleted and recreated under the same name. For a mirror, an
+// origin with a new identity still counts as the same stream if it has reached the mirror's last sequence. This lets
+// the mirror follow an origin that was restored from a backup.
 func (src *Source) isOriginRecreated(identity string, is *api.OriginInfo) bool {
 	behind := is != nil && is.LastSeq < src.seq
 	if identity == "" || src.identity == "" {

@@ -35,9 +35,9 @@ type Source struct {
 
 	// The position in the origin.
 	cursor    store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
-	identity  string         // identity of the origin stream, or "" if the origin never reported one
+	identity  string         // tells the origin from a recreated stream of the same name; "" if never reported
 	seq       uint64         // last origin sequence that was stored or filtered out
-	sourcedAt int64          // upper bound on the time when seq last advanced, in Unix nanoseconds
+	sourcedAt int64          // when seq last advanced, in Unix nanoseconds; may be too late, never too early
 
 	// The state of the communication with the consumer on the origin.
 	request              originRequest
@@ -47,7 +47,7 @@ type Source struct {
 	durable              bool          // the consumer is durable and expects acknowledgements
 	durableMayExist      bool          // a durable consumer may exist on the origin, possibly from an earlier attempt
 	awaitingFirstMessage bool          // a create or reset was requested, and the first message has not arrived yet
-	acceptFirstGap       bool          // a gap before the first message is accepted without another reset
+	acceptFirstGap       bool          // the first message may skip origin sequences without causing another reset
 	resetHadNoResponders bool          // the last reset request had no responders
 	requestedAt          int64         // when the last request was sent, Unix nanoseconds
 	activeAt             int64         // time of the last delivered message or the last request, in Unix nanoseconds
@@ -63,18 +63,17 @@ type Source struct {
 
 	// The progress and status, as reported in the stream info.
 	numPending     uint64               // number of origin messages after the last one received
-	initialBacklog uint64               // number of messages that existed when the consumer was created and are not stored yet
+	initialBacklog uint64               // how many of the messages pending at the consumer's creation are not stored yet
 	lastContact    int64                // when the origin last sent anything, in Unix nanoseconds; 0 if never
 	err            *api.Error           // why sourcing currently fails, or nil
 	directGetSubs  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
 }
 
-// subjectTransform is one subject transform of a mirror or source. A message gets the first transform whose source
-// field matches its subject. If the compiled field is nil, the transform only filters, and leaves the subject
-// unchanged.
+// subjectTransform is one subject transform of a mirror or source. The first transform that matches a message's subject
+// is applied.
 type subjectTransform struct {
-	source, dest string
-	compiled     *subject.Transform
+	source, dest string             // the subject filter, and the pattern that matching subjects are mapped to
+	compiled     *subject.Transform // nil if the transform only filters, and leaves the subject unchanged
 }
 
 const (
@@ -124,7 +123,8 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 	if err := src.openCursor(); err != nil {
 		return nil, err
 	}
-	// A saved identity shows that the origin was reached before, so it may still have the consumer.
+	// The origin's identity is saved only after the origin has responded. So if it is known, an earlier run may have
+	// left a durable consumer there.
 	src.durableMayExist = src.identity != ""
 	if cfg.Consumer == nil {
 		env.ConsumerCleaner.addUser(src.originConsumer(), !env.InMemory)
@@ -167,8 +167,8 @@ func (src *Source) openCursor() (err error) {
 	return nil
 }
 
-// cursorName returns the name under which the cursor is stored. The origin's identity, unless it is empty, is the
-// last part of the name.
+// cursorName returns the name under which the local store keeps this Source's position in the origin. The name ends
+// with the origin's identity, if one is given.
 func (src *Source) cursorName(identity string) string {
 	name := cursorPrefix + src.key()
 	if src.isMirror {

@@ -24,9 +24,10 @@ type Stream interface {
 	// Skip advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	Skip(seq uint64)
 
-	// Propose applies a change to a cursor, the consumer state in which a source keeps its position in the origin.
-	// RemoveState removes the named cursor.
+	// Propose applies a change to a cursor, which is the consumer state in which a source keeps its position in the
+	// origin. The result is that of Change.Apply.
 	Propose(state store.Consumer, ch consumer.Change) (count uint64)
+	// RemoveState removes the named cursor.
 	RemoveState(name string)
 	// RequireCommit requests that all changes be committed at the end of the current turn.
 	RequireCommit()
@@ -35,8 +36,9 @@ type Stream interface {
 
 	// SendFor publishes a message immediately and reports whether any subscriber received it.
 	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
-	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn. The arguments
-	// become the fields Attempt, IsResponse and Subject of the Message.
+	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn, and reports
+	// whether the stream's inbox accepted it. attempt is the ID of the request or subscription that received the
+	// message. isResponse is true for an API response, and false for a message from the consumer.
 	ReceiveFrom(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
 	// ServeDirectFor makes the stream serve the direct get requests that are addressed to the named origin stream.
 	ServeDirectFor(name string) ([]*core.Subscription, error)

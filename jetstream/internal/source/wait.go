@@ -35,8 +35,9 @@ func (q *waitQueue) push(m *originMessage) {
 	q.bytes += size
 }
 
-// StoreWaiting stores as many queued messages as the stream has space for. If that empties the queue, it requests any
-// dropped messages again. If none were dropped, it responds to the postponed flow control request.
+// StoreWaiting stores as many queued messages as the stream has space for. Once the queue is empty, it makes the origin
+// continue: it requests the messages that overflowed the queue or, if there were none, responds to the postponed flow
+// control request.
 func (src *Source) StoreWaiting() {
 	q := &src.waiting
 	if !q.hasMessages() {

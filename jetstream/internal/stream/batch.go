@@ -30,8 +30,8 @@ type atomicBatch struct {
 // messages of the batch would make, so that the later messages can be checked against them.
 type batchStaging struct {
 	subjects    map[string]bool     // subjects of the earlier messages
-	ids         map[string]bool     // their message ids
-	counters    map[string]*big.Int // the counter values after them, by subject
+	ids         map[string]bool     // message ids of the earlier messages
+	counters    map[string]*big.Int // counter values after the earlier messages, by subject
 	numMessages uint64
 }
 

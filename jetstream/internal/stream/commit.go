@@ -24,10 +24,14 @@ func (s *Stream) changeStore() store.Stream {
 	return s.Messages
 }
 
-// removeMessage removes a message, skipTo sets the next sequence, and removeStoredState removes the stored state of a consumer,
-// source or schedule. All three ignore disk errors, because the next commit reports them.
-func (s *Stream) removeMessage(seq uint64)      { _, _ = s.changeStore().Remove(seq, false) }
-func (s *Stream) skipTo(next uint64)            { _ = s.changeStore().Skip(next) }
+// removeMessage removes a message. It ignores disk errors, because the next commit reports them.
+func (s *Stream) removeMessage(seq uint64) { _, _ = s.changeStore().Remove(seq, false) }
+
+// skipTo sets the sequence of the next message. It ignores disk errors, because the next commit reports them.
+func (s *Stream) skipTo(next uint64) { _ = s.changeStore().Skip(next) }
+
+// removeStoredState removes the stored state of a consumer, source or schedule. It ignores disk errors, because the
+// next commit reports them.
 func (s *Stream) removeStoredState(name string) { _ = s.changeStore().RemoveConsumer(name) }
 
 // commit makes the turn's changes durable and reports whether the turn is finished. If the commit fails, the queued

@@ -131,7 +131,8 @@ func (s *Stream) rewindIDs(seq uint64) {
 	if s.lastSeq == before {
 		return
 	}
-	// An error is ignored, because the duplicate window may still have the seq message's id.
+	// Restore the id of the message that is now the last. A read error is ignored, because the duplicate window may
+	// still have the id.
 	s.dedupe.lastID, _ = s.lastID()
 	// Prefer the id in the duplicate window, because the message itself may have been removed.
 	if id := s.dedupe.findID(s.lastSeq); id != "" {

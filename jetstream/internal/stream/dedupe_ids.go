@@ -10,11 +10,13 @@ import (
 
 // msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. [J-23]
 type msgIDs struct {
-	window      time.Duration
-	ids         map[string]seqAndTime
-	oldestFirst []idAndTime // the expiry queue; an entry is stale if the ids map has another time for its id
-	head        int         // index of the first entry of oldestFirst that has not expired
-	lastID      string      // id of the message with the stream's last sequence, or "" if it has no id
+	window time.Duration
+	ids    map[string]seqAndTime
+	// oldestFirst lists the ids in the order in which they expire. An element is stale, and is skipped, if its time
+	// differs from the time in the ids map.
+	oldestFirst []idAndTime
+	head        int    // index of the first entry of oldestFirst that has not expired
+	lastID      string // id of the message with the stream's last sequence, or "" if it has no id
 }
 
 type seqAndTime struct {

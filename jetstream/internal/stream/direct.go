@@ -66,6 +66,7 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 	return true
 }
 
+// requiresPosition reports whether the response must reflect an earlier write by the same client (see MinPosition).
 func (g *DirectGet) requiresPosition() bool { return g.MinPosition != core.Position{} }
 
 // parse decodes the request into q. It returns the status line for an invalid request, or "".
@@ -110,8 +111,8 @@ func (g *DirectGet) sendStatus(p *core.Publisher, line string) { g.publish(p, st
 
 func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
 
-// publish sends one message of the response. If the request requires a position and the replica has begun to install
-// a snapshot since Serve began, the data read may be incomplete, so publish refuses the request instead.
+// publish sends one message of the response. If the replica has begun to install a snapshot since Serve began, the data
+// that was read may be incomplete. A request that must see the client's own writes is then refused instead.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 	if g.requiresPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
 		g.Refuse(p)

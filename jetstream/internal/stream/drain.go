@@ -9,7 +9,7 @@ import (
 // can free disk space only while nothing is uncommitted, and a busy leader never reaches that state by itself. The
 // zero value is ready to use.
 type drain struct {
-	done atomic.Pointer[chan struct{}] // nil while no drain is requested
+	done atomic.Pointer[chan struct{}] // signaled when all changes are committed; nil while no drain is requested
 }
 
 // await asks the leader to start no new turns, and calls wake so that the leader sees the request. It returns when all

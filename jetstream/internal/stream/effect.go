@@ -23,11 +23,11 @@ type effect struct {
 	seq          uint64 // the message's sequence; for effectRepublish, the previous sequence on its subject
 	counterValue string // the new value, on a counter stream
 	err          *api.Error
-	batchID      string // id of an atomic batch
-	batchSize    int    // number of messages in the batch
-	trace        *trace.Recorder
+	batchID      string          // id of an atomic batch
+	batchSize    int             // number of messages in the batch
+	trace        *trace.Recorder // the message's trace, or nil if it is not traced
 	event        *trace.JetStreamEvent
-	outcome      trace.Outcome
+	outcome      trace.Outcome // the result to record in the trace
 
 	message *outgoingMessage // the message to send, for effectMessage
 	record  *store.Record    // the stored message, for effectRepublish
@@ -105,7 +105,7 @@ func (s *Stream) completeTurns(index uint64) error {
 	}
 	committed, last := s.committed, s.lastCommitted
 	s.advanceCommitted(index)
-	// The entries are already in the journal, so send the replies before the store writes its own file.
+	// Flush the replies now. They need not wait for the store's write, because the entries are already in the journal.
 	s.publisher.EndBatch()
 	if err := s.FileStore().WriteCommitted(index); err != nil {
 		s.committed, s.lastCommitted = committed, last
@@ -171,7 +171,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 			s.SendNow(e.reply, nil, nil, nil, nil)
 		} else {
 			// With interest or work queue retention, a consumer's acknowledgement may have removed the message. So
-			// send the reply like the response to any other write.
+			// treat it as a write, which the client's later direct gets must see.
 			s.acknowledge(e.reply, nil)
 		}
 	default:
@@ -192,8 +192,8 @@ func (s *Stream) handleCommitFailure(err error) {
 	if !full {
 		s.makeReadOnly(err)
 	}
-	// A store that cannot reread its files after the failure still reports the failed turn's last sequence. So cap the
-	// value at the last committed sequence.
+	// Find the last sequence that survived the failure. The store's value may be too high: if the store could not
+	// reread its files, it still includes the failed turn.
 	last := min(s.Messages.State().LastSeq, s.lastCommitted)
 	for i := range s.effects {
 		e := &s.effects[i]

@@ -16,7 +16,7 @@ import (
 // the store) and the ids of messages that were not stored because no consumer was interested. Notes are committed
 // together with the changes of their turn.
 //
-// Each turn of the leader is one entry of the stream's log, in this format (a 1 is a field's size in bytes):
+// Each turn of the leader is one entry of the stream's log, in this format (fields marked 1 are one byte long):
 //
 //	version 1 | notes: n, (kind 1, ...)... | changes of the store
 //
@@ -26,10 +26,10 @@ import (
 //	totals:        messages | bytes | first | last | subjects | consumers
 type note struct {
 	Kind     noteKind
-	Consumer layout.ConsumerRecord
-	ID       idRow
-	Config   *api.StreamConfig
-	Totals   catchup.Totals
+	Consumer layout.ConsumerRecord // for noteConsumer
+	ID       idRow                 // for noteID: a message id, not the ID of the note
+	Config   *api.StreamConfig     // for noteConfig
+	Totals   catchup.Totals        // for noteTotals
 }
 
 // noteKind identifies the kind of state that a note carries.

@@ -37,8 +37,8 @@ type Host interface {
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending(c *api.StreamConfig) int
-	// ServeDirect subscribes to the direct gets for the given stream name and serves them from s, until the returned
-	// subscriptions are ended. The name is either s's own or, if s is a mirror, its origin's.
+	// ServeDirect makes s serve the direct gets that are addressed to the named stream, until the returned
+	// subscriptions are ended. The named stream is s itself or, if s is a mirror, its origin.
 	ServeDirect(s *Stream, name string) ([]*core.Subscription, error)
 }
 
@@ -62,8 +62,8 @@ type Options struct {
 	Domain string
 	// FullAckSubjects puts the domain and account into acknowledgement subjects.
 	FullAckSubjects bool
-	// TraceLifecycle enables lifecycle tracing, which reports events of traced messages after they are stored, such as
-	// deliveries and acknowledgements.
+	// TraceLifecycle enables lifecycle tracing, which reports what happens to a traced message after it is stored, such
+	// as its deliveries and acknowledgements.
 	TraceLifecycle bool
 	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64
@@ -75,7 +75,7 @@ type Options struct {
 
 // BatchLimits are the limits on atomic batches. [J-125]
 type BatchLimits struct {
-	MaxBatchInflightPerStream, MaxBatchInflightTotal int
+	MaxBatchInflightPerStream, MaxBatchInflightTotal int           // how many batches may be open at once
 	MaxBatchSize                                     int           // in messages
 	MaxBatchTimeout                                  time.Duration // how long a batch may wait for its next message
 }
