@@ -11,8 +11,8 @@ import (
 
 // Hot path.
 
-// firstReadBytes is the number of bytes to read for a message whose size is not known yet. Most messages are smaller, and
-// a second system call would cost more than reading a few extra kilobytes.
+// firstReadBytes is the size of the first read for a message whose size is not known yet. Most messages fit in it,
+// which saves a second system call.
 const firstReadBytes = 1024
 
 // loadLocal is like Load, but reads only this server's files and never fetches a damaged message from another
@@ -222,8 +222,8 @@ func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 	r.buf = r.buf[:got]
 }
 
-// markPosition records the position of a read without filling the window. If the next read is shortly after this position,
-// the reader is considered sequential and the window is filled.
+// markPosition records the position of a read and leaves the read-ahead window empty. The window is filled only if the
+// next read comes shortly after this position, which shows that the reader is sequential.
 func (r *readAhead) markPosition(g *segment, off int64) {
 	r.seg, r.off, r.buf = g, off, r.buf[:0]
 }

@@ -15,15 +15,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Recovery reports what Open found while recovering a stream. The engine logs Damage and Torn verbatim. It also
-// reports Damage in an advisory and as an error in /healthz.
+// Recovery reports what Open found while recovering a stream. The JetStream engine writes the Damage and Torn fields to
+// the server log, and also reports Damage in an advisory and as an error in /healthz.
 type Recovery struct {
 	// Clean is set if the checkpoint covered the whole log, so that no message had to be read.
 	Clean bool
-	// Rebuilt is set if the checkpoint was missing or invalid, so that the whole log was read. The field Why then
-	// describes the problem with the checkpoint.
+	// Rebuilt is set if the checkpoint was missing or invalid, so that the whole log was read.
 	Rebuilt bool
-	Why     string
+	Why     string // what was wrong with the checkpoint, if Rebuilt is set
 	// BytesRead is the number of log bytes that were read.
 	BytesRead int64
 	// Torn describes the incomplete batch at the end of the log, if any. That batch was never acknowledged, unless
@@ -70,14 +69,15 @@ const maxBatchMessages = 1 << 16
 
 // recoverer is the state of one recovery.
 type recoverer struct {
-	s                  *Store
-	report             *Recovery
-	files              map[uint64]*segment // by segment number
-	segments           []*segment
-	maybeLost          seqSet  // sequences that are lost, unless a later frame shows that they were removed
-	pendingDamage      *Damage // the latest damaged region, until it is known which sequences it held
-	damageIsOneMessage bool    // the latest damaged region is exactly one message
-	commitFloor        uint64  // the stream's first sequence (Commit.Floor) in the last commit frame
+	s         *Store
+	report    *Recovery
+	files     map[uint64]*segment // by segment number
+	segments  []*segment
+	maybeLost seqSet // sequences that are lost, unless a later frame shows that they were removed
+	// pendingDamage is the latest damaged region whose lost sequences are not known yet, or nil if there is none.
+	pendingDamage      *Damage
+	damageIsOneMessage bool   // the latest damaged region is exactly one message
+	commitFloor        uint64 // the stream's first sequence (Commit.Floor) in the last commit frame
 	// reindexedSegs lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
 	// they are checked for messages that the checkpoint counts but the file lacks.
 	reindexedSegs   []*segment
@@ -94,8 +94,9 @@ func (s *Store) loadState() error {
 	return s.reloadLocked(false)
 }
 
-// reloadLocked rebuilds the in-memory state from disk. The caller sets tornTailUnacked if it knows that no incomplete
-// data at the end of the log was acknowledged; recovery then does not skip any sequences.
+// reloadLocked rebuilds the in-memory state from disk. Recovery normally skips the sequences that an incomplete batch
+// at the end of the log may have used. It skips none if tornTailUnacked is set, which means that no such batch was
+// acknowledged.
 func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	old := s.consumers
 	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
@@ -106,8 +107,8 @@ func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
 	r.tornTailUnacked = tornTailUnacked
-	// If the replay finds a segment that lacks messages, it removes that segment's index and fails. In that case,
-	// start again: the next attempt notices the missing index while it reads the checkpoint.
+	// errMissingMessages means that the replay found a segment that lacks messages, and deleted its index. Start again:
+	// the next attempt notices the missing index while it reads the checkpoint.
 	if err := r.run(); errors.Is(err, errMissingMessages) {
 		s.consumers = old
 		return s.reloadLocked(tornTailUnacked)
@@ -293,8 +294,8 @@ func (r *recoverer) replayAll() error {
 	return nil
 }
 
-// checkForMissingSegment reports damage if a segment is missing between prevEnd, where the log has been replayed to, and segment
-// g. It also advances the stream's next sequence to g.base.
+// checkForMissingSegment reports damage if a segment is missing just before segment g. The prevEnd argument is the
+// position that the replay has reached. It also advances the stream's next sequence to g.base.
 func (r *recoverer) checkForMissingSegment(g *segment, prevEnd logPosition) {
 	s := r.s
 	missing := g.header.Previous > prevEnd.segment
@@ -310,9 +311,9 @@ func (r *recoverer) checkForMissingSegment(g *segment, prevEnd logPosition) {
 	}
 }
 
-// logEndOf returns the offset at which the log ends in the ith segment, taken from the segment's own header or from the
-// next segment's header. If neither has it, end is 0. The result known is false only for the last segment, whose end
-// must then be found by scanning.
+// logEndOf returns the offset at which the log ends in the ith segment, as recorded in that segment's header or in the
+// next segment's header. If neither records it, end is 0. In that case known is false if this is the last segment,
+// which may end in a torn batch; in all other cases known is true.
 func (r *recoverer) logEndOf(i int) (end int64, known bool) {
 	g := r.segments[i]
 	if g.header.End > 0 {
@@ -324,7 +325,8 @@ func (r *recoverer) logEndOf(i int) (end int64, known bool) {
 	return 0, i+1 < len(r.segments)
 }
 
-// replaySegment applies the frames of one segment. The end and known arguments are the results of logEndOf.
+// replaySegment applies the frames of segment g up to offset end, or up to the end of the file if end is 0. If known is
+// false, g is the last segment and may end in a torn batch, so replaySegment has to find where the log ends.
 func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	const from = int64(format.DataStart)
 	f, err := r.s.files.Acquire(g.file)
@@ -379,7 +381,8 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 // acknowledgements and newer segments depend on its contents. If the sync fails, the segment's data is written again
 // by the store's next sync. [J-60]
 func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
-	// A reload within the running process needs no sync, because unsyncedParts already lists the unsynced data.
+	// tornTailUnacked is set for a reload within the running process. Such a reload needs no sync, because
+	// unsyncedParts already lists the unsynced data.
 	if r.tornTailUnacked || g.end <= format.DataStart {
 		return
 	}

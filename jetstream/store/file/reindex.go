@@ -42,8 +42,8 @@ func (s *Store) lacksMessagesLocked(g *segment) bool {
 // Apply sets that field too.
 func (s *Store) isLoadingLocked() bool { return s.recovering && s.active == nil }
 
-// errMissingMessages means that a segment's index and some of its messages are both damaged. The replica must then be
-// reopened.
+// errMissingMessages means that a segment's damaged index cannot be rebuilt, because some of the segment's messages are
+// damaged too. The replica must be reopened.
 var errMissingMessages = errors.New("index and messages are damaged")
 
 // rebuildIndexLocked scans a sealed segment and writes a new index for it.
@@ -81,8 +81,8 @@ func (s *Store) rebuildIndexLocked(g *segment) error {
 }
 
 // scanMessagesLocked scans a sealed segment's file and returns the positions and subjects of its messages, including
-// erased messages. It uses s.scratchRecord. That field is normally guarded by wmu, but some callers, such as reindex,
-// hold only mu.
+// erased messages. It writes to s.scratchRecord, which is normally guarded by wmu, even if the caller holds only mu (as
+// reindex does).
 func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID, error) {
 	b := make([]byte, max(0, g.end-format.DataStart))
 	n, err := s.files.ReadAt(g.file, b, format.DataStart)

@@ -26,8 +26,8 @@ type messageInfo struct {
 }
 
 // readMessageInfoLocked reads a live message and returns the information needed to remove it. It may read from disk
-// while mu is held. The stream's limits remove the oldest messages in order, so it reads ahead in windows of 64 KiB to
-// make those removals cheap. REQUIRES: wmu.
+// while mu is held. It reads ahead in windows of 64 KiB, because most removals enforce the stream's limits and so take
+// the oldest messages in order. REQUIRES: wmu.
 func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
@@ -246,9 +246,9 @@ func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error
 	return f, nil
 }
 
-// removeFirstMessageLocked removes the stream's first message. The removal needs no frame of its own, because the commit frame
-// records the stream's new first sequence (Commit.Floor). removeFirstMessageLocked returns the message's subject and reports
-// whether there was a message to remove.
+// removeFirstMessageLocked removes the stream's first message. It returns the message's subject, or false if the stream
+// is empty. The removal needs no frame of its own, because the commit frame records the stream's new first sequence
+// (Commit.Floor).
 func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	if s.totals.Messages == 0 {
 		return subjects.None, false

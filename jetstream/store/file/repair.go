@@ -9,10 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// A message that is damaged on one replica still counts in that replica's totals. If it did not, that replica would,
-// as leader, make different decisions from the others. A read of the message fetches it from another replica, and
-// Maintain rewrites the damaged segment with the fetched messages. A message that no replica has stays recorded as
-// lost.
+// A message that is damaged on one replica still counts in that replica's totals, so that every replica would make the
+// same decisions as leader. Reading such a message fetches it from another replica, and Maintain rewrites the damaged
+// segment with the fetched messages. A message that no replica has stays recorded as lost.
 
 // RepairFrom sets the function that reads a damaged message from other replicas. The function must fail with
 // store.ErrLost if no other replica has the message either. RepairFrom must be called before the store is used.
@@ -43,8 +42,8 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 }
 
 // LoadCommitted reads a message from this server's files on behalf of another replica. It returns store.ErrNotFound if
-// the message, or its removal, may not be committed. In a store that has failed, every removal is treated as
-// uncommitted, because it may have happened only in memory.
+// the message is not committed yet, or if the message was removed and the removal is possibly uncommitted. In a store
+// that has failed, every removal is treated as uncommitted, because it may have happened only in memory.
 func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -111,9 +110,9 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	return nil
 }
 
-// fetchMissing handles the live messages before the given sequence that could not be copied from the damaged segment:
-// it fetches them from other replicas and writes them to the new segment. A message that no replica supplies is
-// recorded as lost.
+// fetchMissing fetches from other replicas the live messages that could not be copied from the damaged segment g, and
+// writes them to the new segment. It stops before the sequence given by the below argument. A message that no replica
+// supplies is recorded as lost.
 func (c *compaction) fetchMissing(g *segment, below uint64) {
 	s := c.s
 	for len(c.remainingSeqs) > 0 && c.remainingSeqs[0] < below {
@@ -135,8 +134,9 @@ func (c *compaction) fetchMissing(g *segment, below uint64) {
 	}
 }
 
-// acceptRepair reports whether the new segment should replace the old segment g. It returns false if messages are
-// missing and none of them could be fetched. After a partial repair, acceptRepair first saves a copy of the old file.
+// acceptRepair reports whether the repaired segment should replace the old segment g. It returns false if some messages
+// are still missing and the repair has fetched none. If the repair has fetched only some, acceptRepair saves a copy of
+// the old file before it returns true.
 func (c *compaction) acceptRepair(g *segment) (bool, error) {
 	if len(c.unrepairedSeqs) == 0 {
 		return true, nil

@@ -45,7 +45,8 @@ func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 		if f := frames[n]; f.Kind == format.KindErase {
 			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
 			if ok && v.Seq < r.s.nextSeq && !r.maybeLost.Has(v.Seq) {
-				r.replayErase(&v) // has no effect when the frame is replayed again in log order
+				// The frame is replayed a second time in log order, which has no effect.
+				r.replayErase(&v)
 			}
 		}
 	}
@@ -111,8 +112,8 @@ func (r *recoverer) addLostRange(first, last uint64) {
 	r.maybeLost.Add(first, last)
 }
 
-// resolvePendingDamage determines the sequences of the latest damaged region, if they are still unknown. seq is the
-// first sequence that the log shows after the region, so the sequences in [s.nextSeq, seq-1] are recorded as lost.
+// resolvePendingDamage records which sequences were lost in the damaged region r.pendingDamage, if there is one. The
+// seq argument is the first sequence that the log shows after the region, so the lost range is [s.nextSeq, seq-1].
 func (r *recoverer) resolvePendingDamage(seq uint64) {
 	s := r.s
 	if r.pendingDamage != nil && seq > s.nextSeq {
@@ -202,9 +203,9 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	return true
 }
 
-// applyVoid replays a void frame, which has overwritten an erased message, by adding a position that is already marked
-// as removed. The erase frame that follows in the log then has no effect. Keeping the position ensures that a
-// segment's positions, and so its index, are the same whether they are computed before or after the erasure.
+// applyVoid replays a void frame, the filler that has overwritten an erased message. It adds the message's position to
+// the segment and marks the message as removed, so the later erase frame has no effect. The position is added so that
+// the segment's index is the same whether it is built before or after the erasure.
 func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	s := r.s
 	if v.Seq < s.nextSeq || v.Seq-g.base > 1<<31 {
@@ -235,7 +236,8 @@ func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
 	if r.maybeLost.Has(v.Seq) {
 		r.maybeLost.Remove(v.Seq, v.Seq)
-		r.markLostAsRemoved(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may bring back the half-overwritten message
+		// Mark the message as removed, because a power loss may undo the partial overwrite and make it readable again.
+		r.markLostAsRemoved(store.SeqRange{First: v.Seq, Last: v.Seq})
 		return
 	}
 	i := s.findSegment(v.Seq)
@@ -250,7 +252,8 @@ func (r *recoverer) replayErase(v *format.Void) {
 	if err == nil && off == 0 && g.id > s.checkpoint.segment {
 		return // a compaction dropped the message, so the replay has not counted it
 	}
-	if err == nil && off > 0 && !r.tornTailUnacked { // the process may have ended before it overwrote the message
+	// After a restart, overwrite the message again, because the previous process may have ended before it did so.
+	if err == nil && off > 0 && !r.tornTailUnacked {
 		s.batch.erasures = append(s.batch.erasures, erasure{seg: g, off: off, void: *v})
 	}
 	s.removeFromStateLocked(v.Seq, &messageInfo{seg: g, accountedBytes: v.Account, subjectID: s.subjectByHash(v.Hash)})

@@ -56,8 +56,8 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	return s.encodeChangesLocked(s.batch.start)
 }
 
-// Begin starts a batch even if the stream has not changed, so that the store records the batch's log index. It is for
-// Raft entries that change only state kept outside the store.
+// Begin starts an empty batch, so that the store records the log index of a Raft entry even if the entry changes
+// nothing in the store. Such an entry changes only state that is kept elsewhere.
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -98,8 +98,8 @@ func (s *Store) IsSegmentFull() bool {
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// endSegment seals the active segment. If the segment contains uncommitted batches, endSegment lets it grow instead,
-// and returns ErrUncommitted once it has reached maxSegmentBytes.
+// endSegment seals the active segment if all of its batches are committed. If some are not, the segment stays active
+// and may grow up to maxSegmentBytes; at that size endSegment returns ErrUncommitted.
 func (s *Store) endSegment() error {
 	if len(s.uncommitted) == 0 {
 		return s.sealActive()
@@ -299,7 +299,7 @@ func (r *applier) applyErase(b []byte) bool {
 	} else if errors.Is(err, store.ErrLost) {
 		_, _ = s.removeLocked(v.Seq, true) // the damaged bytes are dropped when the segment is repaired
 	}
-	// A missing message is not an error: the leader may have overwritten it in the same batch that appended it.
+	// A missing message is not an error: the leader may have appended and erased it in the same batch.
 	return true
 }
 

@@ -18,9 +18,9 @@ import (
 // unsyncedPart is a part of a segment that is not known to be on stable storage, and must be written again before it is
 // synced.
 type unsyncedPart struct {
-	name     string
+	name     string // name of the segment's file
 	codec    format.Codec
-	from, to int64
+	from, to int64 // offsets of the start and end of the part
 }
 
 // syncActive syncs the active segment. REQUIRES: wmu.
@@ -104,8 +104,8 @@ func (s *Store) undoWrite(cause error, from int64) error {
 	return s.undoUnwritten(cause)
 }
 
-// shortageError returns ErrFull if a read from disk has failed for lack of a resource, such as file descriptors, and
-// has left the in-memory state out of date.
+// shortageError returns ErrFull if the store is marked as broken only because a read failed for lack of a resource,
+// such as file descriptors. It returns nil otherwise.
 func (s *Store) shortageError() error {
 	if b := s.brokenErr.Load(); b != nil && vfs.IsShortage(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)

@@ -143,7 +143,7 @@ func (g *segment) seek(seq uint64) (int, error) {
 		if e.Delta() == delta {
 			return guess, nil
 		}
-		n = guess // gaps can only make the index lower than the guess
+		n = guess // with gaps in the sequences, the wanted index lies before the guess
 	}
 	i := sort.Search(n, func(i int) bool {
 		e, eerr := g.positionAt(i)

@@ -105,9 +105,9 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 // store's locks.
 const maxScannedMessages = 1 << 15
 
-// BeginSnapshot durably sets the applied index to 0 before a snapshot is installed. The caller must call it before
-// removing any of the replica's state outside the store. Otherwise, after a crash, the replica could resume from its
-// old index without that state.
+// BeginSnapshot prepares the store for installing a snapshot, by durably setting the applied index to 0. It must be
+// called before any replica state that is kept outside the store is deleted. If that state were deleted first, a crash
+// could leave a replica that resumes from its old index but lacks the state.
 func (s *Store) BeginSnapshot() error {
 	if err := s.ApplyRemoved(nil); err != nil {
 		return err
@@ -115,7 +115,9 @@ func (s *Store) BeginSnapshot() error {
 	return s.Sync()
 }
 
-// ApplyRemoved removes the messages that another replica's snapshot lacks, and sets the applied index to 0.
+// ApplyRemoved is a step in installing another replica's snapshot. It removes the messages in the sequence ranges that
+// Snapshot.Removed has encoded in gone. It also sets the applied index to 0, which marks the installation as
+// unfinished.
 func (s *Store) ApplyRemoved(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

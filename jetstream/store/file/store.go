@@ -20,22 +20,23 @@ type Store struct {
 	files      *fileCache
 	indexCache *pageCache // index pages
 
-	lastSync atomic.Int64 // Unix nanoseconds
-	compress atomic.Bool  // see SetCompress
+	lastSync atomic.Int64 // time of the last sync, in Unix nanoseconds
+	compress atomic.Bool  // whether to compress new messages
 	// brokenErr is the error that has made the in-memory state unsafe to write to disk, such as a read error while a
 	// message was being removed. It is nil while the state is sound.
-	brokenErr      atomic.Pointer[error]
-	recovery       Recovery
-	maintainMu     sync.Mutex // serializes Maintain, Sweep and Close
+	brokenErr  atomic.Pointer[error]
+	recovery   Recovery
+	maintainMu sync.Mutex // serializes Maintain, Sweep and Close
+	// firstTimeCache caches the timestamp of the stream's first message.
 	firstTimeCache struct {
 		mu   sync.Mutex
 		seq  uint64
 		time time.Time
-		rec  store.Record // scratch
+		rec  store.Record // buffer for reading the message
 
-		undoCount uint64 // Store.undoCount when the time field was set
+		undoCount uint64 // value of Store.undoCount when the timestamp was cached
 	}
-	undoCount atomic.Uint64 // how often changes were rolled back
+	undoCount atomic.Uint64 // number of rollbacks so far; each one invalidates firstTimeCache
 
 	// The writer's state, guarded by wmu.
 	wmu        sync.Mutex
@@ -49,8 +50,8 @@ type Store struct {
 	allocatedEnd  int64 // offset up to which the active segment is preallocated with zeros
 	batch         batch
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
-	builder       indexBuilder
-	compressBuf   []byte // buffer for compression
+	builder       indexBuilder       // builds the index files of segments
+	compressBuf   []byte             // buffer for compression
 	scratchRecord store.Record
 	removalWindow readAhead // read-ahead window for removing the oldest messages in order
 
@@ -98,7 +99,7 @@ type state struct {
 
 	lost                seqSet            // sequences of the messages that were lost to damage
 	lostBytes           uint64            // size of the lost messages on disk
-	lostNewestBySubject map[string]uint64 // by subject: the sequence of its newest message, if that message is lost
+	lostNewestBySubject map[string]uint64 // for each subject whose newest message is lost, its sequence
 
 	consumers        map[string]*consumer
 	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
@@ -110,10 +111,14 @@ type state struct {
 	checkpoint            logPosition // end of the log that the last checkpoint covers
 	loggedSinceCheckpoint int64       // bytes of log after the checkpoint
 	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
-	maxInvalidSegmentID   uint64      // highest segment number with an invalid header; not to be reused
-	everUsed              bool        // the stream has ever stored a message or skipped a sequence
-	lastRepairAttempt     uint64      // segment number of the last repair attempt; 0 makes all be retried
-	subjectsMiscounted    bool        // a removed message's subject was unknown, so subject counts are off
+	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; never reused
+	everUsed              bool        // set once the stream has stored a message or skipped a sequence
+	// lastRepairAttempt is the number of the segment whose repair was last attempted. Only segments with higher numbers
+	// are tried next, so resetting it to 0 retries all damaged segments.
+	lastRepairAttempt uint64
+	// subjectsMiscounted is set if a message with an unknown subject was removed, so that the per-subject message
+	// counts are wrong.
+	subjectsMiscounted bool
 }
 
 // logPosition is a position in the log: a segment number and an offset in that segment.
@@ -132,7 +137,7 @@ type tail struct {
 // batch describes the changes that have been staged since the last commit.
 type batch struct {
 	start         int64    // offset of the batch's first frame in the active segment
-	dirty         bool     // the batch has begun and is not finished yet
+	dirty         bool     // a batch is open: it has begun and has not ended yet
 	removedSeqs   []uint64 // sequences of the removed messages
 	erasures      []erasure
 	lost          seqSet // sequences found unreadable since the last commit
@@ -180,9 +185,8 @@ func Open(opt Options) (*Store, error) {
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
-	// A replica of a memory stream may compute a larger size for the same messages than its leader does (see
-	// accounting.go). It must not remove messages because of that difference. So the limits are set without being
-	// enforced.
+	// For a replica of a memory stream, set the limits without enforcing them. The replica may compute a larger size
+	// for the same messages than its leader does (see accounting.go), and must not remove messages because of that.
 	if opt.MemorySizes && opt.Replicated {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
@@ -233,7 +237,7 @@ func (s *Store) checkWritable() error {
 	}
 	if s.writeErr == nil {
 		if err := s.shortageError(); err != nil {
-			return err // temporary: the next commit reloads the state
+			return err // the error is temporary, because the next commit reloads the state
 		}
 		if b := s.brokenErr.Load(); b != nil {
 			s.writeErr = *b
@@ -255,13 +259,14 @@ func (s *Store) markBroken(err error) error {
 // the staged or in-memory state. Reopening the store restores the state of the last commit.
 func (s *Store) Abandon(why error) { s.brokenErr.Store(&why) }
 
-// withLock calls f with mu held, and releases mu even if f panics. withReadLock does the same with mu held for reading.
+// withLock calls f with mu held, and releases mu even if f panics.
 func (s *Store) withLock(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
+// withReadLock calls f with mu held for reading, and releases mu even if f panics.
 func (s *Store) withReadLock(f func()) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Sweep tracks the progress of one pass over a store. The pass deletes every removed message from the store's files.
-// Ordinary compaction, in contrast, rewrites a file only if that frees much space. The zero value starts a new pass.
+// Sweep tracks the progress of one pass that rewrites a store's files until they contain no removed messages. (Ordinary
+// compaction leaves removed messages on disk unless a rewrite frees much space.) The zero value starts a new pass.
 type Sweep struct {
 	// Rewritten is the size of the segments that were rewritten so far, in bytes.
 	Rewritten int64

@@ -113,8 +113,8 @@ func (r *recoverer) endsInInterruptedWrite(end int64, rest format.Span) bool {
 	return rest.Off+int64(n) > border && (format.Frame(head).Kind() != format.KindCommit || n == format.CommitSize)
 }
 
-// isTruncated reports whether a segment's file was truncated: it ends right after its contents, without padding,
-// or within its last frame.
+// isTruncated reports whether a segment's file was truncated. It was if the file lacks the zero padding after its
+// contents, or if it ends in the middle of a frame.
 func (r *recoverer) isTruncated(rest format.Span, end, size int64) bool {
 	if size-end < paddingBytes {
 		return true

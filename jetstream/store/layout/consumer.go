@@ -13,7 +13,8 @@ import (
 // ConsumerRecord is the content of a consumer's metadata file. It is used both to read and to write the file.
 type ConsumerRecord struct {
 	Name string
-	// Passing is set for a short-lived consumer, whose file is not synced and may not survive a power loss.
+	// Passing is set if the consumer is short-lived. Its file is then in ShortLivedDir, is not synced, and may not
+	// survive a power loss.
 	Passing bool
 	// Text is a ConsumerMeta as JSON, or nil to remove the file.
 	Text []byte

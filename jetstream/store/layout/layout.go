@@ -35,9 +35,9 @@ import (
 // such as ORDERS.1, and the configuration records that directory name. A directory whose name does not match its
 // configuration is treated as a copy that somebody made by hand.
 const (
-	StreamFile    = "stream"
-	RestoringFile = "restoring"
-	DeletedFile   = "deleted"
+	StreamFile    = "stream"    // metadata name; the file is stream.meta
+	RestoringFile = "restoring" // marks a restore that is not complete
+	DeletedFile   = "deleted"   // marks a stream that is being deleted
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
 	ShortLivedDir = "passing"
@@ -116,8 +116,8 @@ type StreamFileMeta struct {
 	StreamMeta
 	DirName string `json:"folder,omitempty"` // the directory's name, or "" if it equals the stream's name
 	Group   string `json:"group,omitempty"`  // the stream's Raft group, "" if it is not replicated
-	// Migrated is set while this replica, which was migrated from a nats-server cluster, waits for the stream's other
-	// migrated replicas.
+	// Migrated is set on a replica that was imported from a nats-server cluster, until the stream's replicas have
+	// chosen whose data to continue from.
 	Migrated *Migrated `json:"former,omitempty"`
 }
 
@@ -160,7 +160,7 @@ const (
 	HoldsStream  DirContent = iota // a midge stream, possibly damaged
 	HoldsRemains                   // leftovers of a deletion or restore that a crash interrupted [J-73]
 	HoldsNothing                   // an empty directory, as left by a crash during stream creation
-	HoldsOthers                    // anything else
+	HoldsOthers                    // anything else, such as another program's files
 )
 
 // ClassifyDir classifies the content of a directory. A directory counts as midge's only if it contains files that midge
@@ -271,13 +271,15 @@ func CandidateDirName(stream string, n int) string {
 
 // ConsumerMeta is the metadata that is stored for a consumer.
 type ConsumerMeta struct {
-	Name    string              `json:"name"`
-	Created time.Time           `json:"created"`
-	Start   uint64              `json:"start"`            // the first stream sequence that the consumer may deliver
-	Resume  uint64              `json:"resume,omitempty"` // last_per_subject applies only up to this sequence
-	Config  *api.ConsumerConfig `json:"config"`
-	// Stored is set if the consumer keeps its state in the store of a replicated stream, although it is configured
-	// with mem_storage.
+	Name    string    `json:"name"`
+	Created time.Time `json:"created"`
+	Start   uint64    `json:"start"` // the first stream sequence that the consumer may deliver
+	// Resume is for the deliver policy last_per_subject. Up to this stream sequence the consumer delivers only the last
+	// message of each subject; after it, every message.
+	Resume uint64              `json:"resume,omitempty"`
+	Config *api.ConsumerConfig `json:"config"`
+	// Stored is set for a consumer that is configured with mem_storage, but whose state is kept in the stream's store
+	// because the stream is replicated.
 	Stored bool `json:"stored,omitempty"`
 }
 

@@ -15,7 +15,7 @@ import (
 // StoredStream identifies a stream on disk, based on its metadata file.
 type StoredStream struct {
 	Name, Dir string
-	ID        string // see StreamID
+	ID        string // distinguishes the stream from others of the same name; see StreamID
 	Group     string // the stream's Raft group, or "" if it is not replicated
 }
 

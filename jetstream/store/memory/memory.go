@@ -34,7 +34,7 @@ type Store struct {
 	firstLiveSeq       uint64 // sequence of the first message
 	lastTime           int64  // timestamp of the last message, in Unix nanoseconds
 	applied            uint64 // the index passed to the last Commit
-	everUsed           bool   // the stream has ever stored a message or skipped a sequence
+	everUsed           bool   // set once the stream has stored a message or skipped a sequence
 	ttls               store.ExpiryHeap
 	ageScanFrom        uint64 // sequence at which the search for messages older than max_age begins
 	consumers          map[string]*consumer

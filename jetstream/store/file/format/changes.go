@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Encoding of one batch's changes, as the leader sends them to the other replicas. All numbers are uvarints.
+// Encoding of one batch's changes, as the leader sends them to the other replicas. A 1 marks a single byte, and all
+// other numbers are uvarints. The floor is the stream's first sequence.
 //
 //	version 1 | stream | next sequence | floor | last time | frames: (length of the body, kind 1, flags 1, body)...
 //

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 )
 
-// Layout of the checkpoint file, little endian.
+// Layout of the checkpoint file, little endian. Each field is shown as offset, name and size in bytes.
 //
 //	 0 magic 8 "MIDGECKP" | 8 version 2 | 10 cipher 1 | 11 zero 1 | 12 stream 8 | 20 salt 16 | 36 check 32
 //	68 body length 8 | 76 checksum 4

@@ -19,10 +19,10 @@ type Cipher uint8
 
 // The ciphers. The quoted names are the values of the cipher option in the server's configuration.
 const (
-	NoCipher Cipher = iota
-	AESGCM          // "aes"
-	ChaCha          // "chacha"
-	cipherEnd
+	NoCipher  Cipher = iota
+	AESGCM           // "aes"
+	ChaCha           // "chacha"
+	cipherEnd        // one more than the highest valid Cipher
 )
 
 const (
@@ -112,7 +112,8 @@ func nonceAt(n *[nonceBytes]byte, off uint64) []byte {
 	return n[:]
 }
 
-// keyCheckOffset is an offset at which no file has data. It provides the nonce for the check value in a keyHint.
+// keyCheckOffset is the file offset that serves as the nonce for a keyHint's check value. No file has data at this
+// offset, so the nonce is used for nothing else.
 const keyCheckOffset = 1 << 63
 
 // Seal encrypts data that is kept outside a stream's store but reveals something about the stream's messages. With

@@ -13,8 +13,8 @@ import (
 // ErrFrame is the error for a frame that does not verify.
 var ErrFrame = errors.New("frame does not verify")
 
-// Codec writes and reads the frames of one segment. Offsets are those in the segment's file. The zero Codec
-// is for unencrypted frames outside a segment.
+// Codec encodes and decodes the frames of one segment. The offsets that its methods take are offsets in the segment's
+// file. The zero Codec is for unencrypted frames outside a segment.
 type Codec struct {
 	seed uint32      // initial value of the frame checksums
 	aead cipher.AEAD // nil if the segment is not encrypted

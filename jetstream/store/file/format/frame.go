@@ -38,14 +38,14 @@ const (
 	KindPurge                     // removal of all messages below a sequence that match a filter
 	KindSkip                      // sequences that were skipped without storing a message
 	KindConsumer                  // changes of one consumer's state
-	KindConsumers                 // clears all consumers; a snapshot of each consumer follows
+	KindConsumers                 // start of a snapshot of all consumers; one KindSnapshot per consumer follows
 	KindSnapshot                  // whole state of one consumer
 	KindForget                    // removal of one consumer
 	KindLost                      // sequences known to be damaged
 	KindCommit                    // end of a batch
 	KindVoid                      // filler that overwrites an erased message
 	KindErase                     // removal of a message whose bytes are to be overwritten
-	kindEnd
+	kindEnd                       // one more than the highest valid kind
 )
 
 // Flags of a frame.

@@ -42,12 +42,14 @@ var segmentMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'S', 'E', 'G'}
 
 // Header is the decoded header of a segment.
 type Header struct {
-	Cipher       Cipher
-	Level        uint8  // sync level when the segment was created
-	Generation   uint32 // how often the segment was compacted
-	Stream       uint64 // random ID of the stream
-	ID           uint64 // segment number
-	Last         uint64 // highest segment number that this segment replaces; ID unless compacted
+	Cipher     Cipher
+	Level      uint8  // sync level when the segment was created
+	Generation uint32 // how often the segment was compacted
+	Stream     uint64 // random ID of the stream
+	ID         uint64 // segment number
+	// Last is the highest number among the segments that a compaction merged into this one. It equals ID if there was
+	// no merge.
+	Last         uint64
 	Base         uint64 // lower bound on the sequences of the segment's messages
 	Previous     uint64 // number of the previous segment, or 0
 	PreviousEnd  int64  // offset at which the log ends in the previous segment

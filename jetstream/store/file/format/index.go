@@ -53,11 +53,11 @@ func (p Position) Delta() uint32 { return uint32(p >> 32) }
 // Off returns the offset in the segment's file.
 func (p Position) Off() int64 { return int64(uint32(p)) }
 
-// IndexRow is the index record of one subject: the subject's hash, and the range of the index's posts (message
-// positions) that belong to the subject.
+// IndexRow is the record of one subject in a segment's index. It gives the subject's hash and locates the subject's
+// posting list: the positions of its messages, each of which is called a post.
 type IndexRow struct {
 	Hash         uint64
-	First, Count uint32
+	First, Count uint32 // index of the subject's first post, and the number of its posts
 }
 
 // IndexHeader identifies the segment that an index belongs to, and gives the number of items in each section of the
@@ -109,7 +109,8 @@ func DecodeIndexHeader(b []byte) (h IndexHeader, err error) {
 	}, nil
 }
 
-// OpenKey returns the cipher of the pages after the header, or nil if they are not encrypted.
+// OpenKey returns the cipher that decrypts the index's pages, derived from whichever of the given keys matches. It
+// returns nil if the index is not encrypted. The header page is never encrypted.
 func (h *IndexHeader) OpenKey(keys [][]byte) (cipher.AEAD, error) {
 	return openFileKey(h.Cipher, keys, h.key, "index")
 }

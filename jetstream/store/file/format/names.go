@@ -11,14 +11,14 @@ const (
 	SegmentSuffix = ".seg"
 	IndexSuffix   = ".idx"
 	MetaSuffix    = ".meta"
-	MetaOldSuffix = ".meta.old"
-	TempSuffix    = ".tmp" // a file that is still being written
+	MetaOldSuffix = ".meta.old" // the second file of a piece of metadata; it may hold the newer generation
+	TempSuffix    = ".tmp"      // a file that is still being written
 )
 
-// The name of the checkpoint file, and the prefix of the file names of quarantined segments.
+// File names in a store's directory.
 const (
 	CheckpointName = "checkpoint"
-	LostPrefix     = "lost-"
+	LostPrefix     = "lost-" // prefix of the file name of a damaged segment that was quarantined
 )
 
 // SegmentName returns the name of a segment's file.

@@ -19,7 +19,7 @@ import (
 //	  8     8         8
 type Void struct {
 	Seq     uint64
-	Account uint64 // bytes that the message counted toward the stream's size
+	Account uint64 // accounted size: the bytes that the message counted toward the stream's size
 	Hash    uint64 // hash of the message's subject
 }
 
