@@ -81,9 +81,9 @@ func (c *Conn) sendInfoAndStartTLS(nc net.Conn) error {
 	return nil
 }
 
-// compressionOffer returns the compression mode to offer to a spoke. It offers none on a WebSocket connection, which has its own
-// compression: nats-server would apply leafnode compression outside the WebSocket frames, and proxies could not read
-// the result. [leafnode.md 4]
+// compressionOffer returns the compression mode to offer to a spoke. It offers none on a WebSocket connection.
+// WebSocket has its own compression, and nats-server would compress the WebSocket frames themselves, which proxies
+// could not read. [leafnode.md 4]
 func (c *Conn) compressionOffer(nc net.Conn) string {
 	if netx.IsWebSocket(nc) {
 		return ""
@@ -109,7 +109,8 @@ func (c *Conn) negotiateCompression(arg []byte) error {
 	if err != nil {
 		return err
 	}
-	// A nats-server announces its max_payload only in this INFO, and only if it has a leafnode port.
+	// A nats-server spoke announces its max_payload only in the INFO that requests compression, and only if that spoke
+	// has a leafnode port of its own.
 	c.conn.SetPeerLimits(info.MaxPayload, 0)
 	s := c.manager.settings().Compression
 	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
@@ -209,7 +210,7 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 		allow, none := subscribeRules(r)
 		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(nonQueueSubjects(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
-		// Announce the publish rules only if the user does not have allow_responses. The spoke would apply the rules to
+		// Do not announce the publish rules of a user with allow_responses. The spoke would apply the rules to
 		// responses too, and so would withhold responses that the user is allowed to send.
 		if !p.MayRespond() {
 			info.Export.Allow, info.Export.Deny = r.PublishAllow, r.PublishDeny
@@ -267,8 +268,9 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	return c.setAPIRules(denied, connect.JetStream || connect.Domain != "")
 }
 
-// setPermissions compiles the rules r and stores them in c.permissions and c.receivePermissions. If this server is the
-// spoke, it accepts messages from the hub on the subjects that r allows it to subscribe to. [L-14] [L-15]
+// setPermissions compiles the leafnode user's rules r into c.permissions and c.receivePermissions. On a hub, the
+// publish rules decide which messages are accepted from the other server; on a spoke, the subscribe rules do. [L-14]
+// [L-15]
 func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.IsSpoke() {
@@ -279,8 +281,8 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	// A user with allow_responses may have to publish to any subject, because any subject can be a reply subject. So a
-	// hub does not restrict c.permissions by the publish rules.
+	// A user with allow_responses may publish a response to any reply subject. A hub therefore leaves the publish rules
+	// out of c.permissions, which decides what interest is exchanged.
 	if r.Responses != nil {
 		r.Responses = nil
 		if !c.IsSpoke() {

@@ -31,7 +31,7 @@ type Conn struct {
 	// Set on registration and immutable from then on.
 	account       *core.Account
 	cluster       string // the other server's cluster name
-	origin        []byte // the cluster field as bytes; received messages get it as their Origin
+	origin        []byte // the other server's cluster name as bytes, for the Origin of received messages
 	remoteAccount string // the connection's account on the other server
 	// extendsDomain is set if this is a connection of the system account and both servers are in the same JetStream
 	// domain. The other server then sends JetStream API requests on behalf of all accounts.
@@ -44,10 +44,10 @@ type Conn struct {
 	compressionNegotiated bool                  // compression has been negotiated
 	peerConnect           *protocol.LinkConnect // the other server's CONNECT; nil if this server dialed
 	retryAfter            time.Duration         // pause before the hub is dialed again; 0 for the default
-	infoCorrector         requestInfoCorrector
-	// mappedPermissions is checked for JetStream API requests in the system account, after subject mappings have been
-	// applied. It denies the subjects that the configuration forbids the other server to send. It leaves out the
-	// subjects that are denied only because of JetStream domains.
+	infoCorrector         requestInfoCorrector  // corrects the account in the request info header of received messages
+	// mappedPermissions is used for a second check of the system account's JetStream API requests, after subject
+	// mappings have been applied. It denies the subjects that the configuration forbids the other server to send, but
+	// not the subjects that are denied only because the JetStream domains differ.
 	mappedPermissions *access.Permissions
 	peerUsesJetStream bool // the other server has JetStream, a domain, or interest in the JetStream API
 

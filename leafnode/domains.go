@@ -15,9 +15,9 @@ var (
 	raftSubjects      = []string{"$JSC.>", "$NRG.>"}
 )
 
-// hubHasSeparateMetaGroup reports whether this server and its hub belong to two midge JetStream clusters. Two such
-// clusters never form a single meta group, so both would respond to every API request. The problem does not arise if
-// the hub is a nats-server, because midge then goes into standby and serves no streams.
+// hubHasSeparateMetaGroup reports whether this server and its hub belong to two different midge JetStream clusters.
+// Such clusters never form a single meta group, so if they shared the JetStream API, both would respond to every
+// request. It reports false for a nats-server hub, because midge then goes into standby and serves no streams.
 func (c *Conn) hubHasSeparateMetaGroup(hub *protocol.Info) bool {
 	has := c.manager.deps.HasMetaGroup
 	return hub.Intents && hub.JetStream && hub.Cluster != "" && has != nil && has()

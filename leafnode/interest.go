@@ -12,25 +12,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gatewayReplyInterest is the interest in responses that are addressed to other clusters, which a server with gateways
-// announces to its leafnodes. Without this interest, a leafnode would still forward the responses of its own clients,
-// but not the responses of further leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
+// gatewayReplyInterest is the interest in all gateway reply subjects, which carry responses to other clusters. A server
+// with gateways announces it to its leafnodes. Without it, a leafnode would still forward such responses from its own
+// clients, but not those from further leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
 var gatewayReplyInterest = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
-// SubscriptionChanged announces a change of a subscription to each leafnode of the account that needs to know of it.
-// It is called with the account's interest lock held, so the protocol lines are sent in the order of the changes.
-// [L-6] [L-7]
-func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
+// SubscriptionChanged announces a change of subscription s to each leafnode of the account that needs to know of it.
+// The delta argument is the change in the subscription count. SubscriptionChanged is called with the account's interest
+// lock held, so the protocol lines are sent in the order of the changes. [L-6] [L-7]
+func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 	for _, c := range m.connsOf(s.Account()) {
 		if c.shouldAnnounce(s) {
-			c.countInterest(link.InterestOf(s), by)
+			c.countInterest(link.InterestOf(s), delta)
 		}
 	}
 }
 
-// GatewayInterestChanged announces a change in the interest of a remote cluster to the account's spokes, because a
-// spoke's messages reach that cluster only through this server's gateways. The change is not announced to hubs, because
-// every server in this server's cluster would then forward the hub's messages to the remote cluster. [L-7]
+// GatewayInterestChanged announces a change in the interest of a remote cluster to the account's spokes, which can
+// reach that cluster only through this server's gateways. Hubs are not told. If they were, every server in this cluster
+// would forward a hub's messages to the remote cluster. [L-7]
 func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int32) {
 	acc := m.deps.Broker.LookupAccount(account)
 	if acc == nil {
@@ -82,8 +82,8 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	return c.conn.Kind().ReceivesInterestFrom(o.Kind())
 }
 
-// countInterest adjusts the count of an announced interest, and sends LS+ or LS- if the change matters to the other
-// server.
+// countInterest adjusts the number of subscriptions behind the interest i, and sends LS+ or LS- if the other server
+// needs to know of the change.
 func (c *Conn) countInterest(i link.Interest, by int32) {
 	before, now := c.sentInterest.Add(i, by)
 	if !i.NeedsUpdate(before, now) {
@@ -186,11 +186,10 @@ func ruleFor(rule, queue string) (subj string, ok bool) {
 	return subj, !named || queue != "" && subject.Matches(queue, strings.TrimSpace(group))
 }
 
-// checkInterest checks an interest announced by the other server against that server's permissions. If the interest
-// violates the rules that were sent to the server in INFO, checkInterest returns an error that closes the connection.
-// Two kinds of forbidden interest are ignored instead, and the connection stays open. One is interest that violates
-// only a rule for a queue group, because INFO does not carry those rules. The other is interest in a wildcard subject,
-// which only has to overlap an allowed subject to be announced.
+// checkInterest checks an interest announced by the other server against that server's permissions. A forbidden
+// interest yields an error that closes the connection, unless the other server could have announced it in good faith;
+// it is then only ignored. That applies to a wildcard subject, which a server announces if it merely overlaps an
+// allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such rules.
 func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {

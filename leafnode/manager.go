@@ -130,9 +130,9 @@ const loopPrefix = protocol.LoopPrefix
 // loopTokenBytes is the length of the random token that follows loopPrefix.
 const loopTokenBytes = 22
 
-// loopSubject returns an account's loop detection subject. The account announces interest in this subject to its
-// leafnodes, and if that interest comes back, the leafnode connections form a loop. The subscription is created when
-// the account's first leafnode registers. [L-8]
+// loopSubject returns an account's loop detection subject, and subscribes to it when the account's first leafnode
+// registers. The subscription is announced to the account's leafnodes. If a leafnode announces it back to this server,
+// the leafnode connections form a loop. [L-8]
 func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	m.mu.Lock()
 	s, there := m.loopSubjects[acc]

@@ -32,23 +32,23 @@ func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{MayTrace: c.mayTrace})
 }
 
-// Admit reports whether a message from the other server is published on this server. If it returns an error, the
-// connection is closed.
+// Admit reports whether a message from the other server may be published on this server, and applies subject mappings
+// to it. If Admit returns an error, the connection is closed.
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
 	m.Origin = c.origin
 	system := c.account == c.manager.deps.SystemAccount()
 	if !system && (len(m.Reply) > 0 || !c.IsSpoke()) {
-		// Replace the account in the request info header, because the other server could claim any account. The header
-		// is trusted in two cases, which skip this branch: on a connection of the system account and, as in
-		// nats-server, in a message from a hub that has no reply subject. [L-30]
+		// Replace the account in the request info header, because the other server could claim any account. This is
+		// skipped on a connection of the system account. As in nats-server, it is also skipped for a message that comes
+		// from a hub and has no reply subject. [L-30]
 		c.infoCorrector.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject) {
 		sent := m.Subject
 		why, lost := c.applyMappings(m)
 		if system && !lost && !c.admitSystemMessage(m, sent) {
-			// Drop the message but keep the connection open, because the other server does not know this server's
-			// mappings.
+			// The subject is denied after mapping. Drop the message but keep the connection open: the other server does
+			// not know this server's mappings, so it has done nothing wrong.
 			why, lost = drops.PublishDenied, true
 		}
 		if lost {

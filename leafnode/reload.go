@@ -34,8 +34,9 @@ func (m *Manager) Apply(next *Settings) {
 	}
 }
 
-// Regrant is called when the spoke's user has been authenticated again, with the result g. Permissions are negotiated
-// in the handshake, so if they have changed, the connection is closed and the spoke reconnects.
+// Regrant is called when the spoke's user has been authenticated again; g holds the user's account and permissions. If
+// the permissions have changed, Regrant closes the connection so that the spoke reconnects, because permissions are
+// negotiated in the handshake.
 func (c *Conn) Regrant(g *core.Grant) {
 	if c.conn.Grant().Permissions != g.Permissions {
 		c.conn.Close(protocol.ClientClosed)
@@ -72,8 +73,8 @@ func (m *Manager) reconnectSpokes() {
 	}
 }
 
-// RemoteConfig reports whether this server dialed the connection. If so, it also returns the current Remote.Config of
-// the connection's remote, or nil if a reload has removed that remote.
+// RemoteConfig returns the current options (Remote.Config) of the remote that this connection dialed, or nil if a
+// reload has removed that remote. For an accepted connection, dialed is false.
 func (c *Conn) RemoteConfig() (config any, dialed bool) {
 	if c.remote == nil {
 		return nil, false

@@ -7,11 +7,11 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// requestInfoCorrector corrects the account in the request info header of messages from the other server. Only the read loop
-// may use it.
+// requestInfoCorrector replaces the account that the other server claims in a message's request info header with the
+// account that the message arrived in. Only the read loop may use it.
 type requestInfoCorrector struct {
 	claimed   []byte // the last header value received, cached because it tends to repeat
-	corrected string // that value with the account corrected
+	corrected string // the claimed header value with its account replaced
 }
 
 // correctAccount replaces the account in a message's request info header with the account that the message arrived

@@ -21,7 +21,7 @@ type Settings struct {
 	TLS               *tls.Config
 	TLSTimeout        time.Duration
 	HandshakeFirst    bool          // TLS begins before INFO
-	TLSFallback       time.Duration // with HandshakeFirst, how long to wait for TLS before a plain INFO; 0 for no fallback
+	TLSFallback       time.Duration // with HandshakeFirst: wait this long for TLS, then send INFO in plaintext; 0 never does
 	MinVersion        string        // oldest server version that may connect; empty for any
 	Compression       link.Compression
 	Isolate           bool // do not send spokes the interest of other leafnodes
@@ -31,7 +31,7 @@ type Settings struct {
 	MaxPingsOut       int
 	MaxControlLine    int
 	MaxPayload        int64
-	MaxPending        int64
+	MaxPending        int64 // limit on the bytes queued for sending on one connection
 	WriteDeadline     time.Duration
 	Remotes           []*Remote
 	// DefaultDomains maps an account name to the JetStream domain that the account uses by default. If the domain is
@@ -52,7 +52,7 @@ type Remote struct {
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
 	Compression      link.Compression
-	IsHub            bool     // this server is the hub of the connection
+	IsHub            bool     // this server acts as the hub, although it is the side that dials
 	DenyImports      []string // subjects that this server does not accept from the remote
 	DenyExports      []string // subjects that this server does not send to the remote
 	NoRandomize      bool     // try URLs in the configured order
@@ -60,10 +60,10 @@ type Remote struct {
 	Isolate          bool     // do not send the remote the interest of other leafnodes
 	RequestIsolation bool     // ask the remote not to send the interest of other leafnodes
 	DialTimeout      time.Duration
-	FirstInfoTimeout time.Duration
-	WSCompression    bool // compress WebSocket messages
-	WSNoMasking      bool
-	Proxy            *Proxy // HTTP proxy for reaching the hub; nil for a direct connection
+	FirstInfoTimeout time.Duration // time limit for the hub's first INFO
+	WSCompression    bool          // compress WebSocket messages
+	WSNoMasking      bool          // ask the hub to accept unmasked WebSocket frames
+	Proxy            *Proxy        // HTTP proxy for reaching the hub; nil for a direct connection
 }
 
 // The default timeouts and delays, as specified in leafnode.md 2 and 6.

@@ -68,7 +68,7 @@ func (d *dialer) run() {
 	d.manager.KeepConnected(d, func() link.FailureLogPolicy { return d.manager.settings().FailureLog })
 }
 
-// Connect makes one connection and serves it until it ends.
+// Connect makes one connection to the hub and serves it until it ends. The link package's reconnect loop calls it.
 func (d *dialer) Connect() error {
 	if d.nextRemote.Load() == nil {
 		return link.ErrUnwanted
@@ -79,7 +79,8 @@ func (d *dialer) Connect() error {
 		return err
 	}
 	if d.retryAfter = c.retryAfter; d.retryAfter > 0 {
-		// The connection ended with an error that an administrator has to fix.
+		// The connection ended with an error that an administrator has to fix. The hub was reachable, so leave the
+		// count of failed attempts unchanged.
 		return link.ErrNotCounted
 	}
 	return nil
@@ -90,7 +91,8 @@ func (d *dialer) ReportFailure(failures int, err error) {
 	d.manager.deps.Broker.Log().Errorf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.currentURL.Host, failures, err)
 }
 
-// NextAttempt returns the pause before the next attempt to dial the hub.
+// NextAttempt returns the pause before the next attempt to dial the hub. A dialer never gives up, so again is always
+// true.
 func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	switch {
 	case d.retryAfter > 0:

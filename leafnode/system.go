@@ -13,8 +13,8 @@ import (
 
 var (
 	apiPrefix = []byte(protocol.StreamPrefix + "API.")
-	// sampleAPISubject is a sample subject that represents the whole JetStream API in permission checks. A server that
-	// cannot receive this request cannot host streams for another server.
+	// sampleAPISubject stands for the whole JetStream API in permission checks. It is a request to create a stream,
+	// because a server that cannot receive that request cannot host streams for another server.
 	sampleAPISubject = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
@@ -34,16 +34,16 @@ func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
 	return nil
 }
 
-// admitSystemMessage reports whether a message that arrived on a connection of the system account is published.
-// unmapped is the message's subject before mappings were applied.
+// admitSystemMessage reports whether a message that arrived on a connection of the system account may be published. The
+// unmapped argument is the message's subject before mappings were applied.
 //
-// Servers forward the requests of other accounts only on subjects under $JS.API. If a request arrives under a domain's
-// prefix or on any other subject, the server that sent it did not recognize it as an API request. Such a request is
-// therefore attributed to the system account.
+// An API request is attributed to the system account itself, unless it arrived under $JS.API. That is the only prefix
+// under which servers forward the requests of other accounts. A request under a domain's prefix, or on any other
+// subject, is one that the sending server did not recognize as an API request.
 //
-// A matching domain does not prove that a leafnode takes part in the API: the leafnode declares the domain itself, and
-// may deny the API subjects on its side. This server therefore sends it the API responses for other accounts only after
-// the leafnode has forwarded an API request.
+// The first API request that a leafnode forwards also makes this server start sending it the API responses for other
+// accounts. A matching domain is not enough for that: the leafnode declares the domain itself, and may deny the API
+// subjects on its side.
 func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):

@@ -196,6 +196,8 @@ func AppendLeafUnsub(dst []byte, i *Interest) []byte {
 	return leaf.append(append(dst, "LS-"...), false, false)
 }
 
+// append appends the arguments of a control line for i, and CRLF. The origin and weight arguments select whether
+// i.Origin and i.Weight are included.
 func (i *Interest) append(dst []byte, origin, weight bool) []byte {
 	if origin {
 		dst = append(append(dst, ' '), i.Origin...)

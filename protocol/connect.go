@@ -8,7 +8,7 @@ type Connect struct {
 	TLSRequired  bool   `json:"tls_required"`
 	Headers      bool   `json:"headers"`
 	NoResponders bool   `json:"no_responders,omitempty"`
-	Protocol     int    `json:"protocol,omitempty"`
+	Protocol     int    `json:"protocol,omitempty"` // protocol level: 1 if the client accepts further INFOs, else 0
 	Name         string `json:"name,omitempty"`
 	Lang         string `json:"lang,omitempty"`
 	Version      string `json:"version,omitempty"`
@@ -20,7 +20,7 @@ type Connect struct {
 	NKey     string `json:"nkey,omitempty"`
 	Sig      string `json:"sig,omitempty"`
 	JWT      string `json:"jwt,omitempty"`
-	ProxySig string `json:"proxy_sig,omitempty"`
+	ProxySig string `json:"proxy_sig,omitempty"` // a trusted proxy's signature of the nonce
 
 	// Account and NewAccount are obsolete. They are parsed only so that the server can reject them; see NamesAccount.
 	Account    string `json:"account,omitempty"`
@@ -64,28 +64,29 @@ type LinkConnect struct {
 	Dynamic  bool   `json:"cluster_dynamic,omitempty"` // the cluster name was generated, not configured
 	Domain   string `json:"domain,omitempty"`
 
-	// The following fields are sent on routes. They have the same meaning as in Info.
-	LeafOrigin      bool `json:"lnoc,omitempty"`
-	LeafOriginUnsub bool `json:"lnocu,omitempty"`
-	LeafNoOrigin    bool `json:"ln,omitempty"`
+	// The following fields are sent on routes.
+	LeafOrigin      bool `json:"lnoc,omitempty"`  // the sender understands the origin cluster in LS+ and LMSG
+	LeafOriginUnsub bool `json:"lnocu,omitempty"` // the sender understands the origin cluster in LS-
+	LeafNoOrigin    bool `json:"ln,omitempty"`    // the sender understands "_" as the origin of a leafnode without a cluster
 
 	// Gateway is the gateway name of the dialing server. Ports other than the gateway port refuse a CONNECT that sets
 	// it.
 	Gateway string `json:"gateway,omitempty"`
 
 	// The following fields are sent by leafnodes.
-	IsHub         bool     `json:"is_hub,omitempty"` // the dialing server is the hub
+	IsHub         bool     `json:"is_hub,omitempty"` // the dialing server acts as the hub
 	JetStream     bool     `json:"jetstream,omitempty"`
 	DenyPub       []string `json:"deny_pub,omitempty"` // subjects that the dialing server does not accept
-	Isolate       bool     `json:"isolate,omitempty"`  // do not send the interest of other leafnodes
+	Isolate       bool     `json:"isolate,omitempty"`  // the dialing server wants no interest from other leafnodes
 	Compression   string   `json:"compress_mode,omitempty"`
-	RemoteAccount string   `json:"remote_account,omitempty"` // the dialer's own account
+	RemoteAccount string   `json:"remote_account,omitempty"` // the connection's account on the dialing server
 
-	// MaxPayload and MaxControlLine are the limits of a midge leafnode, in bytes; see the fields of the same names in
-	// Info.
+	// MaxPayload and MaxControlLine are the dialing server's max_payload and max_control_line, in bytes. Only a midge
+	// leafnode sends them.
 	MaxPayload     int64 `json:"max_payload,omitempty"`
 	MaxControlLine int   `json:"max_control_line,omitempty"`
-	// Intents has the same meaning as Info.Intents. Leafnodes send it here, in their CONNECT.
+	// Intents is a midge extension. It shows that the dialing leafnode understands intents: special queue names, such
+	// as $_O, that mark a message as published by a server and not by a client.
 	Intents bool `json:"midge_intents,omitempty"`
 }
 

@@ -34,11 +34,11 @@ type Info struct {
 	WSConnectURLs []string `json:"ws_connect_urls,omitempty"`
 	LameDuck      bool     `json:"ldm,omitempty"`
 	Compression   string   `json:"compression,omitempty"`
-	ConnectInfo   bool     `json:"connect_info,omitempty"`   // this INFO is a response to CONNECT
-	RemoteAccount string   `json:"remote_account,omitempty"` // the connection's account on the sender
+	ConnectInfo   bool     `json:"connect_info,omitempty"`   // this INFO is a hub's response to a leafnode's CONNECT
+	RemoteAccount string   `json:"remote_account,omitempty"` // the sender's own account for this connection
 	IsSystem      bool     `json:"acc_is_sys,omitempty"`     // RemoteAccount is the system account
-	APILevel      int      `json:"api_lvl,omitempty"`
-	XKey          string   `json:"xkey,omitempty"`
+	APILevel      int      `json:"api_lvl,omitempty"`        // the JetStream API level that the sender supports
+	XKey          string   `json:"xkey,omitempty"`           // the sender's public curve key, for encrypted auth callouts
 
 	// MaxControlLine is the sender's max_control_line. Only midge sends it, on links, and only if it differs from the
 	// default.
@@ -63,18 +63,22 @@ type Info struct {
 	RoutePoolSize   int    `json:"route_pool_size,omitempty"`
 	RoutePoolIdx    int    `json:"route_pool_idx,omitempty"`
 	RouteAccount    string `json:"route_account,omitempty"` // the account that this route is dedicated to
-	RouteAccReqID   string `json:"route_acc_add_reqid,omitempty"`
-	GossipMode      int    `json:"gossip_mode,omitempty"`
+	// RouteAccReqID is a request ID. It is set when the sender asks to move RouteAccount to a dedicated route.
+	RouteAccReqID string `json:"route_acc_add_reqid,omitempty"`
+	// GossipMode selects which ends of a new route announce it to the other servers. [route.md 10]
+	GossipMode int `json:"gossip_mode,omitempty"`
 
 	// The following fields are used on gateways. [gateway.md 2.1, 3]
-	Gateway           string   `json:"gateway,omitempty"`
-	GatewayURLs       []string `json:"gateway_urls,omitempty"`
-	GatewayURL        string   `json:"gateway_url,omitempty"`
-	GatewayCmd        int      `json:"gateway_cmd,omitempty"`
-	GatewayCmdPayload []byte   `json:"gateway_cmd_payload,omitempty"` // base64 of the account name
-	GatewayNewReply   bool     `json:"gateway_nrp,omitempty"`         // the sender uses the reply prefix _GR_., not the legacy $GR.
-	GatewayIOM        bool     `json:"gateway_iom,omitempty"`         // every account is interest-only
-	GatewayOrigin     bool     `json:"midge_origin,omitempty"`        // midge extension: the sender accepts LMSG [G-41]
+	Gateway     string   `json:"gateway,omitempty"`
+	GatewayURLs []string `json:"gateway_urls,omitempty"`
+	GatewayURL  string   `json:"gateway_url,omitempty"`
+	// GatewayCmd is not 0 if this INFO carries a command: 1 for gossip, and 2 and 3 for the start and the end of the
+	// list of an account's subscriptions.
+	GatewayCmd        int    `json:"gateway_cmd,omitempty"`
+	GatewayCmdPayload []byte `json:"gateway_cmd_payload,omitempty"` // the command's account name; base64 in JSON
+	GatewayNewReply   bool   `json:"gateway_nrp,omitempty"`         // the sender uses the reply prefix _GR_., not the legacy $GR.
+	GatewayIOM        bool   `json:"gateway_iom,omitempty"`         // the sender uses interest-only mode for every account
+	GatewayOrigin     bool   `json:"midge_origin,omitempty"`        // midge extension: the sender accepts LMSG [G-41]
 
 	// The following fields are used on leafnode connections. [leafnode.md 2.1]
 	LeafURLs      []string `json:"leafnode_urls,omitempty"`

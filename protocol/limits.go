@@ -57,6 +57,7 @@ func hasLowByte(b []byte) bool {
 	return hit != 0
 }
 
+// isOneArg reports whether b contains no separator, and so would not be split into several arguments.
 func isOneArg(b []byte) bool { return len(b) == 0 || tokenEnd(b, 0) == len(b) }
 
 // ArgBytes returns an upper bound of the length of the control line's arguments, on any kind of link.

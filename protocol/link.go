@@ -146,9 +146,9 @@ func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// parseKeyAndScope parses the origin cluster and the account. It also returns the part of arg from which Parser.Key is
-// taken. The key includes the origin only if LS- carries the origin too, so that a subscription and its removal have
-// the same key.
+// parseKeyAndScope parses the origin cluster and the account from the front of arg. The result key is the part of arg
+// from which Parser.Key is taken. It includes the origin only if this link also sends the origin in LS-, so that a
+// subscription and its removal have the same key.
 func (p *Parser) parseKeyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
 	rest, ok = p.parseScope(v.fromLeaf && origin, arg)
 	key = arg

@@ -57,10 +57,10 @@ type Dialect uint8
 
 // The dialects, one per kind of port. The zero value is the client protocol.
 const (
-	Client  Dialect = iota // client.md 1.3
-	Route                  // route.md 11
-	Gateway                // gateway.md 1; like Route, but without the leafnode verbs
-	Leaf                   // leafnode.md 1
+	Client  Dialect = iota // client connections [client.md 1.3]
+	Route                  // routes [route.md 11]
+	Gateway                // gateway links; like Route, but without the leafnode verbs [gateway.md 1]
+	Leaf                   // leafnode links [leafnode.md 1]
 )
 
 var dialectNames = [...]string{Client: "client", Route: "route", Gateway: "gateway", Leaf: "leafnode"}

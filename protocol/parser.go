@@ -67,8 +67,8 @@ type Parser struct {
 	HdrText []byte
 	// SizeText is the total size as it appeared on the control line. It is forwarded verbatim. [P-3]
 	SizeText []byte
-	// Wire is the body of a message: the header block, the payload and the final CRLF, in one slice. After
-	// ErrMaxPayload, it is the part of the header block that has arrived so far.
+	// Wire is the body of a message as it was on the wire: the header block, the payload and the final CRLF. If Next
+	// returns ErrMaxPayload, Wire holds only the part of the header block that has arrived so far.
 	Wire []byte
 	// Rest is the tail of a message: it starts at the size arguments of the control line and ends with the final CRLF.
 	// These bytes are the same in every delivery of the message. Rest is set by [Parser.Repeat].
@@ -96,7 +96,7 @@ type Parser struct {
 	// unsubscribe to its subscription. [route.md 9.3]
 	Key []byte
 
-	controlLine []byte // the control line of the last message that Next parsed; see Lead
+	controlLine []byte // the control line of the last message that Next parsed
 }
 
 // Next parses one operation from the front of buf.

@@ -38,10 +38,10 @@ func (Killed) Error() string { return "process is killed (injected)" }
 // pageBytes is the size of a memory page, for writes that Killed interrupts.
 const pageBytes = 4096
 
-// Faults wraps a file system and injects errors into chosen calls. Before each call it invokes Hook with the call's
-// number; one counter numbers the calls of all kinds. If Hook returns an error, the call fails with that error. A
-// failing write first writes half of its bytes or, if the error is Killed, Killed.Pages pages. A hook may block to
-// simulate a stalled disk.
+// Faults wraps a file system and injects errors into chosen calls. It numbers all calls consecutively, whatever their
+// kind, and invokes Hook before each. If Hook returns an error, the call fails with that error. A write that fails is
+// partly performed: half of its bytes are written or, for a Killed error, the number of pages that the error specifies.
+// A hook may block to simulate a stalled disk.
 type Faults struct {
 	FS
 	// Hook returns the error to inject into a call, or nil to let the call proceed. If Hook is nil, no call fails.
@@ -124,6 +124,8 @@ func (f *Faults) Open(name string) (File, error) {
 	return f.wrap(name)(f.FS.Open(name))
 }
 
+// wrap returns a function that takes the result of Open or Create, and wraps the file so that faults can be injected
+// into it.
 func (f *Faults) wrap(name string) func(File, error) (File, error) {
 	return func(file File, err error) (File, error) {
 		if err != nil {

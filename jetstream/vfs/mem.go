@@ -382,8 +382,8 @@ func (m *Mem) Cut(name string, size int64) {
 	n.durable, n.pending = slices.Clone(n.data), nil
 }
 
-// Forget simulates a failed sync: the data of a file's unsynced writes can still be read, but no later sync makes it
-// durable.
+// Forget simulates the effect of a failed sync on a file. The file's unsynced writes stay readable, but no later sync
+// makes them durable, so a Crash loses them.
 func (m *Mem) Forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -61,7 +61,7 @@ type File interface {
 	Close() error
 }
 
-// Shortage returns err if it is a resource shortage, and nil otherwise.
+// Shortage returns err if it reports a lack of disk space, file descriptors or memory, and nil otherwise.
 func Shortage(err error) error {
 	if IsShortage(err) {
 		return err

@@ -79,7 +79,8 @@ func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
-// recognizeOwnFile implements isOwnFile. Unlike isOwnFile, it returns every error that occurs while reading the file.
+// recognizeOwnFile reports whether a file's name and first bytes show that midge wrote it. It returns every read error,
+// including those that isOwnFile treats as a file that is not midge's.
 func recognizeOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	if isStoreFile(trimLostPrefix(base)) {

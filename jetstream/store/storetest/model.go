@@ -35,9 +35,9 @@ type Model struct {
 	Consumers map[string]*store.ConsumerState
 }
 
-// NewModel returns the model of an empty stream. The first argument is the sequence of its first message.
-func NewModel(first uint64, size func(subject, header, payload int) uint64) *Model {
-	return &Model{Next: first, Size: size, Consumers: map[string]*store.ConsumerState{}}
+// NewModel returns the model of an empty stream whose first message will get the sequence firstSeq.
+func NewModel(firstSeq uint64, size func(subject, header, payload int) uint64) *Model {
+	return &Model{Next: firstSeq, Size: size, Consumers: map[string]*store.ConsumerState{}}
 }
 
 // Clone returns an independent copy.

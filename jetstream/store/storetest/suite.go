@@ -9,15 +9,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Open opens a store for one test. The place argument names the store: a second call with the same name must reopen the
-// same stream, unless Options.Volatile is set.
+// Open opens a store for one test. The place argument identifies where the store keeps its data: a second call with the
+// same place must reopen the same stream, unless Options.Volatile is set.
 type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.Stream
 
 // Options describes the store under test.
 type Options struct {
-	Open     Open
-	Size     func(subject, header, payload int) uint64 // see Model.Size
-	Volatile bool                                      // the store keeps nothing after Close
+	Open Open
+	// Size returns the number of bytes that the store counts for a message with parts of these lengths.
+	Size     func(subject, header, payload int) uint64
+	Volatile bool // the store keeps nothing after Close
 }
 
 // Run runs the whole suite.

@@ -184,7 +184,7 @@ func (m *Match) Each(yield func(ID) bool) {
 	}
 }
 
-// Resolve calls Update and returns an iterator over the matching IDs.
+// Resolve returns an iterator over the IDs of the subjects in t that match. It first tests any subjects that are new.
 func (m *Match) Resolve(t *Table) iter.Seq[ID] {
 	m.Update(t)
 	return m.Each

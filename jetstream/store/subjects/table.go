@@ -186,7 +186,8 @@ func (t *Table) Compact() []ID {
 	return ids
 }
 
-// Restore sets the whole entry of a subject, as read from a checkpoint.
+// Restore sets a subject's message count and its first and last sequence to the values read from a checkpoint. If stale
+// is set, the first sequence is only a lower bound.
 func (t *Table) Restore(name []byte, messages, first, last uint64, stale bool) {
 	id := t.Intern(name)
 	e := &t.entries[id]
