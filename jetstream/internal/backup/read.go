@@ -28,8 +28,8 @@ type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
 // Visitor receives the contents of an archive. An error from any of its functions ends the reading.
 type Visitor struct {
-	// Tar is called before the other functions if the archive is in the tar format of nats-server before 2.15. Only the
-	// tar format can contain deleted messages.
+	// Tar announces that the archive is in the tar format, which nats-server used before 2.15. It is called before the
+	// other functions. Only the tar format can contain deleted messages.
 	Tar func()
 	// Message is called for each message, in order. The record is valid only during the call.
 	Message func(*store.Record) error
@@ -38,10 +38,11 @@ type Visitor struct {
 	// CheckMessageCount is called with the number of messages that the archive declares. It returns an error if that many
 	// messages cannot fit into the storage limits.
 	CheckMessageCount func(messages uint64) error
-	// Deleted is called with the sequence of a message that must be removed.
+	// Deleted is called for each message that the archive marks as deleted. It must remove that message from the
+	// restored stream.
 	Deleted func(seq uint64) error
-	// Index is called after all messages if the archive contains an index. It must remove each message for which the
-	// function live returns false.
+	// Index is called after all messages, if the archive has an index of the messages that the stream still held. It
+	// must call its argument for each restored message, and remove the message if the result is false.
 	Index func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
 	// exceeds the consumer limits.
@@ -96,7 +97,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 	if _, err := r.Discard(len(archiveMagic)); err != nil {
 		return err
 	}
-	// The variable first is set if one of midge's first releases wrote the archive. Such an archive has no end marker.
+	// first is true for the legacy format, which the first releases of midge wrote. That format has no end marker.
 	first := false
 	for {
 		rd.budget.Release()
@@ -147,12 +148,15 @@ func (rd *reader) readState(text []byte) error {
 	return rd.CheckMessageCount(rd.budget.declaredMsgs)
 }
 
-func (rd *reader) readConsumer(name string, text []byte, first bool) error {
-	// Estimate how many entries the consumer's state has, so that their memory can be reserved before decoding. In
-	// JSON, a pending entry has three colons and a redelivered entry has one. In the format of midge's first releases,
-	// an entry takes at least 4 bytes, and the two entries of one message take at most 64 bytes together.
+// readConsumer decodes the archive entry of a consumer, and passes the consumer to the visitor. isLegacy is true for
+// the format that the first releases of midge wrote.
+func (rd *reader) readConsumer(name string, text []byte, isLegacy bool) error {
+	// Estimate the size of the consumer's state, so that its memory can be reserved before decoding. The state has
+	// entries for pending and for redelivered messages. In JSON, a pending entry has three colons and a redelivered
+	// entry has one, so one message counts up to 4 times. In the legacy format, an entry takes at least 4 bytes and one
+	// message at most 64, so one message counts up to 16 times.
 	entries, perMessage := bytes.Count(text, []byte(":")), int64(4)
-	if first {
+	if isLegacy {
 		entries, perMessage = len(text)/4, 16
 	}
 	if err := rd.budget.reserveState(int64(entries)*natsstore.PendingBytes, perMessage*natsstore.PendingBytes); err != nil {
@@ -160,9 +164,10 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	}
 	var c *Consumer
 	var err error
-	// For the format of midge's first releases, the budget counts the whole archive entry as configuration.
+	// config is the text that is charged to the memory budget as the consumer's configuration. In the legacy format,
+	// that is the whole archive entry.
 	config := text
-	if first {
+	if isLegacy {
 		c, err = readLegacyConsumer(text)
 	} else {
 		c, err = readConsumer(name, text, func(raw []byte, name string) (*api.ConsumerConfig, error) {

@@ -100,12 +100,14 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Close ends the subscription, unless the restore has failed and the client still has chunks to send. If the restore
-// failed before the final chunk, Close first waits for the client's next chunk, so that the client can get the error in
-// the response to that chunk. After Close, the caller must call Respond, followed by RejectRemainingChunks.
+// Close prepares for the final response of a restore, and normally unsubscribes from the chunks. If the restore has
+// failed early, Close waits for the client's next chunk, so that the error can be sent as the response to it. If the
+// client has still more chunks to send, the subscription stays open.
+//
+// After Close, the caller must call Respond, followed by RejectRemainingChunks.
 func (rc *Receiver) Close(failed bool) {
 	if failed && len(rc.lastReply) == 0 {
-		// If no chunk arrives, the reply subject is empty and no response is sent.
+		// The error can be ignored: if no chunk arrives, c.reply is empty, and Respond sends nothing.
 		c, _ := rc.nextChunk()
 		rc.lastReply, rc.expectsMoreChunks = c.reply, len(c.data) > 0
 	}
@@ -139,11 +141,11 @@ func (rc *Receiver) nextChunk() (chunk, error) {
 	}
 }
 
-// Respond sends the result of the restore to the reply subjects of the last chunk that was read and of all queued
-// chunks. The Position argument is that of the restored stream, or zero if no stream was restored.
-func (rc *Receiver) Respond(at core.Position, body []byte) {
+// Respond sends body, the result of the restore, as the response to the last chunk that was read and to all queued
+// chunks. streamPos is the position of the restored stream, or zero if no stream was restored.
+func (rc *Receiver) Respond(streamPos core.Position, body []byte) {
 	for reply := rc.lastReply; len(reply) > 0; reply = rc.nextReply() {
-		rc.Publisher.PublishAck(core.IntentUserSubject, at, rc.account, reply, nil, body)
+		rc.Publisher.PublishAck(core.IntentUserSubject, streamPos, rc.account, reply, nil, body)
 	}
 }
 

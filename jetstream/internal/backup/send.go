@@ -65,11 +65,12 @@ func clamp(v, def, low, high int) int {
 	return min(max(v, low), high)
 }
 
-// Send waits for the client to subscribe, calls the function write, which must write the archive to the Sender, and
-// sends a final message with the status. After a failure Send calls the function interrupted, which reports whether the
-// stream was closed on this server but still exists. If so, the status is "409 Leadership Change", so that the client
-// can repeat its request.
-func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error, interrupted func() bool) error {
+// Send waits for the client to subscribe, calls writeArchive, which must write the archive to sn, and sends a final
+// message with the status.
+//
+// After a failure, Send calls wasInterrupted to learn whether the stream was closed on this server but still exists. If
+// so, the status is "409 Leadership Change", so that the client can repeat its request.
+func (sn *Sender) Send(p *core.Publisher, acc *core.Account, writeArchive func() error, wasInterrupted func() bool) error {
 	sn.publisher, sn.account = p, acc
 	sub, err := acc.Handle("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		select {
@@ -84,9 +85,9 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error,
 		err = sn.waitForInterest()
 	}
 	if err == nil {
-		err = write()
+		err = writeArchive()
 	}
-	if err != nil && interrupted() {
+	if err != nil && wasInterrupted() {
 		err = errInterrupted
 	}
 	if err == nil && len(sn.buf) > 0 {

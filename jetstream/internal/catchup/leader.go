@@ -25,7 +25,7 @@ type Forwarding struct {
 	Publishes []Publish `json:"publishes,omitempty"`
 }
 
-// Step is the kind of a Forwarding.
+// Step identifies a step of the protocol by which an outgoing leader forwards publishes to its successor.
 type Step string
 
 // The steps of the forwarding protocol. StepReady is sent by the successor to the leader, and all other steps by the
@@ -33,16 +33,16 @@ type Step string
 const (
 	StepAnnounceTransfer Step = "expect" // announces the leadership transfer; the leader has stopped storing publishes
 	StepReady            Step = "ready"  // the successor has subscribed to the stream's subjects, so it gets publishes too
-	StepMorePublishes    Step = "more"   // carries some of the publishes that the leader has held back
-	StepLastPublishes    Step = "last"   // carries the last of the publishes that the leader has held back
+	StepMorePublishes    Step = "more"   // carries publishes that the outgoing leader has not stored; more follow
+	StepLastPublishes    Step = "last"   // carries the final publishes that the outgoing leader has not stored
 	StepCancel           Step = "cancel" // the transfer failed, and the leader keeps leading
 )
 
 // Pulls tells a follower the reply subjects of the pull requests that are waiting at the leader. [JC-52]
 type Pulls struct {
-	Term    uint64   `json:"term"` // the sender's Raft term
-	Replies [][]byte `json:"replies,omitempty"`
-	// Collect is set by a new leader to request the pulls that an earlier leader reported to the follower. The
-	// follower returns them and then forgets them.
+	Term    uint64   `json:"term"`              // the sender's Raft term
+	Replies [][]byte `json:"replies,omitempty"` // the reply subjects of the waiting pull requests
+	// Collect is set by a new leader, to ask the follower for the reply subjects that it got from an earlier leader.
+	// The follower returns them and then forgets them.
 	Collect bool `json:"collect,omitempty"`
 }

@@ -16,12 +16,13 @@ import (
 type Request struct {
 	Group  string `json:"group"` // the name of the stream's Raft group
 	Seq    uint64 `json:"seq"`
-	Offset int    `json:"offset,omitempty"` // byte offset in the response of the requested piece
+	Offset int    `json:"offset,omitempty"` // where the requested piece begins in the whole response, in bytes
 
-	// ComparedAtIndex, if not zero, asks the receiver whether its Totals equaled its leader's at this log index.
+	// ComparedAtIndex, if not zero, is a log index at which each replica compared its Totals with the leader's. The
+	// request then asks for the result of the receiver's comparison.
 	ComparedAtIndex uint64 `json:"compared,omitempty"`
-	// Diverged tells the receiver that its replica differs from the majority of replicas. It is sent to the server that
-	// was the leader when the replicas were compared.
+	// Diverged tells the receiver that its replica differs from the majority of replicas. Such a request goes to the
+	// server that was the leader at the time of the comparison.
 	Diverged bool `json:"wrong,omitempty"`
 
 	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
@@ -39,10 +40,10 @@ type Response struct {
 	Lost    bool   `json:"lost,omitempty"`    // the message is damaged on the responding replica too
 
 	Compared        bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
-	DifferingTotals *Totals `json:"differs,omitempty"`  // the responding replica's totals, or nil if they equal its leader's
+	DifferingTotals *Totals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
 
-	Accepted bool     `json:"accepted,omitempty"` // the responding replica takes part in the Forwarding
-	Replies  [][]byte `json:"replies,omitempty"`  // reply subjects of the collected Pulls
+	Accepted bool     `json:"accepted,omitempty"` // the responder agrees to the step in Request.Forwarding
+	Replies  [][]byte `json:"replies,omitempty"`  // reply subjects of waiting pull requests, if Pulls.Collect was set
 }
 
 const (
@@ -144,8 +145,8 @@ func (f *Fetcher) fetchFrom(server string, seq uint64) error {
 	}
 }
 
-// takeBuffered looks for a message among the messages already received, and reports whether it was found. Buffered
-// messages with lower sequences are discarded.
+// takeBuffered looks in f.buffered for the message with the given sequence, and reports whether it is there. It removes
+// that message and all earlier ones from the buffer.
 func (f *Fetcher) takeBuffered(seq uint64, into *store.Record) bool {
 	for len(f.buffered) > 0 {
 		v := store.Varints{Rest: f.buffered}

@@ -15,14 +15,14 @@ const (
 	maxPieceBytes = 1 << 20
 )
 
-// phase identifies the content of a part of a snapshot; see the package comment.
+// phase is a stage in the transfer of a snapshot. Each phase sends a different kind of data.
 type phase byte
 
 const (
-	phaseBegin phase = iota
-	phaseRemoved
-	phaseMessages
-	phaseEnd
+	phaseBegin    phase = iota // sends the stream's next sequence
+	phaseRemoved               // sends the sequences of removed messages
+	phaseMessages              // sends the messages that the replica lacks
+	phaseEnd                   // sends the consumers
 	numPhases
 )
 
@@ -87,8 +87,8 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, request []byte) ([]byt
 	return append([]byte{byte(q.phase), more}, piece...), nil
 }
 
-// prepareResponse builds the whole response to a request, unless the response is still cached because an earlier piece
-// of it was requested.
+// prepareResponse builds the whole response to q in s.response. It does nothing if q only asks for another piece of the
+// response that is already there.
 func (s *Sender) prepareResponse(q snapshotRequest) error {
 	q.offset = 0
 	if s.response != nil && s.request == q {

@@ -63,9 +63,11 @@ func mayJoin(self *Peer, others []*Peer, group string) bool {
 // servers, which is given by size.
 func isUsable(size int, members []raft.Member) bool { return countVoters(members) >= majority(size) }
 
-// isUsedByOthers reports whether another server announces that this server's meta group is in use. The announcement
-// counts only if it reports no more voters than this server knows of. The check is needed after servers were removed,
-// because the remaining voters may be fewer than a majority of the configured cluster size.
+// isUsedByOthers reports whether another server announces that this server's meta group is in use. An announcement is
+// ignored if it counts more voters than this server knows of.
+//
+// Counting voters alone cannot always show that a group is in use: after servers were removed, the remaining voters may
+// be fewer than a majority of the configured cluster size.
 func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
@@ -120,16 +122,17 @@ func isAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bo
 	return !hadLeader && 1+len(others) >= majority(self.ClusterSize)
 }
 
-// yieldsTo resolves the case that peer and o have each bootstrapped a meta group at the same time. It reports whether
-// peer, which is the only member of its group, must leave that group for the group of o.
+// yieldsTo reports whether peer must give up the meta group that it has just bootstrapped, because the server o has
+// bootstrapped a competing one. It assumes that peer is still the only member of its group.
 func (peer *Peer) yieldsTo(o *Peer) bool {
 	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.NumVoters > 1 || o.NumVoters == 1 && o.Server < peer.Server)
 }
 
-// mustJoinLargerMeta reports whether this server's meta group is in use, but must be left for a larger meta group that is also
-// in use. That happens when two systems each bootstrapped a meta group before they were linked. A larger group without
-// a leader is ignored: most of its members may have lost their data and then formed this server's group, in which case
-// the larger group cannot elect a leader.
+// mustJoinLargerMeta reports whether this server must leave its meta group for a larger one, when both groups are in
+// use. That happens when two systems each bootstrapped a meta group before they were linked.
+//
+// A larger group without a leader is ignored, because it may never elect one: most of its members may have lost their
+// data and then formed this server's group.
 func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 	return self.MetaUsable && slices.ContainsFunc(others, func(o *Peer) bool {
 		if !o.MetaUsable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
@@ -147,7 +150,7 @@ func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaPrefix
 const (
 	// metaPollInterval is how often AwaitMeta checks the state of the meta group.
 	metaPollInterval = time.Second / 10
-	// metaTimeout is how long AwaitMeta waits if it is given a server to wait for.
+	// metaTimeout is how long AwaitMeta waits at most if its server argument is not empty.
 	metaTimeout = time.Minute
 )
 

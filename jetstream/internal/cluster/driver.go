@@ -26,8 +26,8 @@ const (
 	maintainInterval = time.Second
 	// maxInlineFrameBytes is the size up to which a frame is processed on the goroutine that received it.
 	maxInlineFrameBytes = 64 << 10
-	// maxInlineWrites is how many quick journal batches a goroutine writes itself while it runs the groups. It passes
-	// any further batch to the journal's goroutine.
+	// maxInlineWrites is how many journal batches in a row the goroutine that runs the groups may write itself, if they
+	// are quick to write. Further batches go to the journal's goroutine.
 	maxInlineWrites = 4
 )
 
@@ -38,11 +38,14 @@ var errStopped = errors.New("the groups of this server have ended")
 type driverOptions struct {
 	server  string
 	journal *journal.Journal
-	// These four fields are passed on to raft.Options, as Boot, Unsynced, PeersUpToDate and Join.
-	boot          uint64
-	unsynced      bool
+	// boot identifies the current boot of the operating system, or is 0 if that is unknown.
+	boot uint64
+	// unsynced allows entries to be acknowledged before they are synced.
+	unsynced bool
+	// peersUpToDate reports whether the other servers support this version's protocol level.
 	peersUpToDate func() bool
-	join          func(group string) raft.StateMachine
+	// join returns the state machine for a group that has added this server, or nil to refuse to join.
+	join func(group string) raft.StateMachine
 	// send sends a message to another server without blocking. It must not retain the slice.
 	send func(server string, message []byte)
 	// tick is called on the groups' goroutine after each Raft tick.
@@ -75,7 +78,7 @@ type driver struct {
 	flows          map[string]*flowControl // flow control state, by server name
 	message        []byte                  // reusable buffer for the next outgoing message
 	batch          []func()                // reusable buffer for the events taken from the queue
-	toNotify       []raft.AsyncMachine     // state machines that got work from their groups in this turn
+	toNotify       []raft.AsyncMachine     // state machines to wake when the current round of work ends
 	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
 	stopped        bool
 }
@@ -164,7 +167,7 @@ func (d *driver) receive(message []byte, willCallWork bool) error {
 // because the senders retransmit their content.
 func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
-// call runs f while holding runMu, which makes the caller the groups' goroutine for that time. f must not block.
+// call runs f on the calling goroutine, with exclusive access to the Raft groups. f must not block.
 func (d *driver) call(f func()) error {
 	defer exitOnPanic()
 	d.runMu.Lock()
@@ -225,7 +228,8 @@ func (d *driver) tickGroups() {
 		d.host.Tick()
 		d.opt.tick()
 		if !d.host.Quiesced() {
-			// A group is awake, so skip the remaining ticks: an awake group must get its ticks one at a time.
+			// The ticker may be slowed down, with several ticks for each wake-up. An active group must not get ticks in
+			// a burst, so skip the remaining ones.
 			return
 		}
 	}
@@ -246,14 +250,14 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn does all pending work of the groups, unlocks them, and calls the function wake for each state machine
+// endTurn does all pending work of the groups and releases runMu. It then calls its argument to wake each state machine
 // that has work.
 func (d *driver) endTurn(wake func(raft.AsyncMachine)) {
 	b := d.workOnGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
-			// Pass the batch to writeBatches, which waits for disk space on its own goroutine.
+			// The disk is full. Leave the batch to the journal's goroutine, which can afford to wait for space.
 			break
 		}
 		d.host.FinishWrite(b, err)
@@ -281,14 +285,14 @@ func (d *driver) unlockAndNotify(wake func(raft.AsyncMachine)) {
 	listeners := d.toNotify
 	d.toNotify = nil
 	d.runMu.Unlock()
-	// Wake the loop for any events that were queued while the lock was held.
+	// Wake the goroutine in driver.loop, in case events were queued while runMu was held.
 	d.events.Signal()
 	for _, l := range listeners {
 		wake(l)
 	}
 }
 
-// notify schedules a state machine to be woken at the end of this turn.
+// notify schedules a state machine to be woken when the groups finish their current round of work.
 func (d *driver) notify(l raft.AsyncMachine) {
 	if n := len(d.toNotify); n == 0 || d.toNotify[n-1] != l {
 		d.toNotify = append(d.toNotify, l)
@@ -309,7 +313,8 @@ func (d *driver) writeBatches() {
 			}
 			wake := raft.AsyncMachine.Work
 			if b = d.workOnGroups(); b != nil {
-				// Another batch is waiting to be written, so leave the state machines' work to their own goroutines.
+				// This goroutine has another batch to write. So only signal the state machines, instead of doing their
+				// work here.
 				wake = raft.AsyncMachine.Notify
 			}
 			d.unlockAndNotify(wake)
@@ -322,7 +327,7 @@ func (d *driver) writeBatches() {
 func (d *driver) writeBatch(b *raft.Batch) error {
 	err := b.Write()
 	if errors.Is(err, store.ErrFull) {
-		// Retry once immediately, because on a retry the store allocates no more space than it needs.
+		// Retry once immediately. The retry may succeed, because the store then allocates no more space than it needs.
 		err = b.Write()
 	}
 	defer d.stalledSince.Store(nil)

@@ -132,8 +132,8 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 	return errors.Join(ended, err)
 }
 
-// quarantineMeta quarantines the store of a meta group that was rescued without this server, so that this
-// server can catch up from the others.
+// quarantineMeta quarantines the local store of the meta group, so that this server can catch up from the leader. It is
+// called when an operator has rescued the group while this server was offline.
 func (node *Node) quarantineMeta(group string) {
 	to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, group))
 	if err != nil {

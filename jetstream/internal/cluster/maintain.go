@@ -155,7 +155,7 @@ var (
 func (node *Node) leaveMeta(why error) {
 	name := node.self.MetaGroup
 	node.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	// Forget ends the group, which makes its state machine call handleMetaEnded.
+	// Host.Forget stops the group on this server. The group's state machine then calls handleMetaEnded.
 	node.driver.host.Forget(name)
 }
 
@@ -193,7 +193,7 @@ func (node *Node) syncMeta() {
 	sm, g, at := node.meta, node.group, node.meta.committed
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
-			// The next periodic sync retries.
+			// The error can be ignored, because the next periodic sync tries again.
 			return
 		}
 		node.driver.events.Push(func() {

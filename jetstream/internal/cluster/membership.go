@@ -49,7 +49,9 @@ func (node *Node) handleCommitted(k meta.Key, st *meta.Record) {
 	maps.Copy(next, node.memberships)
 	next[st.Membership.Server] = *st.Membership
 	node.memberships, node.stateIsStale = next, true
-	if m := st.Membership; !m.Removed { // the record of a removal may have a placeholder name; see findChanges
+	// Tell the Raft groups the current server name for this disk. Skip removed servers, because their records may have
+	// a placeholder name (see findChanges).
+	if m := st.Membership; !m.Removed {
 		node.driver.host.SetDiskName(m.Disk, next.CurrentName(m.Server))
 	}
 }
@@ -101,7 +103,7 @@ func (node *Node) manageMembers() {
 		return
 	}
 	var voters, observers []string
-	// A follower leaves both lists empty, because they would be outdated by the time it became the leader.
+	// Only the leader fills in the lists. A follower's lists would be outdated by the time it became the leader.
 	if node.group.Leads() {
 		present := node.describePresent()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
@@ -181,7 +183,7 @@ func (node *Node) recordMembers(present Memberships) {
 	node.proposePending()
 }
 
-// listMembers returns the members of the meta group, except for removed servers, which remain only as learners.
+// listMembers returns the members of the meta group. It leaves out removed servers that are only learners by now.
 func (node *Node) listMembers() []raft.Member {
 	return slices.DeleteFunc(node.group.Members(), func(m raft.Member) bool {
 		return m.Role == raft.Learner && node.memberships[m.Server].Removed
@@ -200,8 +202,8 @@ func (node *Node) isRemoved() bool {
 	return node.memberships.findDisk(disk).Removed
 }
 
-// tagIfRemoved returns the given announcement. If its server was removed, it adds the tag meta.NoNewReplicasTag, so
-// that the server gets no new replicas.
+// tagIfRemoved adds the tag meta.NoNewReplicasTag to the announcement of a removed server, so that the server gets no
+// new replicas. It returns other announcements unchanged.
 func (ms Memberships) tagIfRemoved(peer Peer) Peer {
 	if ms[peer.Server].Removed {
 		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicasTag)

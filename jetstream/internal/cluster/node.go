@@ -48,8 +48,8 @@ type Options struct {
 	OnLeftMeta func()
 	// OnBecameLeader is called on the groups' goroutine when this server becomes the meta leader. It may be nil.
 	OnBecameLeader func(*State)
-	// Join returns a new state machine for a stream's group that has added this server as a member, or nil if this
-	// server must not join the group. Join may be nil if there are no replicated streams.
+	// Join is called when a stream's group has added this server as a member. It returns a new state machine for the
+	// group, or nil to refuse to join. The field may be nil if there are no replicated streams.
 	Join func(group string) raft.StateMachine
 	// OnDiskReverted is called when this server's disk turns out to be outdated, for example because it was restored from a
 	// backup. The node must then be closed and reopened, and rejoins as a new member. OnDiskReverted must not wait for the
@@ -94,14 +94,15 @@ type State struct {
 	Usable bool
 	// CaughtUp is set once this server has applied all committed entries of the meta group.
 	CaughtUp bool
-	// Members lists the members of the meta group, sorted by name. Present lists the JetStream servers that are
-	// online: first the other servers, sorted by name, and then this server.
+	// Members lists the members of the meta group, sorted by name.
 	Members []string
+	// Present lists the JetStream servers that are online: first the other servers, sorted by name, and then this
+	// server.
 	Present []Peer
-	// Memberships has a record for each server that is or was a member. Removed is set if an operator has removed
-	// this server.
+	// Memberships has a record for each server that is or was a member of the meta group.
 	Memberships Memberships
-	Removed     bool
+	// Removed is set if an operator has removed this server from the meta group.
+	Removed bool
 	// NameConflict is an error if this server has been renamed to the name of another member, which joined while this
 	// server was offline. Otherwise it is nil.
 	NameConflict error
@@ -209,8 +210,8 @@ func HasMeta(fs vfs.FS, dir string) bool {
 	return err == nil
 }
 
-// StartedWithMeta reports whether the node was opened with a meta group that is in use. If not, the node had no
-// stream assignments at startup, so it could not know which streams exist.
+// StartedWithMeta reports whether this server already belonged to a working meta group when the node was opened. If
+// not, the server did not know at startup which streams exist.
 func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
 
 // saveUsable records on disk that the meta group is in use.
@@ -227,7 +228,8 @@ func (node *Node) saveUsable() {
 // and must be quarantined.
 const revertedFileName = "set-back"
 
-// markJournalReverted marks the journal to be quarantined when it is next opened.
+// markJournalReverted records on disk that the journal is outdated, for example because it was restored from a backup.
+// The journal is then quarantined when it is next opened.
 func (node *Node) markJournalReverted() error {
 	o := node.opt.Store
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), revertedFileName, []byte(raft.ErrJournalReverted.Error()))
@@ -254,8 +256,8 @@ func (node *Node) openJournal() error {
 		if err == nil {
 			err = raft.ErrJournalReverted
 		} else if !vfs.IsShortage(err) {
-			// Open the journal only if the read did not fail for lack of resources. After such a failure, the marker
-			// file may exist.
+			// There is no marker file, so open the journal. A read that failed for lack of resources does not get here,
+			// because it leaves open whether the file exists.
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrJournalReverted)) && !quarantined {
@@ -376,8 +378,8 @@ func (node *Node) Call(f func()) error { return node.driver.call(f) }
 // Enqueue runs f on the groups' goroutine, without waiting for it.
 func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
-// Notify arranges for the given state machine to be woken when the groups finish their current round of work. Only the
-// groups' goroutine may call Notify.
+// Notify schedules the given state machine to be woken when the groups finish their current round of work. Only the
+// groups' goroutine may call it.
 func (node *Node) Notify(l raft.AsyncMachine) { node.driver.notify(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
@@ -425,7 +427,7 @@ func (node *Node) proposePending() {
 			err = node.proposeOne(c)
 		}
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
-			// finishChanges calls proposePending again when earlier changes are committed.
+			// Leave the remaining changes for later: this function runs again when earlier changes are committed.
 			return
 		}
 		if i := slices.Index(node.pendingChanges, c); i >= 0 && (err != nil || c.index == 0) {

@@ -10,7 +10,8 @@ type Peer struct {
 	Server string `json:"server"`
 	// ClusterSize is how many JetStream servers the announcing server expects in the system.
 	ClusterSize int `json:"size"`
-	// SizeIsCounted is set if ClusterSize was counted rather than configured, and so may change.
+	// SizeIsCounted is set if ClusterSize is not configured, but comes from counting the known servers. It may then
+	// change.
 	SizeIsCounted bool `json:"counted,omitempty"`
 	// MetaGroup is the name of the server's meta group, or "" if it has none.
 	MetaGroup string `json:"list,omitempty"`
@@ -40,13 +41,13 @@ type Peer struct {
 // for the recovery of members that may have lost entries in a power failure.
 const protocolLevel = 1
 
-// Place describes a server's resources for streams.
+// Place contains what stream placement needs to know about a server: its cluster, tags, free space and load.
 type Place struct {
 	Cluster         string   `json:"cluster,omitempty"`
 	Tags            []string `json:"tags,omitempty"`
 	UniqueTagPrefix string   `json:"unique_tag,omitempty"` // the server's unique_tag setting
-	FreeMemory      int64    `json:"memory"`               // bytes that streams may still reserve
-	FreeDisk        int64    `json:"file"`                 // like FreeMemory, for file storage
+	FreeMemory      int64    `json:"memory"`               // bytes that memory streams may still reserve
+	FreeDisk        int64    `json:"file"`                 // bytes that file streams may still reserve
 	Streams         int      `json:"streams"`              // how many streams the server holds
 	StreamsLed      int      `json:"led"`                  // how many replicated streams the server leads
 	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are not being

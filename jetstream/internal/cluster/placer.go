@@ -117,7 +117,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// toServer describes the named server, whose resources are p, as a candidate for meta.Place.
+// toServer returns the placement candidate for the named server, with the resources and tags in p.
 func (p *Place) toServer(server string) meta.Server {
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
@@ -166,17 +166,16 @@ func (s *State) CanCompare() bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsCompare })
 }
 
-// CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred server. The
-// first argument is this server's name, and the second is the preferred server's. An empty second argument means no
-// preference, which is always valid. [JC-41]
-func (s *State) CheckPreferred(own, server string) *api.Error {
+// CheckPreferred returns an error if this server, named ownName, cannot transfer leadership to preferredServer. An
+// empty preferredServer means no preference, which is always valid. [JC-41]
+func (s *State) CheckPreferred(ownName, preferredServer string) *api.Error {
 	switch {
-	case server == "":
+	case preferredServer == "":
 		return nil
-	case server == own:
-		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q is already leader", server))
-	case !s.IsPresent(server):
-		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q not known", server))
+	case preferredServer == ownName:
+		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q is already leader", preferredServer))
+	case !s.IsPresent(preferredServer):
+		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q not known", preferredServer))
 	}
 	return nil
 }
@@ -194,8 +193,8 @@ func (s *State) RespondsForLeaderless(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// NextStandIn returns the next server to try with a request for a stream that has no leader. That is the first of the
-// stream's members that is present and whose name sorts after this server's. It returns "" if there is none.
+// NextStandIn returns the server to which a request for a leaderless stream should be forwarded next. The stream's
+// online members are tried in name order, so it is the first one after this server. It returns "" if there is none.
 func (s *State) NextStandIn(own string, members []string) string {
 	for _, peer := range s.Present {
 		if peer.Server > own && slices.Contains(members, peer.Server) {
@@ -238,42 +237,46 @@ func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (bes
 	return best
 }
 
-// PlaceWithout returns a stream's servers, with replacements for those for which the function leaves returns true. The
-// replacements come from the stream's current cluster; if that has too few, PlaceWithout returns an error. It replaces
-// offline servers too, so only the stream's leader, which is sure to have the data, may call it. [JC-35] [JC-36]
-func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
-	return p.placeAmong(p.Candidates(st), st, a, leaves)
+// PlaceWithout returns a new list of servers for a stream, in which each server that satisfies isLeaving is replaced.
+// The replacements come from the stream's current cluster; if that cluster has too few servers, PlaceWithout returns an
+// error. It replaces offline servers too, so only the stream's leader, which is sure to have the data, may call it.
+// [JC-35] [JC-36]
+func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
+	return p.placeAmong(p.Candidates(st), st, a, isLeaving)
 }
 
-// replaceLeaving is like PlaceWithout, but does not replace a server for being offline. It is for the meta leader, which
-// does not know which replicas have the data. It returns nil if the leaving servers cannot be replaced.
-func (p *Placer) replaceLeaving(st *State, a *meta.Assignment, leaves func(server string) bool) []string {
+// replaceLeaving returns a new list of servers for a stream, in which each server that satisfies isLeaving is replaced,
+// or nil if there are no replacements. Unlike PlaceWithout, it keeps offline servers, because its caller, the meta
+// leader, does not know which replicas have the data.
+func (p *Placer) replaceLeaving(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listAbsentLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 	p.mu.Unlock()
-	chosen, _ := p.placeAmong(append(p.Candidates(st), absent...), st, a, leaves)
-	if slices.ContainsFunc(a.Members, func(server string) bool { return !leaves(server) && !slices.Contains(chosen, server) }) {
+	chosen, _ := p.placeAmong(append(p.Candidates(st), absent...), st, a, isLeaving)
+	if slices.ContainsFunc(a.Members, func(server string) bool { return !isLeaving(server) && !slices.Contains(chosen, server) }) {
 		return nil
 	}
 	return chosen
 }
 
-// placeAmong is like PlaceWithout, but chooses from the given candidates. It modifies the servers slice.
-func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
+// placeAmong returns a new list of servers for a stream, chosen from the candidates in the stream's current cluster. It
+// replaces each server that satisfies isLeaving or is not a candidate. It modifies the candidates slice.
+func (p *Placer) placeAmong(candidates []meta.Server, st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, a.Members)
-	servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
-	stay := slices.DeleteFunc(slices.Clone(a.Members), leaves)
-	chosen, err := meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, CurrentServers: stay, NeedsSpace: true})
+	candidates = slices.DeleteFunc(candidates, func(x meta.Server) bool { return isLeaving(x.Name) || cluster != "" && x.Cluster != cluster })
+	stay := slices.DeleteFunc(slices.Clone(a.Members), isLeaving)
+	chosen, err := meta.Place(candidates, &meta.PlacementRequest{Config: a.StreamConfig, CurrentServers: stay, NeedsSpace: true})
 	if err != nil {
 		return nil, api.ErrPeerRemap
 	}
 	return chosen, nil
 }
 
-// ChooseForUpdate chooses the servers for a stream whose configuration is being updated. If the update lowers the replica
-// count, the leader keeps its replica. For any other update, offline servers are chosen if too few servers are online,
-// as for a new stream. Servers with a full disk are also a last resort, but only if the update raises the replica count
-// and a majority of the chosen servers can still store messages. [JC-33] [JC-38]
+// ChooseForUpdate chooses the servers for a stream whose configuration is being updated. [JC-33] [JC-38]
+//
+// If the update lowers the replica count, the leader keeps its replica. Any other update may use offline servers if too
+// few are online. An update that raises the replica count may also use servers with a full disk as a last resort,
+// provided that a majority of the chosen servers can still store messages.
 func (p *Placer) ChooseForUpdate(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {

@@ -45,11 +45,11 @@ func (p *Placer) SavePlaces(node *Node) {
 	}
 }
 
-// encodePlace returns the encoding of p for a server's membership record. The first argument is the encoding that the
-// record has now; it is returned unchanged unless the server's cluster or tags have changed.
-func encodePlace(recorded string, p Place) string {
-	if old, ok := decodePlace(recorded); ok && isSamePlace(old, p) {
-		return recorded
+// encodePlace encodes p for a server's membership record. oldEncoding is what the record contains now. If the server's
+// cluster and tags have not changed, encodePlace returns oldEncoding.
+func encodePlace(oldEncoding string, p Place) string {
+	if old, ok := decodePlace(oldEncoding); ok && isSamePlace(old, p) {
+		return oldEncoding
 	}
 	// Marshaling strings and numbers cannot fail.
 	text, _ := json.Marshal(Place{Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk})

@@ -47,7 +47,7 @@ type Registrar struct {
 	// Owned by the goroutine that calls Maintain.
 	lastMemberships Memberships
 	reassignedAt    time.Time // when Maintain last called reassignAll
-	numPresent      int       // number of servers that were present at reassignedAt
+	numPresent      int       // how many servers were online when Maintain last called reassignAll
 }
 
 // assignRequest asks the meta leader to record the assignment of a stream that exists on the requesting server.
@@ -110,13 +110,13 @@ func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
 	return err
 }
 
-// callLeader sends a request to the meta leader. If this server is the meta leader, it calls the given function
-// instead. It retries for up to ElectionTimeout while no leader is available.
-func (r *Registrar) callLeader(method string, q any, here func() *api.Error) *api.Error {
+// callLeader sends a request to the meta leader. If this server is the meta leader, it calls handleLocally instead. It
+// retries for up to ElectionTimeout while no leader is available.
+func (r *Registrar) callLeader(method string, q any, handleLocally func() *api.Error) *api.Error {
 	for deadline := time.Now().Add(ElectionTimeout); ; <-time.After(raft.TickInterval / 10) {
 		err := api.ErrClusterNotAvail
 		if leader, known := r.Leader(); known && leader == r.Server {
-			err = here()
+			err = handleLocally()
 		} else if known {
 			err = r.callServer(leader, method, q)
 		}
@@ -159,7 +159,8 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return r.assignRecreated(q)
 	}
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.TombstoneID != nil && *q.Entry.TombstoneID != old.ID {
-		// A duplicate of this request may already have created the stream, which the client has deleted since.
+		// A stream of this name was deleted after the request was made. A duplicate of this request may have created
+		// that stream, so do not bring it back.
 		return errOutdated
 	}
 	q.Entry.TombstoneID = nil
@@ -182,8 +183,8 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.FoundOnDisk && !q.Entry.Created.After(old.Created) {
-		// The new stream is dated no later than the deleted stream of the same name: the creating server's clock is
-		// behind, and that server has not seen the deletion yet. [JC-83]
+		// A stream of this name was deleted, and the new stream's creation time is not later than the deleted one's. So
+		// the creating server's clock is behind, and that server has not seen the deletion yet. [JC-83]
 		return api.ErrClusterNotAvail
 	} else if !q.FoundOnDisk {
 		// Account limits apply only to new streams. A stream that was found on a disk is never refused because of them.
@@ -198,8 +199,8 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
 }
 
-// assignRecreated replaces a lost memory stream with its empty successor, unless the lost stream has been deleted or
-// moved in the meantime. [JC-59]
+// assignRecreated replaces the assignment of a memory stream whose data was lost with that of a new, empty stream. It
+// fails if the old stream has been deleted or moved in the meantime. [JC-59]
 func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	switch a := r.Streams.Live(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
@@ -214,9 +215,9 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Entry) }))
 }
 
-// checkRetriedChange handles a change that is not based on the current record. It returns nil if the current record is the
-// result of this same change, which happens when a request is retried after a lost response. Otherwise it returns an
-// error.
+// checkRetriedChange checks a change that is based on a different revision than the current record's. It returns nil if
+// the change has already been applied, as happens when a request is retried after a lost response. Otherwise it returns
+// an error.
 func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error {
 	switch {
 	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
@@ -267,8 +268,8 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	case a == nil || a.ID != q.ID:
 		return nil
 	}
-	// Mark the API request as handled. It may still reach this server after the deletion, and would then get a "not
-	// found" response.
+	// Mark the client's delete request as handled. That request may reach this server too, after the deletion, and must
+	// not get a "not found" response then.
 	r.Dedupe.Admit(q.Reply, q.Stream, false)
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))

@@ -12,7 +12,7 @@ import (
 // before it serves the stream, or another server withdraws (deletes) the assignment. The meta leader accepts whichever
 // request arrives first.
 
-// formedRequest asks the meta leader to confirm or withdraw a stream that is forming.
+// formedRequest asks the meta leader to confirm or delete the provisional ("forming") assignment of a new stream.
 type formedRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
@@ -43,15 +43,18 @@ func (r *Registrar) Withdraw(k meta.Key, id string) *api.Error {
 	return r.requestFormed(&formedRequest{Account: k.Account, Stream: k.Stream, ID: id, Failed: true})
 }
 
+// requestFormed asks the meta leader to confirm or withdraw the assignment of a new stream.
 func (r *Registrar) requestFormed(q *formedRequest) *api.Error {
 	return r.callLeader(FormedMethod, q, func() *api.Error { return r.endForming(q) })
 }
 
-// endForming handles a formedRequest on the meta leader. It checks the record inside Node.Change, where uncommitted
-// changes are visible. So confirmations need no lock, and several can be committed together.
+// endForming confirms or withdraws the assignment of a new stream, on the meta leader. A confirmation needs no lock,
+// because the record is checked inside Node.Change, which also sees uncommitted changes. Several confirmations can
+// therefore be committed together.
 func (r *Registrar) endForming(q *formedRequest) *api.Error {
 	if q.Failed {
-		// Exclude assignStream, which could check the stream before the deletion and store it again afterwards.
+		// Keep assignStream from running concurrently. It could otherwise read the assignment before the deletion, and
+		// write it back afterwards.
 		r.assignMu.Lock()
 		defer r.assignMu.Unlock()
 	}

@@ -113,7 +113,8 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 		}
 	}
 	if a.Group != "" && a.FoundOnDiskAt.IsZero() && a.Migrated == nil {
-		// Streams that were found on disk or migrated are excluded, because they are older than this meta group.
+		// Replace the servers that never joined the meta group. Streams that were found on disk or migrated are exempt,
+		// because they are older than this meta group.
 		entry.Members = r.replaceUnknown(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
 	}
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {

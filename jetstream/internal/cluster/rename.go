@@ -51,9 +51,9 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 
 func (ms Memberships) hasDisk(disk uint64) bool { return ms.findDisk(disk).Server != "" }
 
-// checkName returns an error if a member's disk appears under the name of a different member. Normally the name of a
-// removed or renamed member may be reused. But if hasStreams is true, streams are still assigned to that name, and
-// reusing it is an error too.
+// checkName returns an error if the member with the given disk may not use the given server name, because another
+// member has that name. The name of a removed or renamed member may be reused, unless hasStreams is true, which means
+// that streams are still assigned to the name.
 func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findDisk(disk), ms[server]
 	if own.Server == "" || other.Server == "" || other.Disk == disk || !hasStreams && (other.Removed || other.RenamedTo != "") {
@@ -62,7 +62,8 @@ func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) err
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)
 }
 
-// checkOwnName calls checkName with this server's name and disk ID.
+// checkOwnName returns an error if this server has been renamed to the name of another member. hasStreams tells whether
+// streams are assigned to that name.
 func (node *Node) checkOwnName(hasStreams bool) error {
 	disk, _ := node.driver.host.DiskOf(node.opt.Server)
 	return node.memberships.checkName(node.opt.Server, disk, hasStreams)

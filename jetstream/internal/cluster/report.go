@@ -10,18 +10,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// OtherServers returns the names of the JetStream servers that are present, other than this server. The argument is
-// this server's name.
-func (s *State) OtherServers(own string) (list []string) {
+// OtherServers returns the names of the JetStream servers that are present, except for ownName.
+func (s *State) OtherServers(ownName string) (list []string) {
 	for _, peer := range s.Present {
-		if peer.Server != own {
+		if peer.Server != ownName {
 			list = append(list, peer.Server)
 		}
 	}
 	return list
 }
 
-// MetaGroup describes the meta group as a server of the given cluster sees it. [JC-100]
+// MetaGroup describes the meta group for an API or monitoring response. The arguments are the names of this server and
+// of its cluster. [JC-100]
 func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
 	// Until the meta group is in use, report at least the cluster size that this server expects. This server is the
@@ -106,10 +106,10 @@ func (s *State) Obstacle(server string, k meta.Key) string {
 	return ""
 }
 
-// Desired describes the desired placement of a stream's replicas for an API response. The arguments typ and text
-// describe what the move to that placement is waiting for. [JC-14]
-func (p *Placer) Desired(st *State, a *meta.Assignment, typ, text string) *api.Desired {
-	d := a.DescribeMove(PeerID, typ, text)
+// Desired describes, for an API response, the servers that a stream is moving to. statusType and statusText say what
+// the move is waiting for. [JC-14]
+func (p *Placer) Desired(st *State, a *meta.Assignment, statusType, statusText string) *api.Desired {
+	d := a.DescribeMove(PeerID, statusType, statusText)
 	d.Name = p.ClusterOf(st, a.Members)
 	return d
 }

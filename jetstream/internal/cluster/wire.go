@@ -34,7 +34,7 @@ type flowControl struct {
 	sent     uint64 // bytes of frames sent
 	acked    uint64 // how many of the sent bytes were acknowledged
 	theirRun uint64 // the other server's run ID
-	received uint64 // bytes that the other server has sent in its current run, whether received or lost
+	received uint64 // bytes from the other server since it started, including lost ones
 }
 
 // wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
@@ -53,10 +53,14 @@ func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byt
 	return append(b, frame...)
 }
 
-// header is the part of a message before its frame.
+// header is the header of a message between two servers. It precedes the Raft frame, and carries the flow control
+// counters.
 type header struct {
-	server                        string // the sender's name
-	run, sent, theirRun, received uint64
+	server   string // the sender's name
+	run      uint64 // the sender's run ID, which changes when the sender restarts
+	sent     uint64 // total bytes of frames sent to the receiver, including this frame
+	theirRun uint64 // the receiver's run ID, as far as the sender knows
+	received uint64 // total bytes of the receiver's frames that the sender has processed or that were lost
 }
 
 // parseMessage splits a message into its header and its frame. The frame aliases b.

@@ -19,8 +19,8 @@ type Consumer struct {
 	name      string
 	created   time.Time
 	startSeq  uint64 // the first stream sequence that the consumer may deliver
-	resumeSeq uint64 // last_per_subject applies up to this sequence; all later messages are delivered
-	address   string // identifies the consumer in ack and flow control subjects
+	resumeSeq uint64 // a last_per_subject consumer delivers every message after this sequence
+	address   string // the tokens that identify the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig
 	state         store.Consumer
@@ -121,13 +121,13 @@ func filtersOrAll(cfg *api.ConsumerConfig) []string {
 	return []string{">"}
 }
 
-// Advise publishes the advisory that the consumer was created or deleted. The first argument is the token in the
-// advisory's subject, such as "DELETED". The second is the value of its action field, such as "delete".
-func (c *Consumer) Advise(past, action string) {
+// Advise publishes the advisory that the consumer was created or deleted. subjectToken goes into the advisory's
+// subject, for example "DELETED". The action argument goes into its body, for example "delete".
+func (c *Consumer) Advise(subjectToken, action string) {
 	if c.cfg.Direct {
 		return
 	}
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+past+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_action", func(ev events.Advisory) any {
+	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subjectToken+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_action", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Action: action}
 	})
 }

@@ -135,8 +135,8 @@ func (c *Consumer) ackFromFlowResponse(header []byte) {
 	if err != nil {
 		return
 	}
-	// After a restart the consumer may be behind the client, so acknowledge no further than the last delivered
-	// sequence.
+	// After a server restart, the consumer may have forgotten deliveries that the client received. So acknowledge no
+	// further than the last delivery that the consumer knows of.
 	c.ack(AckTokens{StreamSeq: min(seq, c.state.State().Delivered.Stream)})
 }
 
@@ -185,7 +185,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	return seq, nil
 }
 
-// restart restarts delivery at seq, as a new consumer would.
+// restart discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restart(seq uint64) {
 	c.resetBefore(seq)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
@@ -235,7 +235,8 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	c.redelivery.queueExpired(c, c.env.Clock.Now())
 	c.stream.ReleaseAll(filtersOrAll(old))
 	if filtered {
-		// Pending messages that only the old filters matched may have just been removed from the stream.
+		// The ReleaseAll call above may have removed unacknowledged messages that only the old filters matched. Stop
+		// waiting for their acknowledgements.
 		c.skipRemoved(0)
 	}
 	c.resetIdleTimer()

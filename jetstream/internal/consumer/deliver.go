@@ -47,9 +47,9 @@ type delivery struct {
 	count uint64 // the delivery count; 1 for the first delivery
 }
 
-// needsCommit reports whether a delivery must be replicated before it is sent. That is necessary when the delivery
-// count has to survive a leader change, which is in two cases: a redelivery reports the count to the client, and
-// max_deliver limits the count.
+// needsCommit reports whether a delivery must be replicated before it is sent, so that its delivery count survives a
+// leader change. The count matters for a redelivery, which reports it to the client, and for any delivery if
+// max_deliver is set.
 func (c *Consumer) needsCommit(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
 
 // Deliver delivers messages, at most as many as the budget argument allows, and reports whether there may be more.
@@ -175,7 +175,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}})
 	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
-	// The mirror or source that receives the message reports its own lifecycle event.
+	// Trace nothing here: the mirror or source that receives the message reports its own lifecycle event.
 	case FeedsStream(c.cfg):
 	case d.count == 1:
 		c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
@@ -258,15 +258,16 @@ func (c *Consumer) handleDrained() {
 // InvalidatePendingCount invalidates the pending count after messages were removed.
 func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
 
-// CountAppended updates the cached pending count after recs were appended to the stream. prevLastSeq is the stream's
-// last sequence before the append, and numRemoved is the number of messages that the append removed. newRemoved reports
-// whether some of the new messages may be among those removed. If any removed message may have been undelivered, the
-// count is invalidated instead.
-func (c *Consumer) CountAppended(recs []store.Record, prevLastSeq, numRemoved uint64, newRemoved bool) {
+// CountAppended updates the cached number of undelivered messages after recs were appended to the stream. If the append
+// also removed messages that may have been undelivered, it invalidates the number instead.
+//
+// prevLastSeq is the stream's last sequence before the append. numRemoved is how many messages the append removed, and
+// mayHaveRemovedNew is true if they may include some of recs.
+func (c *Consumer) CountAppended(recs []store.Record, prevLastSeq, numRemoved uint64, mayHaveRemovedNew bool) {
 	if !c.pending.known {
 		return
 	}
-	if numRemoved > 0 && (newRemoved || c.nextSeq <= prevLastSeq) {
+	if numRemoved > 0 && (mayHaveRemovedNew || c.nextSeq <= prevLastSeq) {
 		c.pending.known = false
 		return
 	}

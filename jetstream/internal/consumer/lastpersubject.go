@@ -16,9 +16,9 @@ type lastSeqs struct {
 // removedBit marks an entry of lastSeqs.seqs whose message was removed from the stream.
 const removedBit = 1 << 63
 
-// countFrom drops the sequences lower than its argument, and returns how many messages remain to be delivered.
-func (l *lastSeqs) countFrom(from uint64) uint64 {
-	l.dropBefore(from)
+// countFrom drops the sequences below firstSeq, and returns how many messages remain to be delivered.
+func (l *lastSeqs) countFrom(firstSeq uint64) uint64 {
+	l.dropBefore(firstSeq)
 	return uint64(len(l.seqs) - l.numRemoved)
 }
 
@@ -67,7 +67,7 @@ func (c *Consumer) findLastSeqs() {
 	}
 }
 
-// ForgetDeleted marks the messages that were deleted from the stream as removed in the last_per_subject list.
+// ForgetDeleted makes a last_per_subject consumer skip the messages that have been deleted from the stream.
 func (c *Consumer) ForgetDeleted() {
 	if len(c.lastPerSubjectSeqs.seqs) == 0 {
 		return

@@ -88,7 +88,7 @@ func (c *Consumer) savesVolatileMeta() bool {
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
 
-// saveMeta saves the consumer's metadata, if it needs any on disk.
+// saveMeta writes the consumer's metadata to disk. It does nothing if no file is needed for this consumer.
 func (c *Consumer) saveMeta() error {
 	if !c.survivesRestart() && !c.savesVolatileMeta() {
 		return nil
