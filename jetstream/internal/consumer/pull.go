@@ -131,9 +131,9 @@ func (c *Consumer) handlePull(m *Message) {
 	c.stream.Wake(c)
 }
 
-// checkNoWait returns the status with which a no_wait pull request is rejected at once, or "" if it is accepted. If no
-// messages are available, the request is rejected unless it has an expiry. If some are available, it is rejected if the
-// requests ahead of it ask for more than that number.
+// checkNoWait returns the status with which to reject a no_wait pull request, or "" to accept it. If no messages are
+// available, the request is rejected unless it has an expiry. If messages are available, it is rejected if the requests
+// already waiting ask for more messages than there are.
 func (c *Consumer) checkNoWait(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
@@ -370,9 +370,9 @@ func (q *pullQueue) notifyPullsChanged() {
 	}
 }
 
-// EachLongWaitingPull calls f with the reply subject of each pull request that was already waiting when this method was
-// last called. The subject is immutable, so f may keep it. The result reports whether newer requests were skipped.
-// [JC-52]
+// EachLongWaitingPull calls f with the reply subject of each pull request that has been waiting since before the
+// previous call of this method. It skips newer requests, and reports whether there were any. The subject is immutable,
+// so f may keep it. [JC-52]
 func (c *Consumer) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
 		if p.seenByLastScan {

@@ -30,10 +30,11 @@ type pushState struct {
 	window           int    // maximum number of unconfirmed bytes
 	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
 	flowReplySubject string // reply subject of the outstanding flow control request, or "" if there is none
-	flowRequestBytes int    // bytes that the response to the outstanding request confirms
-	flowRequestSeq   uint64 // the last consumer sequence when the last flow control request was sent
+	flowRequestBytes int    // bytes that will count as confirmed when the flow control request gets its response
+	flowRequestSeq   uint64 // consumer sequence at which the latest flow control request was sent
 }
 
+// begin initializes p for the consumer c.
 func (p *pushState) begin(c *Consumer) {
 	p.c, p.subject, p.window = c, []byte(c.cfg.DeliverSubject), initialWindow
 	p.heartbeatTimer.Fire = func(int64) { p.heartbeat() }
@@ -110,9 +111,9 @@ func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconf
 // [J-106]
 func (p *pushState) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
-// requestAcks sends a flow control request if there are pending messages that only a flow control response can
-// acknowledge. Normally a delivery triggers the request. But the next delivery may be a long time away, or may itself
-// be blocked until those messages are acknowledged.
+// requestAcks sends a flow control request in order to get pending messages acknowledged, if the ack policy treats flow
+// control responses as acknowledgements. Normally a delivery triggers the request. But the next delivery may be a long
+// time away, or may itself be blocked until those messages are acknowledged.
 func (p *pushState) requestAcks() {
 	st := p.c.state.State()
 	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {

@@ -19,6 +19,7 @@ type redeliveryState struct {
 	queued map[uint64]struct{} // the sequences in queue, as a set
 }
 
+// begin initializes r for the consumer c.
 func (r *redeliveryState) begin(c *Consumer) {
 	r.timer.Fire = func(now int64) { r.queueExpired(c, now) }
 	r.queued = make(map[uint64]struct{})

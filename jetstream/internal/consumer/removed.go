@@ -55,9 +55,9 @@ func filtersOverlap(filters []string, otherFilter string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, otherFilter) })
 }
 
-// skipRemoved forgets the pending messages that were removed from the stream. If none remain pending, it advances the
-// consumer to firstSeq. The stream must have no message for the consumer before firstSeq. If firstSeq is 0, the
-// consumer's position does not change.
+// skipRemoved stops waiting for acknowledgements of messages that were removed from the stream. If no message is
+// pending after that, it also advances the consumer to firstSeq, unless firstSeq is 0. The stream must have no message
+// for the consumer before firstSeq.
 func (c *Consumer) skipRemoved(firstSeq uint64) {
 	for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 		if c.isRemoved(seq) {
@@ -101,7 +101,8 @@ func (c *Consumer) Needs(seq uint64, subj []byte) bool {
 	return c.MatchesSubject(subj) && c.MayNeed(seq)
 }
 
-// MayNeed is like Needs, but assumes that the message's subject matches the consumer's filters.
+// MayNeed reports whether the stream must keep the message at seq for this consumer, assuming that the message matches
+// the consumer's filters.
 func (c *Consumer) MayNeed(seq uint64) bool {
 	st := c.state.State()
 	if seq < c.startSeq {

@@ -8,8 +8,9 @@ import (
 )
 
 // findStartSeq returns the first sequence that a consumer with configuration cfg delivers. For the deliver policy
-// last_per_subject, it also sets *resume to the stream's last sequence. [J-34] [jetstream-consumers.md 6]
-func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, resume *uint64) uint64 {
+// last_per_subject, it also stores the stream's last sequence in *lastPerSubjectEnd: after that sequence, the consumer
+// delivers every message. [J-34] [jetstream-consumers.md 6]
+func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, lastPerSubjectEnd *uint64) uint64 {
 	st := c.env.Messages.State()
 	first, last := max(st.FirstSeq, 1), st.LastSeq
 	switch cfg.DeliverPolicy {
@@ -22,7 +23,7 @@ func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, resume *uint64) uint64 
 	case api.DeliverByStartTime:
 		return c.env.Messages.SeqByTime(store.Nanos(*cfg.OptStartTime))
 	case api.DeliverLastPerSubject:
-		*resume = last
+		*lastPerSubjectEnd = last
 		if ones := c.lastPerSubject(store.NewFilter(cfg.Filters()...), last); len(ones) > 0 {
 			return ones[0]
 		}

@@ -17,18 +17,18 @@ import (
 type Stream interface {
 	// Config returns the stream's current configuration.
 	Config() *api.StreamConfig
-	// LastSeq returns the sequence of the stream's last message. LastCommitted returns the sequence of the last
-	// committed message; later messages must not be delivered yet.
+	// LastSeq returns the sequence of the stream's last message.
 	LastSeq() uint64
+	// LastCommitted returns the sequence of the last committed message. Later messages must not be delivered yet.
 	LastCommitted() uint64
 
-	// Propose applies a change to a consumer's state as part of the current turn. It returns the result of
-	// Change.Apply.
+	// Propose applies a change to a consumer's state as part of the current turn. It returns 1 if the change is an Ack
+	// or GiveUp that affected a pending message, and 0 otherwise.
 	Propose(state store.Consumer, ch Change) (count uint64)
-	// SyncReusedName commits the current turn and syncs the store if the state of a deleted consumer with this name may
-	// still be on disk. Otherwise a crash could give that state to the new consumer. The found argument is true if the
-	// caller has seen such a state in the store.
-	SyncReusedName(name string, found bool) error
+	// SyncReusedName keeps a new consumer from inheriting, after a crash, the state of a deleted consumer with the same
+	// name. If that state may still be on disk, it commits the current turn and syncs the store. hasOldState is true if
+	// the caller has seen such a state in the store.
+	SyncReusedName(name string, hasOldState bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerRecord) error
 	// ConfirmAck confirms a client's acknowledgement: it sends an empty message to the given reply subject once all
@@ -44,14 +44,15 @@ type Stream interface {
 	// Send publishes a message to the subject dest and reports whether it had a receiver. If shownSubject is not nil,
 	// the receiver sees shownSubject instead of dest as the message's subject.
 	Send(dest, reply, shownSubject, header, payload []byte) bool
-	// Deliver is like Send, for the delivery of a stored message. If needsCommit is true, the message is
-	// held back until the stream's Raft group has committed the delivery.
+	// Deliver sends a stored message to the subject dest, and reports whether it had a receiver. If shownSubject is not
+	// nil, the receiver sees it as the message's subject. If needsCommit is true, the message is held back until the
+	// stream's Raft group has committed the delivery.
 	Deliver(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
 	// Advise publishes an advisory; see events.Publish.
 	Advise(subj, typ string, body func(events.Advisory) any)
-	// TraceMessage reports a lifecycle event of a traced message; see events.Lifecycle. TraceSeq does the same for
-	// the message at seq, once the turn is durable.
+	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
+	// TraceSeq reports a lifecycle event of the message at seq, if it is traced, once the turn is durable.
 	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
 
 	// Receive queues a client's message. In its next turn, the stream passes the message to the consumer's Handle
@@ -92,7 +93,7 @@ type Env struct {
 // Change describes one modification of a consumer's state, such as a delivery or an acknowledgement.
 type Change struct {
 	Kind     ChangeKind
-	Flag     bool                 // its meaning depends on Kind; see ChangeKind
+	Flag     bool                 // an option of the operation; for example, it makes an Ack cumulative
 	Seq      uint64               // the message's stream sequence
 	Delivery store.Delivery       // used if Kind is Deliver
 	State    *store.ConsumerState // used if Kind is Reset
@@ -103,11 +104,12 @@ type ChangeKind uint8
 
 // The kinds of changes.
 const (
-	// Deliver records Change.Delivery. Flag means that no acknowledgement is expected.
+	// Deliver records the delivery in Change.Delivery. If Change.Flag is set, no acknowledgement is expected.
 	Deliver ChangeKind = iota
-	// Ack acknowledges the message at Change.Seq. Flag means that all earlier messages are acknowledged too.
+	// Ack acknowledges the message at Change.Seq and, if Change.Flag is set, all earlier messages too.
 	Ack
-	// GiveUp stops the redelivery of the message at Change.Seq. Flag means that its delivery count is kept.
+	// GiveUp stops the redelivery of the message at Change.Seq. If Change.Flag is set, the message's delivery count is
+	// kept.
 	GiveUp
 	// Reset replaces the whole state with Change.State.
 	Reset

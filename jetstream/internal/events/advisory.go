@@ -114,7 +114,7 @@ type LimitAdvisory struct {
 	Dropped int    `json:"dropped"`
 }
 
-// DomainAdvisory reports the new meta leader. [JC-72]
+// DomainAdvisory reports that a JetStream domain has elected a new meta leader. [JC-72]
 type DomainAdvisory struct {
 	Advisory
 	Leader   string         `json:"leader"` // the leader's peer id

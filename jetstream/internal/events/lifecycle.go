@@ -16,7 +16,7 @@ import (
 const TraceHeader = "Midge-Trace-Dest"
 
 // spanHeader is the header in which a stored message keeps the context of the span that stored it, if spans are
-// exported. It is stripped from the same messages as TraceHeader. [O-46]
+// exported. Clients never see this header, and cannot set it. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
 // lifecycleHeaderPrefix is the common prefix of TraceHeader and spanHeader.

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. It sets the parent
-// span header to the span in which the stream stores the message, replacing the previous server's span. Later lifecycle
-// events become children of the stream's span, even after a restart or in a mirror. [O-46]
+// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. In that block, the
+// parent span header names the span that stores the message, instead of the previous server's span. The message's later
+// lifecycle events thus become children of the storing span, even after a restart or in a mirror. [O-46]
 func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent) []byte {
 	e := r.Export()
 	if e == nil {
@@ -21,8 +21,9 @@ func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent)
 	return protocol.AppendWithHeader(nil, hdr, trace.ParentHeader, a.String())
 }
 
-// Export exports a lifecycle event as a span, if the message's own trace was exported. expectsAck is true if the
-// consumer expects acknowledgements. The other parameters are the same as for Report. [otel.md 10]
+// Export exports a lifecycle event of the message m as a span, if the message's own trace was exported. eventType is a
+// constant such as Deliver, and eventTime is in Unix nanoseconds. The consumer and deliveries arguments are zero if no
+// consumer is involved. expectsAck is true if the consumer expects acknowledgements. [otel.md 10]
 func (r *Lifecycle) Export(eventType string, m *store.Record, consumer string, deliveries uint64, eventTime int64, expectsAck bool) {
 	value := protocol.HeaderValue(m.Header, trace.ParentHeader)
 	if len(value) == 0 {

@@ -36,16 +36,16 @@ func AdvisoryAccountName(acc *core.Account) string {
 	return acc.Name()
 }
 
-// Publish publishes an election advisory in the stream's account and in the system account. The last argument is the
-// kind of event: LEADER_ELECTED or QUORUM_LOST.
-func (ev *ElectionAdvisory) Publish(p *core.Publisher, owner, system *core.Account, domain, what string) (err error) {
+// Publish publishes an election advisory in the stream's account and in the system account. eventName is LEADER_ELECTED
+// or QUORUM_LOST.
+func (ev *ElectionAdvisory) Publish(p *core.Publisher, owner, system *core.Account, domain, eventName string) (err error) {
 	defer p.EndBatch()
-	subj, kind := AdvisoryPrefix+"STREAM."+what+"."+ev.Stream, "stream_"
+	subj, kind := AdvisoryPrefix+"STREAM."+eventName+"."+ev.Stream, "stream_"
 	if ev.Consumer != "" {
-		subj, kind = AdvisoryPrefix+"CONSUMER."+what+"."+ev.Stream+"."+ev.Consumer, "consumer_"
+		subj, kind = AdvisoryPrefix+"CONSUMER."+eventName+"."+ev.Stream+"."+ev.Consumer, "consumer_"
 	}
 	for _, acc := range []*core.Account{owner, system} {
-		err = errors.Join(err, Publish(p, acc, domain, subj, "advisory.v1."+kind+strings.ToLower(what), func(e Advisory) any {
+		err = errors.Join(err, Publish(p, acc, domain, subj, "advisory.v1."+kind+strings.ToLower(eventName), func(e Advisory) any {
 			x := *ev
 			if x.Advisory = e; acc == system {
 				x.Account = owner.Name()

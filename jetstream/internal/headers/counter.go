@@ -50,13 +50,13 @@ func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 	return ParseCounter(body.Value)
 }
 
-// UpdateCounterSource records the new total of one source of a counter. The text argument is the value of a
-// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. The function returns the
-// updated header value, and the new total minus that source's previous total. The difference is nil if the header value
-// is malformed.
-func UpdateCounterSource(text, stream, subject string, total *big.Int) (next string, grown *big.Int) {
+// UpdateCounterSource records the new total of one source of a counter. headerValue is the value of a
+// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. UpdateCounterSource
+// returns the updated value, and the amount by which that source's total has grown. The amount is nil if headerValue is
+// malformed.
+func UpdateCounterSource(headerValue, stream, subject string, total *big.Int) (next string, grown *big.Int) {
 	sources := make(map[string]map[string]string)
-	if text != "" && (json.Unmarshal([]byte(text), &sources) != nil || sources == nil) {
+	if headerValue != "" && (json.Unmarshal([]byte(headerValue), &sources) != nil || sources == nil) {
 		return "", nil
 	}
 	if sources[stream] == nil {

@@ -14,7 +14,7 @@ const (
 	FastAppend        // add this message to the batch
 	FastCommit        // add this message and commit the batch
 	FastEnd           // commit the batch without storing this message
-	FastPing
+	FastPing          // store nothing, and ask for an acknowledgement
 )
 
 // FastReply is the parsed reply subject of a message in a fast batch:
@@ -25,7 +25,7 @@ type FastReply struct {
 	Flow      uint64 // the most messages that the client allows between two acknowledgements
 	FailOnGap bool   // the gap mode is "fail": a missing message ends the batch
 	Seq       uint64 // the message's position in the batch, from 1
-	Op        int    // one of FastStart to FastPing
+	Op        int    // the operation, such as FastStart or FastAppend
 }
 
 // ParseFastReply parses the reply subject of a message in a fast batch.

@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Hot path.
+// The code in this file is on the hot path: it runs for every published message that has headers.
 
 // Publish holds the values of the headers that a stream interprets in a published message. A field is nil if its
 // header is absent or empty, except that an empty time zone header yields an empty, non-nil ScheduleZone. Header

@@ -12,13 +12,13 @@ var scheduleOnlyPrefixes = [][]byte{
 	[]byte("Nats-Schedule"), []byte("Nats-Expected-"), []byte("Nats-Msg-Id:"), []byte("Nats-TTL:"), []byte("Nats-Rollup:"),
 }
 
-// BuildScheduledHeader returns the header block for a message that a schedule produces, based on baseHeader. scheduler
-// is the subject of the schedule, and h holds the schedule's parsed headers. nextTime is when the schedule fires again,
-// or the zero time if it does not.
-func BuildScheduledHeader(baseHeader []byte, scheduler string, nextTime time.Time, h *Publish) []byte {
+// BuildScheduledHeader returns the header block for a message that a schedule produces, based on baseHeader.
+// scheduleSubject is the subject on which the schedule is stored, and h holds the schedule's parsed headers. nextTime
+// is when the schedule fires again, or the zero time if it does not.
+func BuildScheduledHeader(baseHeader []byte, scheduleSubject string, nextTime time.Time, h *Publish) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
 	b = AppendLinesWithout(b, baseHeader, scheduleOnlyPrefixes)
-	b = append(append(append(b, "Nats-Scheduler: "...), scheduler...), "\r\nNats-Schedule-Next: "...)
+	b = append(append(append(b, "Nats-Scheduler: "...), scheduleSubject...), "\r\nNats-Schedule-Next: "...)
 	if nextTime.IsZero() {
 		b = append(b, "purge"...)
 	} else {

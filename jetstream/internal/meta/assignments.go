@@ -25,7 +25,7 @@ type Assignment struct {
 	StreamConfig *api.StreamConfig // nil if the stream was deleted
 	// ReplacedID is the ID of the deleted stream that had the name before, if this server saw that deletion.
 	ReplacedID string
-	replacedAt time.Time // when that stream was deleted
+	replacedAt time.Time // when the stream with the ID ReplacedID was deleted
 }
 
 // RecordsDeletionOf reports whether the assignment shows that the stream with the given ID was deleted. A server may
@@ -113,9 +113,10 @@ func (as *Assignments) AwaitChanged(k Key, old *Assignment) {
 	as.await(func() bool { return as.Get(k.Account, k.Stream) != old })
 }
 
-func (as *Assignments) await(known func() bool) {
+// await polls until isDone returns true, for about a second at most.
+func (as *Assignments) await(isDone func() bool) {
 	for range 1000 {
-		if known() {
+		if isDone() {
 			return
 		}
 		<-time.After(time.Millisecond)

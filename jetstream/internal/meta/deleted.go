@@ -17,9 +17,11 @@ func appendBounded(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
-// inheritDeletions returns a copy of rec that carries over the IDs of deleted streams from old, the record that rec
-// replaces. old may be nil. If old is the same stream and has Forming cleared, the copy has it cleared too, because rec
-// may have been derived from an outdated record.
+// inheritDeletions returns a copy of rec with the IDs of deleted streams that old knows of. old is the record that rec
+// replaces, and may be nil.
+//
+// The copy also inherits a cleared Forming flag from an old record of the same stream, because rec may have been
+// derived from an outdated record.
 func (rec *Record) inheritDeletions(old *Record) *Record {
 	next := *rec
 	if next.DeletedIDs = nil; old == nil {
@@ -50,8 +52,8 @@ func (rec *Record) IsReplicaObsolete(group, server string) bool {
 // real stream, because stream names contain no slash.
 const purgeName = "account/purged"
 
-// IsPurge reports whether the record is the tombstone of an account's purge. Deleted is then the time of the
-// purge.
+// IsPurge reports whether the record is the tombstone of an account's purge. In such a record, the field Deleted holds
+// the time of the purge.
 func (rec *Record) IsPurge() bool { return rec.ID == purgeName }
 
 // RecordPurge records that an account was purged. Only the leader may call it.

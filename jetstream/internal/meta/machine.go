@@ -19,11 +19,11 @@ func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 	return err
 }
 
-// applyRecords calls the write function, which must add records to the store and pass each one to its onRecord
-// callback. applyRecords applies the changes in those records to sm.records, and returns the changes.
-func (sm *StateMachine) applyRecords(write func(onRecord func(*store.Record)) error) (list []change, err error) {
+// applyRecords keeps sm.records up to date while writeToStore adds records to the store. writeToStore must pass each
+// record that it adds to onRecord. applyRecords returns the changes that those records contain.
+func (sm *StateMachine) applyRecords(writeToStore func(onRecord func(*store.Record)) error) (list []change, err error) {
 	var bad error
-	err = write(func(r *store.Record) {
+	err = writeToStore(func(r *store.Record) {
 		c, err := parseChange(r)
 		if err != nil {
 			bad = err
@@ -33,7 +33,7 @@ func (sm *StateMachine) applyRecords(write func(onRecord func(*store.Record)) er
 		list = append(list, c)
 	})
 	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.records)) {
-		// The counts differ if the leader has removed old tombstones, so reload the records.
+		// The store and sm.records differ in size, because the leader has removed old tombstones. Reload the records.
 		err = sm.loadAll()
 	}
 	return list, err

@@ -20,11 +20,11 @@ type Membership struct {
 	Place string `json:"place,omitempty"`
 }
 
-// A Membership is stored as the tombstone of a stream whose name is invalid, so that older versions of midge
-// replicate the record but otherwise ignore it.
+// A Membership is stored in the form of a stream's tombstone, under a name that no real stream can have. Older versions
+// of midge therefore replicate the record, but otherwise ignore it.
 const (
-	membershipAccount = "$SERVERS"
-	membershipPrefix  = "server/" // real stream names contain no slash
+	membershipAccount = "$SERVERS" // the pseudo account under which Memberships are stored
+	membershipPrefix  = "server/"  // precedes the server name; real stream names contain no slash
 )
 
 // neverExpires is the deletion time in the tombstone of a Membership. It lies far in the future, because tombstones

@@ -15,8 +15,8 @@ const (
 	serverOffline  obstacle = 1 << iota
 	serverExcluded          // the server has NoNewReplicasTag
 	noStorage
-	tagNotUnique
-	tooManyGroups
+	tagNotUnique  // another replica's server has the same unique tag
+	tooManyGroups // the server exceeds max_ha_assets
 	tagMissing
 	tagUnwanted // the server has a tag that the placement excludes with "!tag"
 )
@@ -27,7 +27,7 @@ var obstacleTexts = [...]string{
 
 // placementFailure collects the obstacles of all servers that were considered for a stream.
 type placementFailure struct {
-	obstacles obstacle
+	obstacles obstacle              // the set of obstacles, one bit each
 	tags      map[obstacle][]string // the placement tags that caused tagMissing or tagUnwanted
 }
 

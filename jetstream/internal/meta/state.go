@@ -41,9 +41,9 @@ type Record struct {
 	Created time.Time `json:"created,omitzero"`
 	// Origin is the stream's placement before its last move, nil if it was never moved.
 	Origin *Origin `json:"origin,omitempty"`
-	// Group is the name of the stream's Raft group. Identity is the store identity that all its replicas share. Both
-	// are zero for an unreplicated stream.
-	Group    string `json:"group,omitempty"`
+	// Group is the name of the stream's Raft group, or "" for an unreplicated stream.
+	Group string `json:"group,omitempty"`
+	// Identity is the ID that the message stores of all the stream's replicas share, or 0 for an unreplicated stream.
 	Identity uint64 `json:"identity,omitempty"`
 	// BootstrapServer is the server that has the stream's data when the group is created. Only that server may
 	// bootstrap the group.
@@ -131,7 +131,8 @@ const storeIdentity = 1
 // Open opens or creates the meta store.
 func Open(opt Options) (*StateMachine, error) {
 	o := opt.Store
-	// A follower has no limits, because it must remove only the messages that the leader has removed.
+	// The store is opened without limits. Only the leader sets any: a follower must remove only the messages that the
+	// leader has removed.
 	o.Identity, o.Limits = storeIdentity, store.Limits{}
 	o.Sync, o.Replicated = file.SyncInterval, true
 	st, err := file.Open(o)

@@ -11,10 +11,11 @@ import (
 // taken over its name or subjects. Two conflicting streams cannot have existed at the same time, so the older of the
 // two must be the one that was deleted. [JC-98]
 
-// IsSupersededBy reports whether rec's stream is superseded by a conflicting stream with the given creation time. That
-// is the case if the conflicting stream was created after rec's stream, but before rec's stream was found on a disk.
-func (rec *Record) IsSupersededBy(created time.Time) bool {
-	return rec.Created.Before(created) && created.Before(rec.FoundOnDiskAt)
+// IsSupersededBy reports whether rec's stream must give way to another stream with the same name or subjects. It must
+// if otherCreated, the other stream's creation time, lies between the creation of rec's stream and the time at which
+// rec's stream was found on a disk.
+func (rec *Record) IsSupersededBy(otherCreated time.Time) bool {
+	return rec.Created.Before(otherCreated) && otherCreated.Before(rec.FoundOnDiskAt)
 }
 
 // Conflicts returns the streams of an account that have the same name as the configuration c, or a subject in common
@@ -29,10 +30,10 @@ func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*A
 	return list
 }
 
-// Predecessors returns the assigned streams that a stream found on a disk supersedes. The found stream has the
-// configuration c and the given creation time. If it conflicts with a stream that it does not supersede, the results
-// are nil and false. A replicated stream is superseded only by a stream of the same name, never because of overlapping
-// subjects.
+// Predecessors is called for a stream that a server has found on its disk, with that stream's configuration and
+// creation time. It returns the assigned streams that conflict with the found stream and must give way to it. If any
+// conflicting stream need not give way, it returns nil and false. A replicated stream gives way only to a stream of the
+// same name, never because of overlapping subjects.
 func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
 	list = as.Conflicts(account, c)
 	for _, a := range list {
@@ -43,9 +44,9 @@ func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created
 	return list, true
 }
 
-// HasSuccessor reports whether the stream with the configuration c and the given creation time is superseded by a
-// newer assigned stream. The newer stream must either have the same name, or have an overlapping subject and have
-// been found on a disk.
+// HasSuccessor reports whether a newer assigned stream has taken the place of the stream with the given configuration
+// and creation time. A newer stream with the same name always counts. One with an overlapping subject counts only if it
+// was assigned because a server found it on its disk.
 func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
 	for _, a := range as.Conflicts(account, c) {
 		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.FoundOnDiskAt.IsZero()) {

@@ -75,9 +75,11 @@ func (imp *importer) openCluster(root fs.FS) error {
 }
 
 // updateWaitingReplica handles a stream that an earlier run has migrated, and whose replica may still be waiting for
-// the replicas of other servers. If the original has changed, the waiting replica is removed. If it is unchanged and
-// Options.Alone names the stream, the replica stops waiting. The renew result is true if the stream must be migrated
-// again: either its replica was just removed, or Options.Alone names it and this server has no replica.
+// the replicas of other servers. If the original has changed, the waiting replica is removed. Otherwise, if
+// Options.Alone names the stream, the replica stops waiting.
+//
+// It reports whether the stream must be migrated again. That is the case if the replica was just removed, or if
+// Options.Alone names the stream and this server has no replica.
 func (imp *importer) updateWaitingReplica(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
 	dir, there, err := imp.findStreamDir(ref)

@@ -116,8 +116,8 @@ func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layo
 }
 
 // restartFinalAckWait restarts the ack_wait of each pending message that has reached max_deliver. Old releases of
-// nats-server keep such a message pending, so clients can still acknowledge it. midge gives up on it when its ack_wait
-// ends, which without the restart could be at once.
+// nats-server keep such a message pending, so clients can still acknowledge it. midge gives up on the message when its
+// ack_wait ends. Without a new ack_wait, that could happen right after the migration.
 func restartFinalAckWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return
@@ -165,7 +165,7 @@ func (si *streamImport) eachConsumerState(f func(name string, state store.Consum
 		}
 		cfg, err := parseConsumerConfig(from.Config, from.Name)
 		if err != nil {
-			// copyConsumer has skipped this consumer and added a note.
+			// This consumer was not migrated, and the result already has a note about it.
 			continue
 		}
 		meta := si.consumerMeta(from, cfg)

@@ -24,14 +24,14 @@ type checkpoint struct {
 	// Original is the fingerprint of the nats-server stream that is being copied.
 	Original string    `json:"original"`
 	Began    time.Time `json:"began"`
-	// Copied is the number of the original's blocks that have been copied, and Compared the number that have been
-	// compared with the copy.
-	Copied   int `json:"copied"`
+	// Copied is how many of the original's blocks have been copied.
+	Copied int `json:"copied"`
+	// Compared is how many of the original's blocks have been compared with the copy.
 	Compared int `json:"compared"`
-	// Same counts the messages that are equal in the original and the copy. Missing holds the sequences of the messages
-	// that the original has but the copy lacks. A later block must mark each of these as deleted, or the comparison
-	// fails.
-	Same    uint64              `json:"same"`
+	// Same counts the messages that are equal in the original and the copy.
+	Same uint64 `json:"same"`
+	// Missing holds the sequences of the messages that the original has but the copy lacks. A later block must mark
+	// each of them as deleted, or the comparison fails.
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
 	Last    uint64              `json:"last"` // the last sequence that the copy must have
 	Sources sourcePositions     `json:"sources,omitempty"`
@@ -67,8 +67,10 @@ type streamImport struct {
 }
 
 // openStore opens the copy's store. It sets no limits, so that the copy keeps every message of the original until the
-// stream is served. It sets the Mirror option, with which recovery skips no sequences. If a crash loses the newest
-// messages, they can then be stored again under the same sequences.
+// stream is served.
+//
+// The store is opened as a mirror, because a mirror skips no sequences when it recovers from a crash. Messages that a
+// crash has lost can thus be copied again under the same sequences.
 func (si *streamImport) openStore() error {
 	o := &si.imp.Options
 	s, err := file.Open(file.Options{

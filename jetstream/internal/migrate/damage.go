@@ -7,9 +7,10 @@ type lossCounter struct {
 	Missing uint64 `json:"missing,omitempty"`
 	// Last is the highest sequence that is known to be lost.
 	Last uint64 `json:"last,omitempty"`
-	// LastIntact is the sequence of the last intact message. Open is set if damage was found after that message.
+	// LastIntact is the sequence of the last intact message.
 	LastIntact uint64 `json:"sound,omitempty"`
-	Open       bool   `json:"open,omitempty"`
+	// Open is set if damage was found, and no intact message has followed it yet.
+	Open bool `json:"open,omitempty"`
 }
 
 func (d *lossCounter) recordLost(last uint64) { d.Last, d.Open = max(d.Last, last), true }

@@ -39,8 +39,8 @@ type Options struct {
 	FS vfs.FS
 	// Dir is the directory of the server's streams.
 	Dir string
-	// Originals is the directory in which nats-server has stored its accounts. If it is nil, the originals are looked
-	// for under Dir on the disk.
+	// Originals is the directory with nats-server's files, which has a subdirectory for each account. If it is nil,
+	// those files are looked for on the disk, under Dir.
 	Originals fs.FS
 	// Free returns the number of free bytes on the disk that contains dir. If it is nil, free space is not checked.
 	Free func(dir string) int64
@@ -57,8 +57,8 @@ type Options struct {
 	// Again lists the names of streams to migrate a second time. Their earlier copies must have been deleted from
 	// midge.
 	Again []string
-	// Alone lists the names of streams of a nats-server cluster that are to be served from the local replica, without
-	// waiting for the other replicas. It applies even to streams that an earlier run has migrated.
+	// Alone lists clustered streams, by name, that are to be served from the local replica without waiting for the
+	// other replicas. It applies even to streams that an earlier run has migrated.
 	Alone []string
 	// Closing Stop interrupts the migration after the current message block. The next call of Import resumes from
 	// there.
@@ -158,9 +158,9 @@ func Import(o Options) (list []Result, err error) {
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns the directory in which nats-server stores its accounts, as a file system and as a path. nats-server
-// appends "jetstream" to a store_dir that does not already end in it. The file system is nil if there is nowhere to
-// look for originals. The path is "" if the file system is not a directory on the disk.
+// originals returns the directory with nats-server's files, both as a file system and as a path. The file system is nil
+// if there is no such directory to search, and the path is "" if the directory is not on the disk. Note that
+// nats-server appends "jetstream" to a store_dir that does not already end in it.
 func (o *Options) originals() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
@@ -333,18 +333,18 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copiedBlocks int) error {
 	return nil
 }
 
-// prepareDir prepares the directory for the copy. If an earlier attempt has left a checkpoint for the same
-// fingerprint of the original, the migration resumes from that checkpoint. Otherwise prepareDir creates an empty
+// prepareDir prepares the directory for the copy. If an earlier attempt has left a checkpoint, and the original still
+// has the same fingerprint, the migration resumes from that checkpoint. Otherwise prepareDir creates an empty
 // directory.
-func (si *streamImport) prepareDir(original string) error {
-	si.checkpoint = checkpoint{Original: original, Began: time.Now().UTC()}
+func (si *streamImport) prepareDir(fingerprint string) error {
+	si.checkpoint = checkpoint{Original: fingerprint, Began: time.Now().UTC()}
 	if si.imp.DryRun {
 		return nil
 	}
 	m, err := metafile.Read(si.imp.FS, si.dir, checkpointFile)
 	if err == nil {
 		var mark checkpoint
-		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == original {
+		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == fingerprint {
 			si.checkpoint, si.resumed = mark, true
 			return nil
 		}
@@ -379,7 +379,7 @@ func (si *streamImport) abortCopy(err error) error {
 
 // installCopy turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
 // final name, and saves the import record.
-func (si *streamImport) installCopy(original string) error {
+func (si *streamImport) installCopy(fingerprint string) error {
 	fs, ref := si.imp.FS, si.original.Ref
 	created := si.original.Created
 	if cl := si.imp.cluster; cl != nil && cl.Streams[ref] != nil {
@@ -418,7 +418,7 @@ func (si *streamImport) installCopy(original string) error {
 	if err := fs.SyncDir(path.Dir(target)); err != nil {
 		return err
 	}
-	return si.imp.saveRecord(ref, original)
+	return si.imp.saveRecord(ref, fingerprint)
 }
 
 // countMessages counts the original's messages and bytes for a dry run, without copying them.

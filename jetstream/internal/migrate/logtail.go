@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// applyLogTail applies to the copy the entries of the stream's Raft log that are newer than the original's blocks.
-// These entries must not be lost: other servers may have them, and they may have been acknowledged to publishers.
-// applyLogTail also records the replica's log position in si.migrated.
+// applyLogTail applies the end of the stream's Raft log to the copy: the entries that nats-server had not yet written
+// to its message blocks. These entries must not be lost: other servers may have them, and they may have been
+// acknowledged to publishers. applyLogTail also records the replica's log position in si.logPosition.
 func (si *streamImport) applyLogTail() error {
 	if si.imp.cluster == nil {
 		return nil
@@ -45,8 +45,8 @@ func (si *streamImport) applyLogTail() error {
 	if err := si.skipThrough(si.checkpoint.Damage.Last); err != nil {
 		return err
 	}
-	// Set the consumer positions again. They were clamped to the last sequence of the blocks, which the log may have
-	// advanced.
+	// Set the consumer positions again. They were limited to the last sequence in the message blocks, and the Raft log
+	// may have added later messages.
 	if err := si.eachConsumerState(si.resetConsumer); err != nil {
 		return err
 	}
@@ -75,10 +75,10 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 }
 
 // storeLoggedMessage stores a message from the Raft log, unless nats-server would have rejected it on applying the
-// entry. The checked argument is true if the nats-server leader checked m before logging it; see
-// natsstore.Change.Checked.
-func (si *streamImport) storeLoggedMessage(m *store.Record, checked bool) error {
-	if !si.isSourced(m) && (!si.meetsExpectations(m, checked) || si.isFull(m, checked)) {
+// entry. leaderChecked is true if the nats-server leader verified Nats-Expected-Last-Subject-Sequence before it logged
+// m.
+func (si *streamImport) storeLoggedMessage(m *store.Record, leaderChecked bool) error {
+	if !si.isSourced(m) && (!si.meetsExpectations(m, leaderChecked) || si.isFull(m, leaderChecked)) {
 		return nil
 	}
 	rec := si.withTTL(*m)
@@ -96,9 +96,9 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// repeatLastRollup repeats the purge that the last message in the blocks caused, if that message is a rollup or ends a
-// schedule. nats-server writes the purge's tombstones after the message, so a crash may have lost them. A sourced
-// message is skipped, because it may have been stored before the stream allowed rollups.
+// repeatLastRollup purges again what the last copied message has purged, if that message is a rollup or ends a
+// schedule. nats-server records a purge only after it has stored the message, so a crash may have lost the purge.
+// Nothing is purged for a sourced message, which may have been stored before the stream allowed rollups.
 func (si *streamImport) repeatLastRollup() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
@@ -134,11 +134,11 @@ func (si *streamImport) purgeRolledUp(m *store.Record) error {
 	return nil
 }
 
-// meetsExpectations reports whether m satisfies the Nats-Expected headers that nats-server had not checked before it
-// wrote m to the Raft log. It ignores the expected subject sequence if m has a
-// Nats-Expected-Last-Subject-Sequence-Subject header, because releases that do not support that header may have stored
+// meetsExpectations checks the Nats-Expected headers of a message from the Raft log, as nats-server does when it
+// applies the entry. It skips the expected subject sequence in two cases: if the leader has already checked it, and if
+// m has a Nats-Expected-Last-Subject-Sequence-Subject header. Releases that do not support that header may have stored
 // m without any check.
-func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
+func (si *streamImport) meetsExpectations(m *store.Record, leaderChecked bool) bool {
 	var h headers.Publish
 	h.Parse(m.Header)
 	holds := func(header []byte, have uint64) bool {
@@ -146,16 +146,18 @@ func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 		return err != nil || want == have
 	}
 	return holds(h.ExpectedLastSeq, si.store.State().LastSeq) &&
-		(checked || h.ExpectedLastSubjectSeqSubject != nil || holds(h.ExpectedLastSubjectSeq, si.store.SubjectState(string(m.Subject)).Last))
+		(leaderChecked || h.ExpectedLastSubjectSeqSubject != nil || holds(h.ExpectedLastSubjectSeq, si.store.SubjectState(string(m.Subject)).Last))
 }
 
-// isFull reports whether a stream with the discard policy "new" has no space for m. The copy may still hold messages
-// that nats-server removed without a log entry (by acknowledgement, expiry or a per-subject limit). If the stream
-// allows such removals and the leader checked m before logging it, isFull therefore assumes that m fits.
-func (si *streamImport) isFull(m *store.Record, checked bool) bool {
+// isFull reports whether a stream with the discard policy "new" has no space for m.
+//
+// The copy can be fuller than the original was, because nats-server writes no log entry when it removes a message by
+// acknowledgement, expiry or a per-subject limit. So if the stream allows such removals, and the leader checked m
+// before logging it, isFull assumes that m fits.
+func (si *streamImport) isFull(m *store.Record, leaderChecked bool) bool {
 	cfg, st := si.config, si.store.State()
 	removes := cfg.Retention != api.LimitsRetention || cfg.AllowMsgTTL || cfg.MaxAge > 0 || cfg.MaxMsgsPerSubject > 0
-	if cfg.Discard != api.DiscardNew || checked && removes {
+	if cfg.Discard != api.DiscardNew || leaderChecked && removes {
 		return false
 	}
 	if limit := cfg.MaxMsgsPerSubject; limit > 0 && si.store.SubjectState(string(m.Subject)).Messages >= uint64(limit) {

@@ -104,6 +104,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	return errors.Join(err, si.store.Close())
 }
 
+// setConsumers removes the named consumers from the migrated replica, and then stores those in si.original.Consumers.
 func (si *streamImport) setConsumers(deleted []string) error {
 	var failed error
 	err := layout.EachConsumer(si.imp.FS, si.dir, func(n layout.ConsumerRecord) {

@@ -21,8 +21,8 @@ import (
 type importRecord struct {
 	Account  string    `json:"account"`
 	Stream   string    `json:"stream"`
-	Time     time.Time `json:"time"`
-	Original string    `json:"original"` // fingerprint of the original at that time
+	Time     time.Time `json:"time"`     // when the stream was migrated
+	Original string    `json:"original"` // the nats-server stream's fingerprint when it was migrated
 }
 
 // accountDir returns the directory of midge's streams in the named account. It resolves the name in the same way as
@@ -120,11 +120,11 @@ func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, e
 }
 
 // saveRecord writes the import record that marks a stream as migrated.
-func (imp *importer) saveRecord(ref natsstore.Ref, original string) error {
+func (imp *importer) saveRecord(ref natsstore.Ref, fingerprint string) error {
 	if imp.DryRun {
 		return nil
 	}
-	text, err := json.Marshal(&importRecord{ref.Account, ref.Name, time.Now().UTC(), original})
+	text, err := json.Marshal(&importRecord{ref.Account, ref.Name, time.Now().UTC(), fingerprint})
 	if err != nil {
 		return err
 	}

@@ -46,12 +46,12 @@ type RegroupOptions struct {
 // migrated replicas. Any goroutine may call its methods.
 type Regrouper struct {
 	opt      RegroupOptions
-	natsMeta *natsMeta // nil if this server did not belong to a nats-server cluster
+	natsMeta *natsMeta // the nats-server cluster's meta state; nil if this server was in no such cluster
 
 	mu                 sync.Mutex // guards the fields below
 	waiting            map[meta.Key]*MigratedReplica
 	quarantined        []*MigratedReplica
-	loggedUnservedDirs map[string]bool // directories that logUnserved has logged
+	loggedUnservedDirs map[string]bool // directories of unserved replicas that have been reported in the log
 	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It
 	// is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
 	awaitedStreams map[meta.Key]awaitedStream
@@ -140,9 +140,9 @@ func (p *Regrouper) WaitReason(k meta.Key) string {
 	return p.awaitedStreams[k].why
 }
 
-// BlocksStream reports whether the assignment of a new stream with the given key and ID must be postponed, because a
-// different stream with the same name has migrated replicas waiting on some server. Until the waiting streams are
-// known, any waiting replica blocks all new streams.
+// BlocksStream reports whether a new stream must wait before it is assigned. It must if a different stream of the same
+// name has migrated replicas that are waiting on some server. Until the names of the waiting streams are known, any
+// waiting replica blocks all new streams.
 func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -205,8 +205,8 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 	})
 }
 
-// reconcile looks up the assignment of the stream of the waiting replica c. Depending on the assignment, the replica
-// keeps waiting, bootstraps the stream, is replaced by a new replica, or is removed.
+// reconcile acts on the assignment of the stream that the waiting replica c belongs to. Depending on that assignment,
+// the replica keeps waiting, bootstraps the stream, is replaced by a new replica, or is removed.
 func (p *Regrouper) reconcile(c *MigratedReplica) {
 	a := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
@@ -224,7 +224,8 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	case slices.Contains(a.Members, p.opt.Server):
 		p.opt.Reconcile(c.key())
 		p.mu.Lock()
-		// If c is still waiting, Reconcile has created the new replica in another directory. Treat c as quarantined.
+		// Reconcile normally quarantines c. If c is still waiting, the new replica was created in another directory, so
+		// c can stay where it is and only has to be listed as quarantined.
 		if p.waiting[c.key()] == c {
 			delete(p.waiting, c.key())
 			p.quarantined = append(p.quarantined, c)
@@ -289,10 +290,10 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 // regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
 // offer, which lists its waiting replicas.
 type regroupRequest struct {
-	// Assigned lists stream and consumer IDs. The server responds with those that still existed in the nats-server
-	// cluster, according to its natsMeta.
+	// Assigned asks the server which of these stream and consumer IDs still existed in the nats-server cluster,
+	// according to the meta state that the server has saved.
 	Assigned []string `json:"listed,omitempty"`
-	// Consumers identifies a stream. The server responds with the stream's consumers from its nats-server files.
+	// Consumers asks the server for the consumers of this stream, as stored in its nats-server files.
 	Consumers *MigratedReplica `json:"consumers,omitempty"`
 	// Bootstrap orders the server to bootstrap a stream from its replica.
 	Bootstrap *BootstrapOrder `json:"begin,omitempty"`

@@ -11,11 +11,11 @@ type BootstrapOrder struct {
 	Replica *MigratedReplica `json:"copy"`
 	// Servers are the servers to assign the stream to. The first is the server that receives the order.
 	Servers []string `json:"servers"`
-	// Consumers holds the newest version of each of the stream's consumers, and Deleted the names of the consumers
-	// that the nats-server cluster had deleted. Both are empty if the chosen replica's consumers are already up to
-	// date.
+	// Consumers holds the newest version of each of the stream's consumers. It is empty if the chosen replica's
+	// consumers are already up to date.
 	Consumers []NATSConsumer `json:"consumers,omitempty"`
-	Deleted   []string       `json:"deleted,omitempty"`
+	// Deleted names the chosen replica's consumers that the nats-server cluster had deleted.
+	Deleted []string `json:"deleted,omitempty"`
 }
 
 // replicaConsumers is a server's response with the consumers of a stream in its nats-server files.
@@ -62,13 +62,13 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*Boots
 	return b, nil
 }
 
-// compareConsumers merges the consumers of the chosen replica (own) with those of the other replicas (others). The
-// assigned map holds the IDs of the consumers that still exist. compareConsumers returns the newest version of each of
-// these; in a tie the chosen replica wins. It also returns the names of the chosen replica's consumers that no longer
-// exist, and whether that replica is already up to date.
-func compareConsumers(own, others []NATSConsumer, assigned map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
-	for _, x := range own {
-		if assigned[x.ID] {
+// compareConsumers merges the consumers of the chosen replica with those of the other replicas. existingIDs holds the
+// IDs of the consumers that still exist. The results are the newest version of each existing consumer (in a tie, the
+// chosen replica's), the names of the chosen replica's consumers that no longer exist, and whether the chosen replica
+// is already up to date.
+func compareConsumers(chosen, others []NATSConsumer, existingIDs map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
+	for _, x := range chosen {
+		if existingIDs[x.ID] {
 			newest = append(newest, x)
 		} else {
 			deleted = append(deleted, x.Name)
@@ -76,7 +76,7 @@ func compareConsumers(own, others []NATSConsumer, assigned map[string]bool) (new
 	}
 	same = len(deleted) == 0
 	for _, x := range others {
-		if !assigned[x.ID] {
+		if !existingIDs[x.ID] {
 			continue
 		}
 		i := slices.IndexFunc(newest, func(o NATSConsumer) bool { return o.ID == x.ID })

@@ -76,6 +76,7 @@ func (p *Regrouper) setAwaited(now map[meta.Key]awaitedStream) {
 	p.awaitedStreams = now
 }
 
+// knowsAwaited reports whether this server knows which streams are waiting to be bootstrapped.
 func (p *Regrouper) knowsAwaited() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,8 +114,9 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole
 	return list, whole
 }
 
-// findExistingIDs returns which of the given stream and consumer IDs still existed in the nats-server cluster, according
-// to the named server's natsMeta. An empty server name means that no server has a natsMeta; all IDs are then returned.
+// findExistingIDs returns which of the given stream and consumer IDs still existed in the nats-server cluster. It asks
+// the named server, which has saved that cluster's meta state. If the name is "", no server has that state, and all IDs
+// are returned.
 func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{Assigned: slices.Clone(ids)}

@@ -24,26 +24,27 @@ func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, S
 // countIntact returns the replica's last sequence minus the number of messages that it has lost to damage.
 func (c *MigratedReplica) countIntact() uint64 { return c.Last - min(c.Missing, c.Last) }
 
-// replicaOffer is a server's report to the meta leader: its waiting migrated replicas, and the log position of its
-// natsMeta.
+// replicaOffer is a server's report to the meta leader. It lists the server's waiting migrated replicas, and tells how
+// recent the server's state of the nats-server meta group is.
 type replicaOffer struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
 	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
-	// Term, Index and Servers are copied from the server's natsMeta, or are 0 if it has none.
+	// Term and Index identify the newest entry of the nats-server meta log on this server, and Servers is the size of
+	// that meta group. All are 0 if the server was not in a nats-server cluster.
 	Term    uint64 `json:"term,omitempty"`
 	Index   uint64 `json:"index,omitempty"`
 	Servers int    `json:"servers,omitempty"`
 }
 
-// compareMeta returns a positive number if o's natsMeta is newer than x's.
+// compareMeta returns a positive number if o reports a newer state of the nats-server meta group than x does.
 func (o *replicaOffer) compareMeta(x *replicaOffer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestMeta returns the server with the newest natsMeta among the offers. Only reports from a majority of the
-// nats-server cluster guarantee that there is no newer state, so newestMeta also returns how many more servers must
-// report a natsMeta. If no offer has a natsMeta, it returns "" and 0.
+// newestMeta returns the server that reports the newest state of the nats-server meta group. A newer state may exist
+// until a majority of that group has reported, so newestMeta also returns how many reports are still missing. If no
+// server reports such a state, it returns "" and 0.
 func newestMeta(offers []replicaOffer) (server string, missing int) {
 	var best replicaOffer
 	states := 0

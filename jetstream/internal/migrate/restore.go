@@ -20,9 +20,9 @@ import (
 
 // Limits checks a restore against the limits of the account and the server that the stream is restored into.
 type Limits interface {
-	// AdmitBytes returns an error if the storage limits do not allow size more bytes. A negative size lets the usage
-	// exceed the limits by that many bytes.
-	AdmitBytes(size int64) error
+	// AdmitBytes returns an error if the stored bytes plus extraBytes would exceed the storage limits. extraBytes may
+	// be negative, in order to tolerate an excess.
+	AdmitBytes(extraBytes int64) error
 	// PrepareConsumer fills in a consumer's defaults. It returns an error if a create request would reject the
 	// configuration, or if the limits do not allow another consumer. numConsumers is the number of consumers that the
 	// stream already has.

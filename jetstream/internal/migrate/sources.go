@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sourcePositions holds, for each source of a stream, the sequence in the origin of the last message that was sourced.
-// A key consists of the origin's name, the subject filters and the destinations of the subject transforms, as they
-// appear in the Nats-Stream-Source header.
+// sourcePositions records how far a stream has read each of its sources. A key identifies a source as the
+// Nats-Stream-Source header does: by the origin's name, the subject filters and the destinations of the subject
+// transforms.
 type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
-	Seq  uint64 `json:"seq"`  // sequence in the origin stream
-	From uint64 `json:"from"` // sequence in this stream at which Seq was recorded; earlier messages are ignored
+	Seq  uint64 `json:"seq"`  // the origin's sequence of the last message that was sourced
+	From uint64 `json:"from"` // this stream's sequence at that point; older messages do not update the position
 }
 
 // Limits on the number of source positions and on the total size of their keys, which come from message headers.
@@ -70,8 +70,9 @@ func (p *sourcePositions) addFromMessage(m *store.Record) {
 	p.set(name, sourcePosition{seq, m.Seq})
 }
 
-// state returns the cursor state from which the source cfg resumes. If several external origins have the same stream
-// name, their positions cannot be told apart and the lowest is used: duplicate messages are better than lost ones.
+// state returns the position from which the source cfg resumes, as a consumer state. If several external origins have
+// the same stream name, their positions cannot be told apart and the lowest is used: duplicate messages are better than
+// lost ones.
 func (p sourcePositions) state(cfg *api.StreamSource) store.ConsumerState {
 	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
 	if len(cfg.SubjectTransforms) > 0 {

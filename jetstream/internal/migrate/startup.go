@@ -20,7 +20,7 @@ type Startup struct {
 	progress atomic.Pointer[string]              // progress text; nil while no migration is running
 	problems atomic.Pointer[[]api.HealthProblem] // streams that were not migrated
 
-	clusterOnce sync.Once          // initializes the fields below on the first call of Consumers
+	clusterOnce sync.Once          // guards the lazy initialization of the fields below
 	cluster     *natsstore.Cluster // the nats-server cluster that the server belonged to, or nil
 	clusterErr  error
 }
