@@ -24,12 +24,12 @@ var ErrBackup = errors.New("the backup is malformed")
 
 // BackupVisitor receives the contents of a backup, in the order of the archive.
 type BackupVisitor struct {
-	// Visitor receives the messages. A message is passed to it before the index or tombstone that marks the message
-	// as deleted.
+	// Visitor receives the messages. It may receive deleted messages too, because the index or tombstone that marks a
+	// message as deleted comes later in the archive.
 	Visitor
-	// Index is called after all messages if the backup has an index. Its argument isLive reports whether a message is
-	// to be kept. isLive looks the message up in the index, and returns true for a message that is newer than the
-	// index.
+	// Index is called after all messages, if the backup has an index. It can use isLive to find out which of the
+	// messages to keep. isLive returns false for a message that the index marks as deleted, and true for all others,
+	// including those newer than the index.
 	Index func(isLive func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer.
 	Consumer func(*Consumer) error
@@ -42,8 +42,7 @@ type BackupVisitor struct {
 type Memory interface {
 	// Reserve reserves memory for an index or for a consumer's state file.
 	Reserve(bytes int) error
-	// ReserveBuffer reserves memory for data whose size has a separate, fixed limit, such as a block or a
-	// configuration.
+	// ReserveBuffer reserves memory for a message block or a configuration. The reader itself limits the size of both.
 	ReserveBuffer(bytes int) error
 	// ReservePending reserves memory for the list of pending or of redelivered messages of one consumer.
 	ReservePending(bytes int) error
@@ -100,20 +99,19 @@ func isSparse(h *tar.Header) bool {
 type tarReader struct {
 	v          *BackupVisitor
 	archive    *tar.Reader
-	fileSize   int64  // fileSize of the current file
+	fileSize   int64  // size of the current file
 	blockBuf   []byte // buffer for the current part of a block; reused for all blocks
-	stream     Stream // has no directory; only used to parse blocks and collect notes
+	stream     Stream // a Stream without a directory, used only to parse blocks and to collect notes on damage
 	blockIndex *index // nats-server 2.9 block index for the next block, or nil
 
 	lastSeq    uint64 // highest sequence read so far
-	lastTime   int64  // time of that sequence, in Unix nanoseconds
+	lastTime   int64  // timestamp of the message at lastSeq, in Unix nanoseconds
 	numBlocks  int    // blocks read so far
 	reserveErr error  // the reservation error that ended the parsing of an index
 
-	// currentConsumer is the consumer whose files are being read. The state field holds the content of its state file,
-	// or nil until that file is read.
+	// currentConsumer is the consumer whose files are being read.
 	currentConsumer *Consumer
-	state           []byte
+	state           []byte // content of currentConsumer's state file; nil until that file is read
 }
 
 // readContent returns the content of the current file. It returns an error if the file does not begin with firstByte,
@@ -147,7 +145,7 @@ func (b *tarReader) reserveIndex(bytes int) error {
 	return b.reserveErr
 }
 
-// release releases the reservations for a file that has been read. The buffer b.piece is kept for reuse, so its
+// release releases the reservations for a file that has been read. b.blockBuf is kept for reuse, so its
 // memory is reserved again.
 func (b *tarReader) release() error {
 	b.v.Memory.Release()

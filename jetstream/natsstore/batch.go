@@ -40,8 +40,8 @@ type partialBatch struct {
 	storedCount, seq uint64
 	time             int64
 
-	// earlierMessages holds the stream's existing messages, by subject, for the subjects on which a remaining message
-	// increments a counter or performs a rollup.
+	// earlierMessages holds, by subject, the stored messages that the rest of the batch depends on: those that it rolls
+	// up, and those whose counter value it increments.
 	earlierMessages map[string][]earlierMessage
 }
 
@@ -92,8 +92,8 @@ func (s *Stream) findPartialBatch() error {
 	return nil
 }
 
-// findLastBatchMessage returns a partialBatch that describes the stream's newest message. If that message belongs to an
-// atomic batch but does not end it, the id result is the batch's ID. Otherwise id is empty.
+// findLastBatchMessage finds the stream's newest message, and returns its sequence, time and position in its batch in
+// r. If the message is part of an atomic batch and not the batch's last, id is the batch's ID. Otherwise id is empty.
 func (s *Stream) findLastBatchMessage() (r *partialBatch, id string, err error) {
 	r = new(partialBatch)
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
@@ -219,8 +219,8 @@ func counterValue(payload []byte) *big.Int {
 	return new(big.Int)
 }
 
-// visit passes the remaining messages of the batch to v as if the stream had stored them. skipBlocks is the number of
-// leading blocks of the staging store for which nothing is reported.
+// visit passes the remaining messages of the batch to v as if the stream had stored them. It passes nothing from the
+// first skipBlocks blocks of the staging store, so that an interrupted Visit can resume.
 func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, last uint64) error) error {
 	before, last, done := maps.Clone(r.earlierMessages), r.seq, 0
 	return r.eachRemaining(func(m *store.Record, place uint64) error {

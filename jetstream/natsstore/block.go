@@ -124,7 +124,7 @@ func decompressChunks(b []byte) (plain []byte, damaged bool) {
 type recordVisitor struct {
 	message   func(*store.Record) error
 	tombstone func(seq uint64, time int64)
-	skipped   func(seq uint64, time int64) // called for an erased record, whose sequence has no message
+	skipped   func(seq uint64, time int64) // called for a record whose message was erased
 	damage    func(offset, bytes int)      // called for each range that holds no valid record
 }
 

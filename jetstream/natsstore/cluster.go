@@ -19,7 +19,7 @@ type Cluster struct {
 	// Term and Index identify the newest entry of the meta log. When two servers are compared, the higher term
 	// indicates the newer state. If the terms are equal, the higher index does.
 	Term, Index uint64
-	// Servers is the size of the meta group.
+	// Servers is the number of servers in the meta group.
 	Servers int
 	// Streams are the stream assignments.
 	Streams map[Ref]*Assignment
@@ -34,7 +34,7 @@ type Assignment struct {
 	Consumers map[string]Listed // by name
 }
 
-// Listed holds the fields that the meta group's assignments of streams and of consumers have in common.
+// Listed is what the meta group records about one stream or consumer: its creation time and its Raft group.
 type Listed struct {
 	// Created is the creation time, which is the same on all servers. It can differ from the time in a replica's own
 	// files, because old releases store a different time with each replica.
@@ -70,7 +70,7 @@ type consumerAssignment struct {
 	Stream string `json:"stream"`
 }
 
-// Operation codes of the entries in the meta log. The codes that are not listed concern consumers, and are ignored.
+// Operation codes of the entries in the meta log. Entries with other codes concern only consumers, and are ignored.
 const (
 	streamAssigned   = 0
 	consumerAssigned = 1

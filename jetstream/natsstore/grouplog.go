@@ -21,8 +21,8 @@ import (
 const (
 	groupsDir         = "_js_"
 	metaGroup         = "_meta_"
-	logHeaderBytes    = 5*8 + 2
-	stateMachineEntry = 0 // entry kind for state machine commands; the other kinds concern membership
+	logHeaderBytes    = 5*8 + 2 // size of the fields before the entries
+	stateMachineEntry = 0       // entry kind for state machine commands; the other kinds concern membership
 	snapsDir          = "snapshots"
 	snapPrefix        = "snap."
 )

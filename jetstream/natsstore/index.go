@@ -27,7 +27,7 @@ import (
 type index struct {
 	messages, first, last uint64 // number of messages; first and last sequence
 	lastTime              int64
-	blocks                []seqRange
+	blocks                []seqRange // the sequence range of each block that is not empty
 	deleted               seqSet
 	lastBlock             uint64              // number of the last block
 	lastSum               [checksumBytes]byte // checksum of the last record
@@ -108,7 +108,7 @@ func hasValidChecksum(r io.Reader, stream string) bool {
 // 8, which it keeps in tail.
 type trailingChecksumVerifier struct {
 	hash hash.Hash64
-	tail []byte
+	tail []byte // the last 8 bytes written so far
 }
 
 func (t *trailingChecksumVerifier) Write(b []byte) (int, error) {
@@ -207,7 +207,7 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 		}
 	}
 	for blocks := n.uint(); blocks > 0 && n.err == nil; blocks-- {
-		n.uint() // number
+		n.uint() // block number
 		n.uint() // bytes
 		s := seqRange{first: n.uint()}
 		n.int() // first time
@@ -215,7 +215,8 @@ func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
 		n.int() // last time
 		deleted := n.uint()
 		for v := byte(2); v <= min(version, 3); v++ {
-			n.uint() // counts of messages with a TTL (since version 2) and with a schedule (since version 3)
+			// Version 2 added the number of messages with a TTL, and version 3 the number with a schedule. Skip both.
+			n.uint()
 		}
 		if deleted > 0 {
 			n.readSeqSet(&x.deleted)

@@ -17,17 +17,17 @@ import (
 // messages were removed, but not which of them were erased. So after installing a snapshot, a replica runs a sweep,
 // which clears all removed messages from its files. [J-14]
 
-// sweepFile is the name of a marker file that stays in the stream's directory until a sweep is done, so that the
-// sweep is resumed after a restart.
+// sweepFile is the name of a marker file in the stream's directory. It exists while a sweep, which clears the data of
+// removed messages from the store's files, is unfinished. A restart then resumes the sweep.
 const sweepFile = "sweep"
 
 // erasureState tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
 type erasureState struct {
-	index atomic.Uint64 // last log entry that erases a message; reset to 0 by TakeErasureIndex
+	index atomic.Uint64 // index of the last log entry that erases a message; TakeErasureIndex resets it
 
 	mu            sync.Mutex  // guards the fields below, and sweepFile
 	markerChecked bool        // the directory has been checked for sweepFile since the stream was opened
-	sweep         *file.Sweep // the sweep in progress, or nil; only RunMaintenance advances it
+	sweep         *file.Sweep // the running pass that clears removed messages, or nil; RunMaintenance advances it
 }
 
 // recordErasures checks whether the changes of a committed entry erase a message. If so, it records the entry's index,
@@ -52,7 +52,8 @@ func (s *Stream) recordOwnErasure() {
 // previous call. Any goroutine may call it.
 func (s *Stream) TakeErasureIndex() uint64 { return s.maintenance.erased.index.Swap(0) }
 
-// scheduleSweep starts a sweep after a snapshot was installed, unless the store's files contain no removed messages.
+// scheduleSweep makes maintenance clear the data of removed messages from the store's files, if the files have any. It
+// is called after a snapshot was installed.
 func (s *Stream) scheduleSweep() error {
 	if !s.FileStore().HoldsRemoved() {
 		return nil

@@ -14,7 +14,9 @@ import (
 const (
 	maxFastBatchesPerStream = 1000   // open batches of one stream
 	maxFastBatchesTotal     = 50_000 // open batches of all streams together
-	fastAckBudget           = 500    // a batch's ackInterval is at most this divided by the stream's open batches
+	// fastAckBudget limits how many messages of a fast batch go unacknowledged. If a stream has n open batches, each
+	// gets an acknowledgement at least every fastAckBudget/n messages.
+	fastAckBudget = 500
 )
 
 // fastBatch is a batch whose messages are stored as they arrive.
@@ -159,7 +161,7 @@ func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.Fast
 	}
 }
 
-// storeNow checks and stores one message and returns its sequence.
+// storeNow checks one message of a fast batch, stores it at once, and returns its sequence.
 func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 	if why := s.checkMessage(p); why != nil {
 		return 0, why

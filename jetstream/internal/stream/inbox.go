@@ -15,7 +15,7 @@ import (
 // until the end of the turn that takes the item.
 type item struct {
 	kind        itemKind
-	requeued    bool // a Diverter intercepted this publish, and RequeuePublishes has queued it again
+	requeued    bool // this publish was held back during a leader change and is now queued again
 	subject     []byte
 	reply       []byte
 	header      []byte
@@ -24,8 +24,8 @@ type item struct {
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
 	call        func()
 
-	// These fields are set for a message from the origin of a mirror or source. A source may try several times to read
-	// from its origin; the attempt field says to which try the message belongs. isResponse is set if the message is the
+	// These fields are set for a message from the origin of a mirror or source. The attempt field identifies which of
+	// the source's attempts to read from the origin produced the message. isResponse is set if the message is the
 	// response to the consumer create request.
 	source     *source.Source
 	attempt    string
@@ -68,8 +68,8 @@ const (
 // Messages are copied into shared chunks of memory, which are reused after the turn, so a publish allocates nothing.
 type inbox struct {
 	// Immutable after construction.
-	ready              chan struct{}
-	maxItems, maxBytes int // limits for publishes; other kinds of items get a multiple
+	ready              chan struct{} // wakes the stream's goroutine
+	maxItems, maxBytes int           // limits for publishes; inboxLimitFactor raises them for other items
 
 	throttleOnce sync.Once // creates throttle, which most streams never need
 	throttle     *Throttle // slows down the publishers on this server
@@ -187,14 +187,15 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	clear(t.items)
 	b.recycleLocked(t.chunks)
 	items := b.items[:n:n]
-	// The remaining items may share chunks with the items taken, so none of the current chunks is reused.
+	// Leave the current chunks to the GC instead of reusing them, because both the items taken and the remaining items
+	// may point into them.
 	b.items, b.chunks, b.queuedBytes, b.woken = b.items[n:], nil, b.queuedBytes-size, true
 	b.signal()
 	return turnInput{items: items}
 }
 
-// takeUnlessWoken is the variant of takeAll for a client that enqueued its items without waking the stream's goroutine. If
-// that goroutine has been woken since, takeUnlessWoken takes nothing and returns false.
+// takeUnlessWoken removes and returns all queued items, so that a client's goroutine can run the turn itself. If the
+// stream's goroutine has already been woken for the items, it takes nothing and returns false.
 func (b *inbox) takeUnlessWoken(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

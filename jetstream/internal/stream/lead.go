@@ -18,7 +18,7 @@ import (
 type leaderState struct {
 	recs                []store.Record // the publishes accepted in this turn
 	pendingAcks         []pendingAck   // element i has what is needed to acknowledge recs[i]
-	numAppended         int            // how many of recs have been appended to the store
+	numAppended         int            // number of leading elements of recs that are already in the store
 	uncountedBytes      int64          // accepted bytes not yet counted in the account's usage
 	restoredBytes       uint64         // bytes that a restore has stored since its last commit
 	lastSeq             uint64         // the stream's last sequence, including the messages in recs
@@ -38,15 +38,15 @@ type leaderState struct {
 
 	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
 	// next entry is committed, or the Raft group confirms a read index request.
-	hasRead            bool   // the current turn responds to a read
-	readIndex          uint64 // the last read index request since the last entry, or 0 if there is none
-	confirmedReadIndex uint64 // the last read index request that the Raft group has confirmed
+	hasRead            bool   // a response in the current turn depends on the stream's state being current
+	readIndex          uint64 // number of the latest read index request, or 0 if an entry was proposed after it
+	confirmedReadIndex uint64 // number of the latest read index request that the Raft group has confirmed
 
 	consumers         map[string]*consumer.Consumer
 	offlineReasons    map[string]string                    // why each offline consumer failed to open, by its file name
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
-	spareRunnable     []*consumer.Consumer                 // reusable buffer for runnable
+	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
 	deletedConsumers  consumer.NameSet                     // deleted consumers whose state may still be on disk
 
@@ -54,7 +54,7 @@ type leaderState struct {
 	batches          map[string]*atomicBatch // open atomic batches, by id
 	batchBytes       int                     // total size of the messages staged in atomic batches
 	fastBatches      map[string]*fastBatch
-	staged           *batchStaging        // non-nil only while an atomic batch is being checked
+	staged           *batchStaging        // pending changes of the atomic batch being checked, or nil
 	schedules        map[string]*schedule // by subject
 	schedulesChanged bool                 // schedules have changed since the last commit
 }
@@ -86,7 +86,7 @@ func (s *Stream) RunAsLeaderThen(fn, onSuccess func()) error {
 }
 
 // initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
-// Serve, Resume and StartSources.
+// Serve, ResumeAfterRecovery and StartSources.
 func (s *Stream) initLeaderState() {
 	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
@@ -107,7 +107,8 @@ func (s *Stream) initLeaderState() {
 // Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
-	// Fail the effects of the current turn too. They are still queued if the turn could not be proposed.
+	// The current turn still has unsent responses if it could not be proposed. Add it to the waiting turns, which are
+	// all failed below.
 	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnBuffers: turnBuffers{effects: s.effects}})
 	// A follower applies only committed entries, so set committedIndex to the maximum: everything in its store counts
 	// as committed.
@@ -119,7 +120,8 @@ func (s *Stream) stopLeading(rollback func() error) error {
 			s.finishEffect(e, ErrNotLeader)
 		}
 	}
-	// With no effects queued, Send publishes at once, so the pull requests below get their status immediately.
+	// Clear the queued output before ending the pull requests. Otherwise their status messages would wait behind it for
+	// a commit that never comes.
 	s.waitingTurns, s.effects = nil, nil
 	for _, c := range s.consumers {
 		c.EndPulls(api.LeadershipChange, false)
@@ -142,15 +144,15 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	return err
 }
 
-// unlessBroken calls fn unless the replica has already failed, and marks the replica as failed if fn returns an error.
-// The store of a failed replica lacks an entry or has rolled back turns, so no further change may be applied to it. The
-// check is needed because the Raft group learns of the failure only later.
+// unlessBroken calls fn, and marks the replica as failed if fn returns an error. Once the replica has failed,
+// unlessBroken returns that error without calling fn, because the store no longer matches the log. The Raft group
+// learns of the failure only later, and may pass in more entries until then.
 func (s *Stream) unlessBroken(fn func() error) error {
 	if s.broken == nil {
 		s.broken = fn()
 	}
-	// Keep a failed leader from starting new turns: require a commit, which can never succeed, so that the current turn
-	// never ends.
+	// A failed leader must not start new turns. Setting mustCommit ensures that: the next turn waits for this commit,
+	// which can never succeed.
 	s.mustCommit = s.mustCommit || s.broken != nil && s.isLeading()
 	return s.broken
 }
@@ -181,8 +183,8 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	return notes, nil
 }
 
-// appendID appends the Nats-Msg-Id of message m to rows. A message without an id gets a row with an empty id. Such a
-// row matters only for the last message, so the next call replaces it.
+// appendID appends the Nats-Msg-Id of message m to rows. It appends a row even if m has no id, because
+// Nats-Expected-Last-Msg-Id must then see an empty last id. The next call drops such an empty row.
 func appendID(rows []idRow, m *store.Record) []idRow {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]

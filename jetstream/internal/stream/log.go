@@ -7,12 +7,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// entryLog records each turn's changes to the store. Turns are numbered, and a turn's effects wait until
-// its index is committed.
+// entryLog commits a stream's turns, either directly to the store or through Raft. Each turn that changes something
+// gets a log index, and the turn's responses wait until that index is committed.
 type entryLog interface {
-	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes.
-	// It returns the index of the last turn that changed something, and whether that index is committed already. If
-	// not, StateMachine.Committed reports the commit later. The parameter named last is the previous index.
+	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes,
+	// which are the changes to state outside the store. It returns the log index of the newest turn that changed
+	// something, and whether that index is committed already. If not, StateMachine.Committed reports the commit later.
+	// The parameter named last is the index that the previous call returned.
 	//
 	// If Commit returns errNotProposed, the turn stays open and is committed together with the next changes.
 	Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error)

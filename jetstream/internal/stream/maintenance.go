@@ -16,7 +16,7 @@ type maintenance struct {
 	pace            maintenancePace
 	scrub           scrubber
 	numLostReported int       // number of lost messages already reported
-	lossSeenAt      time.Time // when damage that is not reported yet was first seen; see repairTimeout
+	lossSeenAt      time.Time // when unreported lost messages were first noticed; repairTimeout counts from then
 	erased          erasureState
 }
 

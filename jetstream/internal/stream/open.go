@@ -103,7 +103,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		}
 		s.republish = rp
 	}
-	if used := s.usedBytes.Load(); cfg.Replicas != s.Config().Replicas { // the usage moves to another tier
+	if used := s.usedBytes.Load(); cfg.Replicas != s.Config().Replicas { // accounts track usage per replica count
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
 	}

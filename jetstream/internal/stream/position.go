@@ -16,8 +16,8 @@ func (s *Stream) Position() core.Position {
 
 func (s *Stream) positionAt(index uint64) core.Position {
 	if s.Dir == "" {
-		// A memory stream's log index starts over if the stream is later moved to disk to be replicated. Report at most
-		// 1, so that its position does not go backwards then.
+		// Cap the index of a memory stream at 1. If the stream is later replicated, it moves to disk and its log index
+		// starts over. The cap keeps the position from going backwards then.
 		index = min(index, 1)
 	}
 	if s.positionKey.Load() == 0 {
@@ -38,8 +38,9 @@ func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshotInstalls.Load(
 // acknowledge sends the response to a write whose turn is committed.
 func (s *Stream) acknowledge(reply, body []byte) {
 	var at core.Position
-	// The position lets the client's later direct gets see this write. It is not needed while direct gets are disabled:
-	// a replica that starts to serve them later already has this write.
+	// Attach the stream's position to the response, so that the client's later direct gets are served only by replicas
+	// that have this write. That is not needed while direct gets are disabled: a replica that starts to serve them
+	// later already has this write.
 	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
 	}

@@ -29,7 +29,7 @@ type publication struct {
 	rollup       store.Rollup
 	counterValue string // the new value on a counter stream, for the acknowledgement
 	item         *item  // the inbox item, or nil if the stream itself produced the message
-	sourced      bool   // the message is mirrored or sourced, so it keeps its lifecycle tracing headers
+	sourced      bool   // the message comes from another stream; its lifecycle tracing headers are kept
 	traceOnly    bool   // the message is only checked and traced, not stored [T-41]
 }
 
@@ -98,7 +98,7 @@ func (s *Stream) publish(it *item) {
 	s.storeOrRefuse(&p)
 }
 
-// storeOrRefuse checks one message, and accepts or refuses it.
+// storeOrRefuse checks one message, and either queues it to be stored or responds with the reason why it is refused.
 func (s *Stream) storeOrRefuse(p *publication) {
 	if why := s.checkMessage(p); why != nil {
 		s.refuse(p, why)
@@ -115,7 +115,8 @@ func (s *Stream) storeOrRefuse(p *publication) {
 	case p.traceOnly:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
 		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
-			// Append the earlier messages of this turn first, because they may use up the remaining space.
+			// The trace reports whether the message would fit. Append this turn's earlier messages first, because they
+			// may use up the remaining space.
 			s.appendAccepted()
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
@@ -222,7 +223,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 	if h.HasRequestInfo {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, api.RequestInfoHeader)
 		if len(hdr) == len(api.HeaderVersion+"\r\n\r\n") {
-			// Only the server's header was present: the publisher had sent no headers.
+			// The publisher sent no headers: the block held only the request info header, which the server had added.
 			return nil
 		}
 	}

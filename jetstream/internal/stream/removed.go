@@ -106,7 +106,7 @@ func (s *Stream) notifyRemoved(seq uint64) {
 // removed nothing. [jetstream-api.md 6.3]
 func (s *Stream) notifyPurged(p *store.Purge) {
 	after := s.Messages.State()
-	left := after.FirstSeq // first remaining sequence that matches the filter
+	left := after.FirstSeq // sequence of the first matching message that the purge has left
 	if p.Filter != "" {
 		if seq, err := s.Messages.Next(store.NewFilter(p.Filter), after.FirstSeq, &s.scratch); err == nil {
 			left = seq

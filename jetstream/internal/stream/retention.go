@@ -114,8 +114,8 @@ func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj 
 	s.onMessagesRemoved(before)
 }
 
-// ReleaseSourced calls Release for the messages in the sequence range [from, to) on behalf of c, a consumer that feeds
-// a mirror or source. The mirror or source has stored those messages but has not acknowledged them.
+// ReleaseSourced treats the messages in the sequence range [from, to) as acknowledged by c, and removes those that no
+// other consumer needs. c feeds a mirror or source, which has stored these messages without acknowledging them.
 func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
@@ -132,9 +132,10 @@ func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	s.onMessagesRemoved(before)
 }
 
-// releaseAfterSourcingDeleted is the variant of ReleaseAll for a deleted sourcing consumer. If a work queue has only sourcing
-// consumers, it also removes the messages that one of the remaining consumers has finished with. Those messages would
-// already have been removed if the deleted consumer had never existed.
+// releaseAfterSourcingDeleted removes the messages that are no longer needed after a sourcing consumer, one that feeds
+// a mirror or source, was deleted. Usually it just calls ReleaseAll. On a work queue that has only sourcing consumers
+// left, it removes the messages that no consumer needs and at least one has finished with. They were kept only for the
+// deleted consumer.
 func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
 	list := s.SortedConsumers()
 	if s.Config().Retention != api.WorkQueueRetention || s.deleting || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {

@@ -26,7 +26,7 @@ type schedule struct {
 	spec    headers.Schedule
 	firesAt time.Time // when the schedule fires next
 	timer   clock.Timer
-	state   store.Consumer // persists the next firing time of a recurring schedule; otherwise nil
+	state   store.Consumer // internal consumer that stores the next firing time; nil if that is not stored
 }
 
 // A recurring schedule stores its next firing time as the state of an internal consumer. The name of that consumer is
@@ -98,7 +98,7 @@ func (s *Stream) hasSubject(subj string) bool {
 	return slices.ContainsFunc(s.Config().Subjects, func(own string) bool { return subject.Matches(subj, own) })
 }
 
-// checkScheduleEnd checks a message that removes a schedule.
+// checkScheduleEnd validates the headers of a published message that cancels a schedule.
 func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
 	h := &p.headers
 	name := string(h.Scheduler)
@@ -188,7 +188,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 // findNextTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
 //
 //   - the stored firing time (schedules migrated from nats-server have none)
-//   - the proposed time, unless it has passed
+//   - the time given as the at argument, unless it has passed
 //   - the time announced in the last message that the schedule produced
 //   - a time computed from the current time
 func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {

@@ -22,7 +22,7 @@ func (s *Stream) hasUncommitted() bool {
 	return s.isReplicated() && (s.changed || len(s.notes) > 0 || s.committed < s.index || s.numAppended < len(s.recs))
 }
 
-// SendFor implements source.Stream.
+// SendFor implements source.Stream. It publishes a message at once, and reports whether a subscriber received it.
 func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte) bool {
 	return s.publisher.PublishWithIntent(intent, s.Env.Account, subj, reply, header, payload)
 }

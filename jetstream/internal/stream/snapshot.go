@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream's snapshot is sent in parts: first the notes, which hold the state outside the store, and then the store.
+// A stream's snapshot is sent in parts: first the notes (configuration, consumer metadata, message ids), then the store.
 // Each part has one of two formats:
 //
 //	'n' | index of the first note of the next part, or 0 at the end | an entry with notes only
@@ -25,8 +25,8 @@ const (
 // log. request is nil for the first part.
 func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err error) {
 	s, messages := sm.stream, sm.stream.FileStore()
-	// If the snapshot has to wait for uncommitted changes, pause the leader and commit all changes at once, even those
-	// whose commit would normally be delayed.
+	// A snapshot cannot be read while changes are uncommitted. In that case, hold off new turns and force a commit,
+	// even of changes whose commit would normally be delayed.
 	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
 	switch {
 	case request == nil:
@@ -80,8 +80,8 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
 		if err = s.FileStore().BeginSnapshot(); err == nil {
-			// Increment the counter after BeginSnapshot has reset the replica's position to 0 and before anything is
-			// removed, so that direct gets notice the snapshot.
+			// Direct gets watch this counter to detect that a snapshot was installed during their read. It must change
+			// after BeginSnapshot has reset the replica's position to 0, and before anything is removed.
 			s.snapshotInstalls.Add(1)
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}

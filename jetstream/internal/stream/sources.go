@@ -50,7 +50,8 @@ func (s *Stream) syncSources() {
 	}
 	for _, src := range old {
 		if src != nil {
-			// Stop the old sources only after the new ones have started, so that there is no gap in interest.
+			// Stop the old sources only after the new ones have started. Otherwise an origin with interest retention
+			// could briefly have no consumer and drop messages.
 			src.Stop()
 		}
 	}
@@ -187,30 +188,30 @@ func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload [
 	return true
 }
 
-// Skip implements source.Stream.
+// Skip implements source.Stream. It advances the last sequence of an empty stream to seq.
 func (s *Stream) Skip(seq uint64) {
 	s.mustCommit = true
 	s.skipTo(seq + 1)
 	s.lastSeq = seq
 }
 
-// RemoveState implements source.Stream.
+// RemoveState implements source.Stream. It removes the named consumer state, in which a source keeps its position.
 func (s *Stream) RemoveState(name string) { s.removeStoredState(name) }
 
 // RequireCommit implements source.Stream.
 func (s *Stream) RequireCommit() { s.mustCommit = true }
 
-// AfterTurn implements source.Stream.
+// AfterTurn implements source.Stream. It calls fn at the end of the current turn, with the result of the commit.
 func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, effect{fn: fn}) }
 
-// ReceiveFrom implements source.Stream.
+// ReceiveFrom implements source.Stream. It queues a message from the origin of src in the stream's inbox.
 func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {
 	return s.inbox.push(item{
 		kind: itemSource, source: src, attempt: attempt, isResponse: response, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
 	})
 }
 
-// ServeDirectFor implements source.Stream.
+// ServeDirectFor implements source.Stream. It makes this stream serve the direct gets for the named origin stream.
 func (s *Stream) ServeDirectFor(name string) ([]*core.Subscription, error) {
 	return s.Env.Host.ServeDirect(s, name)
 }

@@ -6,7 +6,8 @@ import "github.com/midge-nats/midge/jetstream/api"
 type spaceHost interface {
 	// IsDiskFull reports whether this server refuses messages for lack of disk space.
 	IsDiskFull() bool
-	// LacksSpace reports whether full disks keep a stream from storing the given number of additional bytes.
+	// LacksSpace reports whether the stream cannot store size more bytes, because the disk of this server or of too
+	// many other replicas is full.
 	LacksSpace(c *api.StreamConfig, size int64) bool
 }
 

@@ -25,7 +25,7 @@ type StateMachine struct {
 	// Used while sending a snapshot to another replica.
 	snapshotSender catchup.Sender
 	firstStorePart []byte // the first part of the store's snapshot
-	notes          []note // the snapshot's state that is kept outside the store
+	notes          []note // the snapshot's configuration, consumer metadata and message ids
 
 	saveMu        sync.Mutex // held by Save
 	comparedIndex uint64     // index of the last entry that asked followers to compare their totals
@@ -68,7 +68,7 @@ func (s *Stream) RunBetweenTurns(deferWake bool, do func()) bool {
 	return s.groupEvents.Push(do)
 }
 
-// Notify wakes the stream's goroutine.
+// Notify wakes the stream's goroutine, so that it runs the functions that RunBetweenTurns queued with deferWake set.
 func (s *Stream) Notify() { s.inbox.signal() }
 
 // Applied returns the index of the last entry that the replica has applied.
@@ -102,8 +102,8 @@ func (sm *StateMachine) Mark() Mark {
 func (sm *StateMachine) Save(m *Mark) error {
 	sm.saveMu.Lock()
 	defer sm.saveMu.Unlock()
-	// The index is 0 while a snapshot is being installed. The message ids may be incomplete then, so they are not
-	// saved.
+	// Skip saving the message ids if m.Index is 0. That means a snapshot is being installed, so the ids may be
+	// incomplete.
 	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
 		return err
 	}
@@ -138,13 +138,14 @@ func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
 	sm.stream.dedupe.addAll(append(ids, idsInNotes(notes)...))
-	// If the entry erases a message, the Raft log still has that message, so the erasure must be recorded again.
+	// If the entry erases a message, record the erasure again: the restart has lost that record, and the message's data
+	// may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
 	return err
 }
 
-// Committed tells the leader that its entries up to the given index are committed. If the Raft group had refused to
-// accept more changes, the next turn proposes them again.
+// Committed tells the leader that its entries up to the given index are committed. If an earlier proposal was refused
+// because too many entries were uncommitted, the next turn retries it.
 func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.unlessBroken(func() error { return sm.stream.completeTurns(index) })
 }
@@ -164,7 +165,8 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.initLeaderState()
-	// Adopt the subscriptions even if the replica has failed, so that Follow ends them.
+	// Call Serve even if an earlier step fails. The stream then owns the given subscriptions, and unsubscribes them
+	// when it steps down.
 	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(existing...))
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
@@ -179,7 +181,8 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 func (s *Stream) adoptLimits() error {
 	before := s.Messages.State().Messages
 	err := s.Messages.SetLimits(layout.LimitsOf(s.Config()))
-	// If the limits removed messages, the previous leader had not enforced them, and the removals must be committed.
+	// SetLimits removes messages if the previous leader had not enforced these limits yet. Such removals must be
+	// committed.
 	if s.Messages.State().Messages != before {
 		s.changeStore()
 	}
@@ -197,7 +200,8 @@ func (sm *StateMachine) BeginTransfer(transfer func() error) {
 		// The turn could not be proposed: too many entries are uncommitted. Retry when some have been committed.
 		s.groupEvents.Push(func() { sm.BeginTransfer(transfer) })
 	} else if transfer() == nil && s.isLeading() {
-		// Keep the next turn from starting: require another commit, which cannot be proposed during the transfer.
+		// No turn may start during the transfer. These flags make the next turn wait for a commit, and the Raft group
+		// refuses to propose that commit while the transfer lasts.
 		s.changed, s.mustCommit = true, true
 	}
 }
@@ -206,8 +210,8 @@ func (sm *StateMachine) BeginTransfer(transfer func() error) {
 // consumer.Env.PullsChanged. Call it before the stream starts.
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
-// EachLongWaitingPull calls f with the reply subject of each pull request that has been waiting since before the previous
-// call. It covers all consumers, and reports whether newer requests are waiting too; see Consumer.EachLongWaitingPull.
+// EachLongWaitingPull calls f with the reply subject of each pull request, of any consumer, that was already waiting at
+// the previous call of this method. It reports whether newer requests are waiting too.
 func (sm *StateMachine) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongWaitingPull(f) || newer
@@ -215,8 +219,8 @@ func (sm *StateMachine) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	return newer
 }
 
-// ServeDirect allows a follower to serve direct gets, and to go on serving them if it loses its leader. After this
-// call, the follower serves them whenever the stream's allow_direct setting is on.
+// ServeDirect makes this follower serve direct gets from now on, whenever the stream's allow_direct setting is on. The
+// follower keeps serving them even while the group has no leader.
 func (sm *StateMachine) ServeDirect() error {
 	s := sm.stream
 	if sm.servesDirect = true; !s.isLeading() && !s.Config().AllowDirect {

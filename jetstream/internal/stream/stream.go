@@ -36,7 +36,7 @@ type Stream struct {
 	quit     chan struct{} // closed to stop the stream's goroutine
 	done     chan struct{} // closed when the stream's goroutine has exited
 	Messages store.Stream  // the store, which holds the messages and the consumers' states
-	log      entryLog      // immutable once the store is open
+	log      entryLog      // commits turns, locally or through Raft; immutable once the store is open
 	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
 	groupEvents *queue.Queue[func()]
@@ -46,14 +46,14 @@ type Stream struct {
 	readOnlyErr         atomic.Pointer[error]            // the error that made the stream read only, or nil
 	usedBytes           atomic.Int64                     // stored bytes counted in the account's usage
 	numVisibleConsumers atomic.Int64                     // number of consumers that are visible to users
-	committedIndex      atomic.Uint64                    // index of the last committed turn of a replicated stream
+	committedIndex      atomic.Uint64                    // last committed log index, for readers on other goroutines
 	offlineNames        atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
-	positionKey         atomic.Uint64                    // the stream's key in a core.Position; 0 until first use
-	snapshotInstalls    atomic.Uint32                    // see SnapshotInstallCount
+	positionKey         atomic.Uint64                    // cached core.StreamKey of this stream; 0 until first use
+	snapshotInstalls    atomic.Uint32                    // number of snapshots that this replica has begun to install
 	stopping            atomic.Bool                      // set by StopServing, or after a panic
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
-	drain               drain                            // lets maintenance briefly stop the leader's turns
+	drain               drain                            // lets maintenance hold off new turns until all are committed
 	maintenance         maintenance
 
 	busy sync.Mutex // held by the goroutine that runs a turn; guards the fields below
@@ -75,7 +75,7 @@ type Stream struct {
 	committed uint64 // log index of the last committed turn
 	dedupe    msgIDs // message ids in the duplicate window, including those of removed messages
 
-	broken  error    // the error with which this replica failed; see unlessBroken
+	broken  error    // set when this replica fails to apply or commit an entry; see unlessBroken
 	haltErr error    // set after a turn has panicked; see halt.go
 	divert  Diverter // intercepts publishes during a leader change; otherwise nil
 
@@ -166,7 +166,8 @@ func (s *Stream) reusableInput() turnInput {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return turnInput{}
 	}
-	// The previous turn is still waiting for its commit. Attach its chunks to it, to be recycled after the commit.
+	// The previous turn is still waiting for its commit and needs its inbox memory until then. Store the chunks with
+	// that turn, which recycles them after the commit.
 	if n := len(s.waitingTurns); n > 0 {
 		s.waitingTurns[n-1].chunks = append(s.waitingTurns[n-1].chunks, s.input.chunks...)
 		return turnInput{items: s.input.items}
@@ -235,9 +236,9 @@ func (s *Stream) runGroupEvents() {
 	}
 }
 
-// runGroupEventsInline is like runGroupEvents, but is called by Work on a client's goroutine. It runs the Raft group's
-// callbacks only if they were queued without waking the stream's goroutine. It reports whether Work may go on to run a
-// turn.
+// runGroupEventsInline runs the Raft group's queued callbacks on a client's goroutine, for Work. If the stream's
+// goroutine has already been woken for them, it leaves them to that goroutine. It reports whether Work may go on to run
+// a turn.
 func (s *Stream) runGroupEventsInline() bool {
 	if s.groupEvents == nil {
 		return true
@@ -246,8 +247,8 @@ func (s *Stream) runGroupEventsInline() bool {
 	for _, do := range events {
 		do()
 	}
-	// If a commit is outstanding or the leader is paused or draining, the stream's goroutine must decide whether a
-	// turn may begin.
+	// Work must not start a turn while a commit is due or new turns are held off for a snapshot or for maintenance. The
+	// stream's goroutine handles those cases.
 	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested()
 }
 
@@ -270,8 +271,9 @@ func (s *Stream) mustDelayTurn() bool {
 	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
-// waitForGroup unlocks s.busy when a replicated stream cannot begin a turn. The stream's timers and consumers do not
-// run either until the next event from the Raft group wakes the stream.
+// waitForGroup is called instead of running a turn when a replicated stream has to wait for its Raft group. It does not
+// block: it unlocks s.busy, and the next event from the group wakes the stream. Until then the stream's timers and
+// consumers do not run.
 func (s *Stream) waitForGroup() {
 	s.publisher.EndBatch()
 	s.timerDeadline = 0
@@ -332,7 +334,8 @@ func (s *Stream) commitTurn() {
 func (s *Stream) handleItem(it *item) {
 	switch it.kind {
 	case itemPublish:
-		// A diverted publish is stored later. A publish that reaches a follower is dropped, and the client retries.
+		// During a leader change, s.divert may take the publish so that it is stored later. Otherwise a follower drops
+		// the publish, and the client retries.
 		if s.divert != nil && s.isDiverted(it) || !s.isLeading() {
 			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
 			return
@@ -367,7 +370,8 @@ func (s *Stream) deliver(budget int) {
 	s.spareRunnable = list
 }
 
-// commitDeliveries commits again if consumers of a replicated stream have queued deliveries.
+// commitDeliveries runs a second commit in the turn if consumers have queued deliveries since the first. A replicated
+// stream sends queued deliveries only after a commit.
 func (s *Stream) commitDeliveries() {
 	if len(s.effects) > 0 && s.isReplicated() {
 		s.mustCommit = true
@@ -436,8 +440,8 @@ func (s *Stream) Read(fn func()) error {
 	return err
 }
 
-// Inspect is like Call, for a function that makes no changes. Unlike Call, it works on a follower and on a read-only
-// stream.
+// Inspect runs fn on the stream's goroutine and waits for it. fn must not change the store. Unlike Call, Inspect also
+// works on a follower and on a read-only stream.
 func (s *Stream) Inspect(fn func()) error {
 	if err := s.RunThen(fn, nil); errors.Is(err, ErrStreamGone) {
 		return err

@@ -12,7 +12,7 @@ import (
 // SubjectIndex maps subjects to streams. It is used on the server where a message enters the system, whether or not
 // that server has a replica of the stream. It implements core.Streams. Any goroutine may use it.
 type SubjectIndex struct {
-	// NewThrottle returns the throttle of a stream. It is immutable.
+	// NewThrottle creates the throttle for a stream. The field is immutable.
 	NewThrottle func(account, stream string) *Throttle
 
 	mu       sync.RWMutex // guards the field below
@@ -94,8 +94,8 @@ func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.name
 	}
-	// The subject may be that of a pull request or an acknowledgement. Such a message can lack a subscriber just
-	// because its consumer does not exist, so return the stream only if it is known to have no leader.
+	// Pull requests and acknowledgements name their stream in the subject. Return that stream only if it is known to
+	// have no leader. If it has a leader, the message may lack a subscriber simply because the consumer does not exist.
 	if e := x.findByName(acc.Name(), streamOfConsumerSubject(subject)); e != nil && e.lacksLeader() {
 		return e.name
 	}

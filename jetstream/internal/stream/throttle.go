@@ -17,9 +17,9 @@ type Backlog struct {
 }
 
 const (
-	// Throttling begins when the leader's inbox is filled to 1/queueDivisor of its limit. Each server may then send
-	// another 1/windowDivisor of the limit, its window, before its publishers wait. The inbox therefore has space for
-	// 14 servers that publish at full speed at once.
+	// Throttling begins when the leader's inbox is filled to 1/queueDivisor of its limit. After that, each server may
+	// send one more window of bytes before its publishers wait. A window is 1/windowDivisor of the limit, so the rest
+	// of the inbox has space for the windows of 14 servers.
 	queueDivisor  = 8
 	windowDivisor = 16
 	// A server requests the leader's backlog when 1/pollDivisor of its window is used, so that the response usually
@@ -34,11 +34,11 @@ const (
 // IsShort reports whether the queue is so short that publishers need not wait.
 func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
 
-// hasReached reports whether the stream has processed nearly all of its input up to the given byte offset, which is an
-// earlier value of b.Received. Publishers wait for an offset rather than for a short queue, so that later publishers
-// cannot starve earlier ones.
-func (b *Backlog) hasReached(received int64) bool {
-	return b.processedBytes()+b.Limit/queueDivisor >= received
+// hasReached reports whether the stream has processed nearly all of the first n bytes that it received. A waiting
+// publisher passes the value that b.Received had when the wait began. If it waited for a short queue instead, later
+// publishers could keep the queue long and starve it.
+func (b *Backlog) hasReached(n int64) bool {
+	return b.processedBytes()+b.Limit/queueDivisor >= n
 }
 
 func (b *Backlog) processedBytes() int64 { return b.Received - b.Queued }
@@ -52,13 +52,13 @@ var ErrNoBacklog = errors.New("the stream reports no backlog")
 type Throttle struct {
 	// Immutable after construction.
 	broker       *core.Broker
-	window       int64 // publishers wait when unconfirmedBytes reaches this
+	window       int64 // the limit for unconfirmedBytes; publishers wait when it is reached
 	fetchBacklog func() (Backlog, error)
 
 	lastBacklog Backlog // the latest backlog fetched; owned by the polling goroutine
 
 	mu               sync.Mutex    // guards the fields below
-	unconfirmedBytes int64         // bytes sent for which the stream has not confirmed space yet
+	unconfirmedBytes int64         // bytes sent that the stream is not yet known to have processed
 	polling          bool          // pollBacklog is running
 	stalled          bool          // the stream makes no progress, so publishers do not wait and may be refused
 	retrySignal      chan struct{} // closed to wake waiting publishers; nil if there are none
@@ -98,8 +98,8 @@ func (t *Throttle) RetrySignal() <-chan struct{} {
 	return t.retrySignal
 }
 
-// pollBacklog polls the stream's backlog and frees the send window as the stream catches up. It runs on its own
-// goroutine, and returns when at most 1/pollDivisor of the window is in use.
+// pollBacklog polls the stream's backlog. Each time the stream has caught up, it lowers t.unconfirmedBytes and wakes
+// the waiting publishers. It runs on its own goroutine, and returns when few bytes are left unconfirmed.
 func (t *Throttle) pollBacklog() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 // TotalsMismatch is the error for a replica that has diverged: it has applied the same entries as its leader, but its
 // totals (message count, bytes and so on) differ.
 type TotalsMismatch struct {
-	Index       uint64 // the log entry after which the totals differ
-	Leader, Own catchup.Totals
+	Index       uint64         // the log entry after which the totals differ
+	Leader, Own catchup.Totals // the leader's totals and this replica's
 }
 
 // Error implements error.
@@ -20,8 +20,8 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals looks for a note of kind noteTotals and fills in the totals of store s. If the store has no comparable
-// totals at the moment, it removes that note from the result.
+// withTotals completes the noteTotals note in notes, if there is one, with the totals (message count, bytes and so on)
+// of store s. If the totals cannot be compared between replicas at the moment, it returns notes without that note.
 func withTotals(notes []note, s store.Stream) []note {
 	for i := range notes {
 		if notes[i].Kind == noteTotals {
