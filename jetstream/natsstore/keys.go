@@ -34,8 +34,8 @@ const (
 	aesKeyFileBytes    = aesNonceBytes + seedBytes + tagBytes
 )
 
-// decrypter decrypts files with the seed from one key file. A nil *decrypter is valid and leaves the data unchanged,
-// for files that are not encrypted.
+// decrypter decrypts files with the secret (the seed) that one key file holds. A nil *decrypter is valid and leaves the
+// data unchanged, for files that are not encrypted.
 type decrypter struct {
 	aes         bool // the cipher is AES rather than ChaCha
 	seed, nonce []byte

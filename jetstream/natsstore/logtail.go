@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// After a nats-server was killed, a stream's blocks can lag behind its Raft log. Either the server had not yet
-// learned that the last entries were committed, or it had acknowledged them but not yet written them to the blocks.
-// This file reads those entries from the log.
+// After a nats-server was killed, a stream's blocks can lack the last entries of its Raft log. The server either had
+// not yet learned that those entries were committed, or had not yet written their messages to the blocks. This file
+// reads those entries from the log.
 
 // Log is the tail of a stream's Raft log on one of its servers.
 type Log struct {
@@ -24,12 +24,12 @@ type Log struct {
 	// Behind lists, in log order, the changes that the stream's blocks lack: those logged after the last stored
 	// message.
 	Behind []Change
-	// Missing is the number of messages that are neither in the blocks nor in the log. Behind has Skip changes for
-	// their sequences.
+	// Missing is the number of messages that are neither in the blocks nor in the log. The list in the Behind field
+	// skips their sequences.
 	Missing uint64
 }
 
-// Change is an entry of a stream's log. One of Message, Skip, Delete and Purge is set.
+// Change is one change to a stream, read from its Raft log. Exactly one of Message, Skip, Delete and Purge is set.
 type Change struct {
 	// Message is a message to store under the next sequence. The stream may still have to reject it, because
 	// nats-server before 2.12 logs a message first and checks it afterwards.
@@ -43,7 +43,7 @@ type Change struct {
 	Purge  *store.Purge
 }
 
-// Stored describes what a stream already has in its blocks, and the settings that ReadLog needs to replay its log.
+// Stored is the input to ReadLog: where a stream's blocks end, and the stream settings that affect replaying its log.
 type Stored struct {
 	// Last is the last sequence in the stream's blocks.
 	Last uint64
@@ -98,16 +98,18 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 // blocks already contain, it discards the changes collected so far.
 type logReader struct {
 	Stored
-	lastRecords []store.Record // the results of findLastRecords that have not been reached in the log yet
+	// lastRecords identifies the newest messages in the stream's blocks. Each is dropped from the slice when the reader
+	// reaches it in the log.
+	lastRecords []store.Record
 
 	log  Log
-	size int   // size of log.Behind in bytes
-	err  error // the error that stopped the collection of log.Behind
+	size int   // total bytes of the changes collected in the log field
+	err  error // the error after which no more changes were collected
 
-	// last is the last sequence that the stream would have if all of log.Behind were applied and no message rejected.
+	// last is the stream's last sequence after the changes collected so far, assuming that none of them is rejected.
 	last uint64
-	// numRejected counts the messages so far that were logged but then rejected. A message's stream sequence is its
-	// loggedMessage.number minus numRejected.
+	// numRejected counts the messages so far that nats-server logged but then rejected. The log numbers all messages,
+	// so a message's stream sequence is its number in the log minus numRejected.
 	numRejected uint64
 	// msgIDTimes maps a Nats-Msg-Id to the time of its message, for messages that the leader did not check for duplicates.
 	msgIDTimes map[string]int64
@@ -121,7 +123,8 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	r.reset()
 	s, err := parseSnapshot(snapshot)
 	if err != nil {
-		// Continue without the snapshot. matchLastRecord then derives the number of rejected messages from the log.
+		// Continue without the snapshot. It is needed mainly for the count of rejected messages, which matchLastRecord
+		// can also derive from the log.
 		s = streamSnapshot{}
 	}
 	r.numRejected = s.Refused
@@ -208,9 +211,9 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	return nil
 }
 
-// dropBatch discards the buffered messages of an atomic batch whose leader failed before the commit. The next argument
-// is the message that follows them in the log. If next.number continues their numbering, they have used up numbers
-// without getting sequences, so dropBatch adds them to r.numRejected.
+// dropBatch discards the buffered messages of an atomic batch that was never committed because the leader failed. The
+// next argument is the message that follows the batch in the log. If its number shows that the log counted the batch's
+// messages, they are added to r.numRejected, since they got no stream sequences.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.numRejected += uint64(n)
@@ -218,8 +221,8 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 	r.batch, r.batchBytes = nil, 0
 }
 
-// matchLastRecord reports whether m is one of the last messages of the stream's blocks, as returned by findLastRecords. If so,
-// the sequence of m is known, and matchLastRecord uses it to correct the count of rejected messages.
+// matchLastRecord reports whether the logged message m is one of r.lastRecords, the newest messages in the stream's
+// blocks. A match reveals the stream sequence of m, from which matchLastRecord corrects r.numRejected.
 func (r *logReader) matchLastRecord(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
 		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
@@ -302,9 +305,9 @@ func (r *logReader) add(c Change, size int) {
 	}
 }
 
-// findLastRecords returns up to two records that mark the end of the stream's blocks. The first is the newest message in the
-// blocks, whether deleted or not. The second record is returned only if an index or a tombstone shows a higher
-// sequence. Only its Seq and Time are set.
+// findLastRecords returns up to two records that mark the end of the stream's blocks. The first is the newest message
+// in the blocks, even if it is deleted. If an index or a tombstone shows a higher sequence, a second record has that
+// sequence and its time, and no other fields.
 func (s *Stream) findLastRecords() ([]store.Record, error) {
 	var newest, gone store.Record
 	seen := func(seq uint64, at int64) {

@@ -26,9 +26,9 @@ const (
 	minRecordBytes    = recordHeaderBytes + checksumBytes
 	maxRecordBytes    = 32 << 20
 
-	headerBit    = 1 << 31 // in length: the message has a header
-	erasedBit    = 1 << 63 // in sequence: the message was erased
-	tombstoneBit = 1 << 62 // in sequence: the record marks the message with that sequence as deleted
+	headerBit    = 1 << 31 // flag in the length field: the message has a header
+	erasedBit    = 1 << 63 // flag in the sequence field: the message was erased
+	tombstoneBit = 1 << 62 // flag in the sequence field: the record marks that message as deleted
 )
 
 // newChecksum returns the keyed hash with which nats-server computes the checksums of one file or block. The key is the

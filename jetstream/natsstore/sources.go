@@ -13,7 +13,7 @@ type Source struct {
 	// Name is the origin stream's name, followed by the filters and destinations as they appear in the
 	// Nats-Stream-Source header.
 	Name string
-	Seq  uint64 // a sequence in the origin stream
+	Seq  uint64 // the origin's sequence of the last message read from this source
 }
 
 // sourcesFile is the file in which nats-server 2.15 and later save the positions of a stream's sources, so that a
@@ -54,7 +54,8 @@ func parseSources(b []byte) (list []Source, until uint64, err error) {
 	number, v := binary.LittleEndian.Uint64(b[1:]), store.Varints{Rest: b[head:]}
 	for range number {
 		source := Source{Name: string(v.Bytes(v.Count(1))), Seq: v.Uint()}
-		// Skip the origin's identity, which the message headers contain too.
+		// Skip the field that identifies the origin stream. The headers of the sourced messages have the same
+		// information.
 		v.Bytes(v.Count(1))
 		if v.Bad {
 			return nil, 0, errMalformedSources

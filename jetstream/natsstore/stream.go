@@ -19,7 +19,7 @@ const (
 	metaSum      = "meta.sum"
 	metaKey      = "meta.key"
 	msgsDir      = "msgs"
-	newMsgsDir   = "__new_msgs__" // left by an unfinished purge; used instead of msgs if it contains a block
+	newMsgsDir   = "__new_msgs__" // left by an unfinished purge; replaces msgsDir if it contains a block
 	consumersDir = "obs"
 	batchesDir   = "batches"
 	indexFile    = "index.db"
@@ -41,8 +41,8 @@ type Stream struct {
 	ConfigErr error
 	Created   time.Time
 	Consumers []Consumer
-	// Sources are the saved positions of the stream's sources. They cover only this stream's messages with sequences
-	// below SourcesUntil.
+	// Sources records how far the stream had read each of its sources. It was saved when the stream's next sequence was
+	// SourcesUntil, so it does not account for messages from that sequence on.
 	Sources      []Source
 	SourcesUntil uint64
 	// Bytes is the size of all blocks on disk.

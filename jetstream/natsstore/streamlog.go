@@ -15,7 +15,7 @@ const (
 	purgeMessages   = 5  // JSON
 	deleteMessage   = 6  // JSON
 	storeCompressed = 14 // as for storeMessage, but compressed
-	skipSequences   = 15 // JSON; before 2.15 a mirror logs a message without a subject per skipped sequence
+	skipSequences   = 15 // JSON; before 2.15, a mirror instead logs each skipped sequence as a subjectless message
 	stageMessage    = 16 // atomic batch: ID length (2 bytes), ID, uvarint position, storeMessage or storeCompressed entry
 	commitBatch     = 17 // as for stageMessage; used for the last message of the batch
 )
@@ -25,7 +25,8 @@ var errMalformedEntry = errors.New("an entry is malformed")
 // loggedMessage is a message in a stream's log.
 type loggedMessage struct {
 	store.Record
-	// number is the message's stream sequence plus the number of earlier messages that were logged but then rejected.
+	// number counts the messages in the log up to this one, including those that were later rejected. It therefore
+	// exceeds the stream sequence by the number of earlier rejected messages.
 	number uint64
 	// checked is set if the leader checked the message ID and the expected subject sequence before logging the
 	// message, as nats-server 2.11 and later do.

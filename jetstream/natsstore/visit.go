@@ -21,17 +21,17 @@ type Visitor struct {
 	// deleted.
 	Dead func(*store.Record)
 	// Damaged, if set, is called wherever messages were lost to damage. Its argument is the sequence of the last lost
-	// message, or 0 if neither an index nor the start of a damaged record reveals that sequence. If Damaged is nil, the
-	// lost sequences count as used: the last sequence passed to Block includes them.
+	// message, or 0 if that is unknown. If Damaged is nil, the lost sequences are instead included in the last sequence
+	// that Block receives, so that they are not reused.
 	Damaged func(last uint64)
 	// Block is called after each block, with the number of finished blocks and the stream's last sequence and
 	// time so far.
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// reportLost reports that messages up to the sequence last are lost. If v.Damaged is nil, it calls the seen function
-// instead, to mark the sequence as used. The sequence must not be reused, because a publisher may have received an
-// acknowledgement for it.
+// reportLost reports lost messages by passing the last lost sequence to v.Damaged. If v.Damaged is nil, it passes the
+// sequence to the seen callback, which marks it as used. A lost sequence must not be reused, because a publisher may
+// have received an acknowledgement for it.
 func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
@@ -40,10 +40,10 @@ func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// reportIndexEnd passes the last sequence of the index x to the seen function. It is called after the blocks that x
-// covers have been read, and the last argument is the highest sequence found in them. After a power loss the blocks can
-// end before a message that x lists as live. That sequence is passed to v.Damaged instead, if v.Damaged is set. x may
-// be nil.
+// reportIndexEnd reports the last sequence of the index x, if x is not nil, once the blocks that x covers have been
+// read. Normally it passes that sequence to the seen callback, which marks it as used. After a power loss, however, x
+// may list a live message beyond the highest sequence in the blocks, which the parameter named last gives. That message
+// is lost, and is reported to v.Damaged if that is set.
 func (v *Visitor) reportIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
@@ -104,6 +104,7 @@ func (s *Stream) Visit(firstBlock int, v *Visitor) error {
 	return nil
 }
 
+// visitBlock reads one block and passes its records to v. It reports each sequence in use, with its time, to seen.
 func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64)) error {
 	raw, err := s.readBlock(number)
 	if err != nil {

@@ -92,8 +92,8 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	s.Delivered.Consumer = d.ConsumerSeq
 	s.Delivered.Stream = max(s.Delivered.Stream, d.StreamSeq)
 	if noAck {
-		// Move the ack floor past this message, unless messages are still pending from a time when the consumer had a
-		// different ack policy.
+		// The message needs no acknowledgement, so the ack floor moves past it. The exception is a consumer whose ack
+		// policy was changed while messages were pending: the floor stays below those.
 		s.advanceFloor()
 		return
 	}
@@ -198,9 +198,9 @@ func (s *ConsumerState) advanceFloor() {
 	}
 }
 
-// OfAnotherStream reports whether the consumer state with the given name is the position of a mirror or source, so that
-// its sequences refer to the origin stream. The stream engine stores such positions as consumer states whose names
-// contain a space. The name of a real consumer cannot contain one.
+// OfAnotherStream reports whether the named consumer state belongs to a mirror or source rather than to a real
+// consumer. Such a state records how far the origin stream has been read, so its sequences are those of the origin. Its
+// name contains a space, which a real consumer's name cannot.
 func OfAnotherStream(name string) bool { return strings.Contains(name, " ") }
 
 // Clamp moves the consumer's position back to lastSeq if it is beyond that sequence, which can happen after the

@@ -20,7 +20,7 @@ import (
 //	reset    | 6 | whole state, see AppendState |
 type ConsumerOp byte
 
-// The kinds of changes to a consumer's state.
+// The kinds of changes to a consumer's state. ConsumerGiveUp means that a message has reached max_deliver.
 const (
 	ConsumerDeliver ConsumerOp = 1 + iota
 	ConsumerDeliverNoAck
@@ -32,7 +32,7 @@ const (
 
 var errMalformedConsumerState = errors.New("consumer state is malformed")
 
-// AppendDeliver applies a delivery and appends its encoding.
+// AppendDeliver records a delivery in s, and appends the encoding of that change to b.
 func (s *ConsumerState) AppendDeliver(b []byte, d Delivery, noAck bool) []byte {
 	op := ConsumerDeliver
 	if noAck {
@@ -62,7 +62,8 @@ func (s *ConsumerState) AppendAck(b []byte, streamSeq uint64, all bool) ([]byte,
 	return binary.AppendUvarint(append(b, byte(op)), streamSeq), true
 }
 
-// AppendGiveUp applies GiveUp and appends its encoding.
+// AppendGiveUp removes a message that has reached max_deliver from the pending set, and appends the encoding of that
+// change to b. If the message was not pending, it returns b unchanged and false.
 func (s *ConsumerState) AppendGiveUp(b []byte, streamSeq uint64, keep bool) ([]byte, bool) {
 	if !s.GiveUp(streamSeq, keep) {
 		return b, false

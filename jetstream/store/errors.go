@@ -15,8 +15,8 @@ var (
 	ErrDeleted = errors.New("message was deleted")
 	// ErrLost means that the message was stored but can no longer be read back.
 	ErrLost = errors.New("message is damaged on disk")
-	// ErrUnreadable means that the read failed although the message may exist, so a later read may succeed. See
-	// ReadFailure.
+	// ErrUnreadable means that a read failed for a reason that may be temporary. The message may still exist, and a
+	// later read may succeed. See ReadFailure.
 	ErrUnreadable = errors.New("message cannot be read at the moment")
 	// ErrReplicasUnavailable means that the message is damaged on this replica, and another replica that may have it
 	// does not respond. It wraps ErrLost.

@@ -11,9 +11,9 @@ type AgedMessage struct {
 	TTL  time.Duration
 }
 
-// Aged appends to seqs the sequences of the messages that have reached maxAge by now, and stops when len(seqs) reaches
-// limit. It also returns the earlier of two times: when the next message reaches maxAge, and the soonest argument. A
-// time of 0 means never.
+// Aged finds the messages that have reached maxAge by now. It appends their sequences to seqs, and stops when len(seqs)
+// reaches limit. The second result is when to check again: the time at which the next message reaches maxAge, or the
+// soonest argument if that is earlier. For both, 0 means never.
 //
 // The read callback must return the first message at or after a sequence. The search begins at *from, and Aged advances
 // *from past any leading messages that never expire.
@@ -31,7 +31,7 @@ func Aged(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (
 		}
 		front = false
 		if m.TTL > 0 && Later(m.Time, m.TTL) <= now {
-			continue // ExpiryHeap.Due has already returned this message
+			continue // the message's own TTL has expired, so ExpiryHeap.Due has already returned it
 		}
 		if ends := Later(m.Time, maxAge); ends > now || len(seqs) >= limit {
 			if ends = max(ends, 1); soonest == 0 || ends < soonest {

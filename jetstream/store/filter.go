@@ -8,7 +8,8 @@ import "slices"
 type Filter struct {
 	subjects []string
 
-	// Cache is private to the store.
+	// Cache is where a store keeps the matching subjects and its read position between reads. Only the store may use
+	// it.
 	Cache any
 }
 

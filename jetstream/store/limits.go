@@ -8,8 +8,8 @@ type Limits struct {
 	MaxMsgs           int64
 	MaxBytes          int64
 	MaxMsgsPerSubject int64
-	// MaxAge is not enforced by the store itself. The stream engine passes the time to Stream.Expired and removes the
-	// messages, so that every replica removes the same ones.
+	// MaxAge is the stream's max_age. The store never removes a message for its age. Instead the leader asks
+	// Stream.Expired which messages are too old and removes them, so that every replica removes the same ones.
 	MaxAge time.Duration
 	// DiscardNew makes a full stream refuse new messages instead of removing old ones.
 	DiscardNew bool
@@ -29,8 +29,8 @@ type Arrival struct {
 	Size   uint64 // bytes that the message counts toward MaxBytes
 	Rollup Rollup
 
-	// OnSubject is the number of messages already stored on the new message's subject. Oldest is the size in bytes of
-	// the oldest such message. Least is a lower bound on the size of any message on that subject.
+	// OnSubject is the number of messages already stored on the new message's subject. The other two fields are sizes
+	// in bytes: Oldest is the size of the oldest of those messages, and none of them is smaller than Least.
 	OnSubject, Oldest, Least uint64
 }
 

@@ -38,7 +38,7 @@ type Record struct {
 	Header  []byte
 	Payload []byte
 
-	// Rollup is an instruction to Append, and is not stored.
+	// Rollup tells Append which earlier messages this message replaces. The field itself is not stored.
 	Rollup Rollup
 	// Err is set by Append to the reason why it refused this record.
 	Err error

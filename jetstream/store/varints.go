@@ -6,8 +6,8 @@ import "encoding/binary"
 // runs out, Bad is set and stays set, and all further reads return zero, so the caller needs to check Bad only once,
 // at the end.
 type Varints struct {
-	Rest []byte
-	Bad  bool
+	Rest []byte // the input that has not been read yet
+	Bad  bool   // a read has failed: the input was too short or malformed
 }
 
 // Uint reads a uvarint.

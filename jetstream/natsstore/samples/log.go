@@ -18,10 +18,10 @@ func AppendWork(b []byte, group string, index uint64, data string) []byte {
 	return AppendRecord(b, group+"-1", index, 1, "", "", string(p)+data)
 }
 
-// StoreWork returns a log entry that stores a message, in the format of nats-server before 2.11. Later releases append
-// a byte of flags. The parameter before is the number of the previous message in the log.
-func StoreWork(before uint64, at int64, subject, header, payload string) string {
-	b := binary.LittleEndian.AppendUint64([]byte{4}, before)
+// StoreWork returns a Raft log entry that stores a message, in the format of nats-server before 2.11. Later releases
+// append a byte of flags. prevNumber is the number that the log gave to the previous message.
+func StoreWork(prevNumber uint64, at int64, subject, header, payload string) string {
+	b := binary.LittleEndian.AppendUint64([]byte{4}, prevNumber)
 	b = binary.LittleEndian.AppendUint64(b, uint64(at))
 	for _, field := range []string{subject, "", header} {
 		b = append(binary.LittleEndian.AppendUint16(b, uint16(len(field))), field...)
@@ -29,8 +29,8 @@ func StoreWork(before uint64, at int64, subject, header, payload string) string 
 	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
 }
 
-// BatchWork wraps an entry from StoreWork as a message of an atomic batch, at the given position. The parameter commit
-// marks the batch's last message, which commits the batch.
+// BatchWork wraps a log entry that stores a message, making it the message at the given position of an atomic batch. If
+// commit is true, it is the batch's last message, which commits the batch.
 func BatchWork(position byte, commit bool, message string) string {
 	kind := byte(16)
 	if commit {

@@ -24,10 +24,12 @@ const (
 	paddingBytes = 8
 	// batchReserveBytes is the space reserved in each batch for the frames that are not messages.
 	batchReserveBytes = 4 << 10
-	// While the in-memory tail of the log is smaller than smallTailBytes, its buffer grows only as needed. A buffer
-	// that has grown for a large batch is kept for the next batch if its capacity is at most keptTailBytes.
+	// smallTailBytes is the size up to which the buffer for the in-memory tail of the log grows only as needed, rather
+	// than in large steps.
 	smallTailBytes = 16 << 10
-	keptTailBytes  = 8 << 20
+	// keptTailBytes is the largest capacity at which the tail's buffer is kept for reuse after it has grown for a large
+	// batch.
+	keptTailBytes = 8 << 20
 )
 
 var zeros [maxPreallocBytes]byte
@@ -149,7 +151,8 @@ func (s *Store) appendLocked(r *store.Record) error {
 	return nil
 }
 
-// addMessageLocked adds a message that is stored in segment g to the in-memory state, as the stream's newest message.
+// addMessageLocked adds r to the in-memory state as the stream's newest message. The message is at offset off in
+// segment g. The frame argument is its length on disk, and size is its size as a file stream counts it.
 func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.Add(id, r.Seq)

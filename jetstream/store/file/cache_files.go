@@ -18,7 +18,7 @@ type fileCache struct {
 	fs  vfs.FS
 	dir string
 
-	// Guarded by mu.
+	// mu guards the fields below.
 	mu        sync.Mutex
 	open      []*cachedFile
 	clockHand int // index into the open slice, for the second-chance (clock) algorithm in evictLocked

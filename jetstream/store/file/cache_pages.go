@@ -15,7 +15,7 @@ type pageCache struct {
 	maxSlots  int
 	slots     []pageSlot
 	slotByKey map[pageKey]int
-	clockHand int
+	clockHand int // the next slot to consider for eviction
 	// requested is set when a page is requested, and cleared by DropIfIdle.
 	requested bool
 }
@@ -23,7 +23,7 @@ type pageCache struct {
 // pageKey identifies a page in the cache.
 type pageKey struct {
 	Index uint64 // ID of the index; a rebuilt index gets a new ID
-	Page  uint32
+	Page  uint32 // number of the page in the index file
 }
 
 type pageSlot struct {

@@ -60,8 +60,8 @@ type checker struct {
 	progress    Progress
 	doneBytes   int64
 	totalBytes  int64
-	unlock      func() error
-	previousSeg uint64 // number of the previously checked segment
+	unlock      func() error // releases the lock on the stream's directory
+	previousSeg uint64       // number of the previously checked segment
 }
 
 func newChecker(opt Options, progress Progress) (*checker, error) {
@@ -178,6 +178,7 @@ func (c *checker) checkFrames(g *segment, b []byte, sc *format.ScanResult, name 
 	}
 }
 
+// reportProblem adds d to the report, and returns a pointer to the added element so that the caller can complete it.
 func (c *checker) reportProblem(d Damage) *Damage {
 	c.report.Problems = append(c.report.Problems, d)
 	return &c.report.Problems[len(c.report.Problems)-1]
@@ -261,7 +262,7 @@ func (readOnlyFS) Rename(string, string) error { return errReadOnly }
 
 // RepairReport is the result of Repair.
 type RepairReport struct {
-	Recovery Recovery
+	Recovery Recovery // what was found while the log was replayed
 	// Lost describes the messages that cannot be read. The stream has recorded them as lost.
 	Lost store.Lost
 	// Kept lists the original damaged files, which stay in the stream's directory under lost-* names.

@@ -304,8 +304,8 @@ func (r *recoverer) attachSegments(table []*segment) error {
 		if err := s.reindexLocked(g); err != nil {
 			return err
 		}
-		// On a replica, reject the checkpoint. The replay then ends the log at this segment, and other replicas send
-		// the rest.
+		// If a replica's segment has lost messages, reject the checkpoint. Recovery then replays the whole log and ends
+		// it at this segment, and other replicas send the rest.
 		if s.opt.Replicated && s.lacksMessagesLocked(g) {
 			return fmt.Errorf("%w: segment %d and its index are damaged", format.ErrCheckpoint, g.id)
 		}

@@ -43,8 +43,8 @@ func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	return s.commit(applied, level)
 }
 
-// Quick implements store.Stream. A commit without a sync does not block, unless it has to start a segment
-// or another goroutine holds wmu.
+// Quick implements store.Stream. It reports whether a small commit would return without blocking. That requires a sync
+// level other than SyncAlways, space in the active segment, and that no other goroutine holds wmu.
 func (s *Store) Quick() bool {
 	if s.opt.Sync == SyncAlways || !s.wmu.TryLock() {
 		return false
@@ -161,6 +161,7 @@ func (s *Store) flush() error {
 	return nil
 }
 
+// writeActive writes the unwritten part of the log, up to the offset end, to the active segment's file.
 func (s *Store) writeActive(end int64) error {
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
@@ -304,9 +305,9 @@ func (s *Store) overwriteErased() error {
 	return nil
 }
 
-// finishErasures overwrites the messages that are named in the erase frames replayed during recovery. It must run
-// before a checkpoint is written, because the next recovery has to replay those frames again if the current recovery is
-// interrupted. If the log could not be synced, the erasures are left to the next batch.
+// finishErasures overwrites the erased messages whose erase frames recovery has replayed, in case a crash interrupted
+// the erasure. It must run before a checkpoint is written: after that the frames are not replayed again, so another
+// crash would leave the data on disk. If the log could not be synced, the erasures are left to the next batch.
 func (s *Store) finishErasures() error {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
 	if len(s.unsyncedParts) > 0 {

@@ -58,10 +58,10 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 // checkpoint.
 type compactionInput struct {
 	seg          *segment
-	removedBits  []uint64
-	numErased    int
-	firstLiveSeq uint64
-	repair       bool // fetch damaged messages from other replicas
+	removedBits  []uint64 // bitmap of the segment's removed messages
+	numErased    int      // the segment's count of erased messages when the compaction was planned
+	firstLiveSeq uint64   // the stream's first sequence when the compaction was planned
+	repair       bool     // fetch damaged messages from other replicas
 }
 
 // planMaintenance writes a checkpoint if one is due or if there is something to compact, and returns the
@@ -153,11 +153,11 @@ type compaction struct {
 	newSeg    *segment
 	buf       []byte // frames of the new segment, starting at offset format.DataStart
 	positions []format.Position
-	rec       store.Record
+	rec       store.Record // the message being copied
 	// subjectNames has the subjects of the copied messages, concatenated. subjectLens has their lengths.
 	subjectNames     []byte
 	subjectLens      []uint16
-	lastCommit       format.Commit
+	lastCommit       format.Commit // the last commit frame of the old segments; valid if hasCommit is set
 	hasCommit        bool
 	hasOlderSegments bool // the log has segments before those being compacted
 	// repairing makes the compaction skip damaged regions instead of aborting.
@@ -285,10 +285,10 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 	return true
 }
 
-// copyVoid copies a void frame, the placeholder that overwrites an erased message, when the in-memory state still
-// counts that message as live. That happens if recovery cut the log off at damage before the message's erase frame. The
-// message keeps its position in the segment, so that it can be subtracted from the totals when its removal is applied
-// again.
+// copyVoid copies a void frame, the placeholder that overwrites an erased message. This is needed only if the in-memory
+// state still counts the message as live, because damage made recovery end the log before the message's erase frame.
+// The erasure will be applied again from the Raft log. The message must keep its position in the segment until then, so
+// that it can be subtracted from the totals.
 func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
 	if v.Seq < c.newSeg.base {
 		return false

@@ -50,6 +50,7 @@ func (x *index) entry(i int) (format.Position, error) { return x.position(x.Entr
 // post returns the ith message position in the index's posting lists, which group the positions by subject.
 func (x *index) post(i int) (format.Position, error) { return x.position(x.PostAt(i)) }
 
+// position reads the message position (sequence and file offset) that is stored at offset off of the given index page.
 func (x *index) position(page, off int) (format.Position, error) {
 	p, err := x.page(page)
 	if err != nil {
@@ -133,14 +134,14 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 // indexBuilder sorts the positions of a segment by subject. One builder is used for many segments, so that its buffers
 // are reused.
 type indexBuilder struct {
-	rowOf []uint32 // maps a subject ID to its index in rows, plus 1
+	rowOf []uint32 // for each subject ID, 1 + the index of its element in rows; 0 if it has none
 	ids   []subjects.ID
-	rows  []format.IndexRow
-	posts []format.Position
+	rows  []format.IndexRow // for each subject hash, its range in posts
+	posts []format.Position // the positions of the messages, grouped by subject
 }
 
-// build fills w.rows and w.posts from the positions and subjects of a segment's messages. It leaves out messages
-// whose subject ID is None, which were removed before the segment was sealed.
+// build groups a segment's message positions by subject, into w.posts and w.rows. ids[i] is the subject of the message
+// at ents[i]. Messages whose subject ID is None are left out: they were removed before the segment was sealed.
 func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subjects.Table) {
 	if len(w.rowOf) < t.Len() {
 		w.rowOf = make([]uint32, t.Len())
@@ -156,7 +157,7 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 		if w.rowOf[id] == 0 {
 			w.ids = append(w.ids, id)
 		}
-		w.rowOf[id]++ // temporarily the subject's message count
+		w.rowOf[id]++ // until the rows are built, rowOf counts each subject's messages
 	}
 	slices.SortFunc(w.ids, func(a, b subjects.ID) int {
 		ha, hb := t.Entry(a).Hash, t.Entry(b).Hash
@@ -196,8 +197,8 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 	}
 }
 
-// writeIndex writes a segment's index file from the rows and posts in w. It does not sync the file, because an index
-// that is damaged or out of date is simply rebuilt.
+// writeIndex writes a segment's index file. ents has the message positions in sequence order, and w has them grouped by
+// subject. The file is not synced, because an index that is damaged or out of date is simply rebuilt.
 func (s *Store) writeIndex(g *segment, w *indexBuilder, ents []format.Position) error {
 	h := format.IndexHeader{Cipher: s.opt.Cipher, Generation: g.header.Generation, Stream: g.header.Stream, Segment: g.id, End: g.end, Base: g.base}
 	b, err := format.EncodeIndex(h, s.opt.Key, ents, w.rows, w.posts)

@@ -52,8 +52,8 @@ func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 	s.lostNewestBySubject[name] = seq
 }
 
-// dismissLostLocked takes the sequences from first to last off the list of lost messages, and stages that change. It is
-// called when a removal covers the lost messages or newer messages, because the loss then no longer matters.
+// dismissLostLocked stops reporting the sequences from first to last as lost, and stages that change in the log. It is
+// called when those messages, or newer ones, are removed, because the loss then no longer matters.
 func (s *Store) dismissLostLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))
@@ -65,6 +65,7 @@ func (s *Store) dismissLostLocked(first, last uint64) {
 	s.forgetLostLocked(first, last)
 }
 
+// forgetLostLocked drops the sequences from first to last from the in-memory record of lost messages.
 func (s *Store) forgetLostLocked(first, last uint64) {
 	s.lost.Remove(first, last)
 	maps.DeleteFunc(s.lostNewestBySubject, func(_ string, seq uint64) bool { return first <= seq && seq <= last })

@@ -24,11 +24,11 @@ type cursor struct {
 
 	seg            *segment          // the segment being read
 	matchPositions []format.Position // positions of the matching messages in seg
-	// numScanned is the number of the segment's positions that have been examined, so that only new messages of the
-	// active segment need to be examined later.
+	// numScanned is how many of seg's messages have been checked against the filter. If seg is the active segment and
+	// grows, checking resumes from there.
 	numScanned int
 
-	window readAhead
+	window readAhead // data read ahead from the segment's file
 }
 
 func (s *Store) cursorFor(f *store.Filter) *cursor {
@@ -272,8 +272,9 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// searchPosts searches one subject's posting list, which is the range [first, first+count) of the posts (message
-// positions) in g's index. It returns the number of the first post whose sequence is at least seq.
+// searchPosts does a binary search over one subject's message positions in the index of g. They are the elements
+// [first, first+count) of the index's posting lists. It returns the element number of the first position whose sequence
+// is at least seq.
 func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	var err error
 	i := sort.Search(count, func(i int) bool {

@@ -56,12 +56,14 @@ type Options struct {
 	// FirstSeq is the sequence of the first message of a new stream. The default is 1.
 	FirstSeq uint64
 	Sync     SyncLevel
-	// Mirror is set if the stream takes its sequences from an origin stream. The origin can resend messages that a
-	// crash has dropped from the end of the log, so recovery does not skip any sequences. [J-92]
+	// Mirror is set if the stream takes its sequences from an origin stream. Normally, recovery skips the sequences
+	// that a crash may have dropped from the end of the log, so that none is reused. For a mirror it does not, because
+	// the origin can resend those messages. [J-92]
 	Mirror bool
 
-	// Replicated is set if unsynced data can be restored from the stream's Raft log. Recovery then ends the store's
-	// log at the first gap left by a power loss, and does not skip any sequences.
+	// Replicated is set if unsynced data can be restored from the stream's Raft log. After a power loss, recovery then
+	// ends the store's log at the first gap. The dropped messages are restored later under their original sequences, so
+	// recovery does not skip those sequences.
 	Replicated bool
 
 	// MemorySizes makes the store count message sizes as a memory stream does (store.MemoryMsgBytes).

@@ -53,7 +53,7 @@ func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 
 	if filter != "" {
 		f = store.NewFilter(filter)
 	}
-	have, err := s.numPendingLocked(s.cursorFor(f), s.firstLiveSeq) // counting from the first sequence reads no index
+	have, err := s.numPendingLocked(s.cursorFor(f), s.firstLiveSeq) // count all matching messages, which needs no index read
 	if err != nil {
 		return s.firstLiveSeq
 	}

@@ -72,6 +72,7 @@ func (s *Store) eachLastLocked(filter string, upTo uint64, yield func(uint64)) e
 	return nil
 }
 
+// lastUpToLocked calls yield with the subject's last sequence at or below upTo, if any. An upTo of 0 means no limit.
 func (s *Store) lastUpToLocked(id subjects.ID, upTo uint64, yield func(uint64)) error {
 	e := s.subjects.Entry(id)
 	switch {
