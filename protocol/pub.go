@@ -1,6 +1,6 @@
 package protocol
 
-// Hot path.
+// Hot path: this code runs for every message that is received.
 
 // parsePubFast is the fast path for PUB. It parses a complete, ordinary PUB in one pass over its bytes:
 //
@@ -56,7 +56,7 @@ func (p *Parser) parsePlainFast(buf []byte, argsStart, subjectStart int) int {
 	var reply []byte
 	start := subjectEnd + 1
 	size, end := parseSizeFast(buf, start)
-	// The second argument is not the size, so it may be a reply subject.
+	// If no size follows the subject, try to parse a reply subject there.
 	if end == 0 {
 		if start >= len(buf) {
 			return 0
@@ -116,7 +116,7 @@ func (p *Parser) parseHPubFast(buf []byte) int {
 	var reply []byte
 	start := subjectEnd + 1
 	hdr, hdrEnd, size, end := parseSizesFast(buf, start)
-	// The sizes do not follow the subject, so the second argument may be a reply subject.
+	// If no sizes follow the subject, try to parse a reply subject there.
 	if end == 0 {
 		if start >= len(buf) {
 			return 0
@@ -146,8 +146,8 @@ func (p *Parser) parseHPubFast(buf []byte) int {
 	return total
 }
 
-// parseSizesFast parses "<#hdr> SP <#total> CRLF" at index i. The result end is the index of the CR, or 0 if the input at
-// i has a different form.
+// parseSizesFast parses "<#hdr> SP <#total> CRLF" at index i, and returns the two numbers as hdr and size. The result
+// hdrEnd is the index of the SP, and end is the index of the CR. If the input at i has a different form, end is 0.
 func parseSizesFast(buf []byte, i int) (hdr, hdrEnd, size, end int) {
 	start := i
 	for i < len(buf) {
@@ -219,7 +219,7 @@ func (p *Parser) setSizes(hdr, total []byte) error {
 	return nil
 }
 
-// limitsPayload reports whether MaxPayload applies.
+// limitsPayload reports whether the parser enforces MaxPayload. It does so only for clients and leafnodes.
 func (p *Parser) limitsPayload() bool {
 	return p.MaxPayload >= 0 && (p.Dialect == Client || p.Dialect == Leaf)
 }

@@ -1,6 +1,6 @@
 package protocol
 
-// Hot path.
+// Hot path: this code runs for every message in a series with the same subject.
 
 // Lead returns the leading bytes of the message that Next parsed last: its control line up to, but not including, the
 // sizes. [Parser.Repeat] can then parse later messages that begin with the same bytes. Lead returns nil if the message
@@ -22,10 +22,10 @@ func (p *Parser) Lead() []byte {
 	return line[:end:end]
 }
 
-// Repeat is the fast path for a complete message that begins with the same bytes as an earlier message. The lead
-// argument is what Lead returned for the earlier message, and the headers argument specifies whether that message had a
-// header block. Repeat sets HdrLen, Size, Wire and Rest, and leaves the other fields unchanged. It returns the number
-// of bytes consumed; if that is 0, the caller must use Next instead.
+// Repeat is the fast path for a complete message whose control line differs from an earlier message's only in the
+// sizes. The lead argument is the common prefix, as returned by Lead. The headers argument says whether the earlier
+// message had a header block. Repeat sets HdrLen, Size, Wire and Rest, and leaves the other fields unchanged. It
+// returns the number of bytes consumed; if that is 0, the caller must use Next instead.
 func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	start := len(lead)
 	if len(buf) < start || string(buf[:start]) != string(lead) {

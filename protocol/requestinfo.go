@@ -13,22 +13,22 @@ type RequestInfo struct {
 	Host       string        `json:"host,omitempty"`
 	ID         uint64        `json:"id,omitempty"` // the id of the requester's connection
 	Account    string        `json:"acc,omitempty"`
-	Service    string        `json:"svc,omitempty"` // the account that forwards the request, if any
+	Service    string        `json:"svc,omitempty"` // the account that passes the request on for the requester, if any
 	User       string        `json:"user,omitempty"`
-	Name       string        `json:"name,omitempty"`
+	Name       string        `json:"name,omitempty"` // the connection name in CONNECT
 	Lang       string        `json:"lang,omitempty"`
 	Version    string        `json:"ver,omitempty"`
 	RTT        time.Duration `json:"rtt,omitempty"`
 	Server     string        `json:"server,omitempty"`
 	Cluster    string        `json:"cluster,omitempty"`
-	Alternates []string      `json:"alts,omitempty"`
-	Stop       time.Time     `json:"stop,omitzero"`
+	Alternates []string      `json:"alts,omitempty"` // part of the format; midge does not set it
+	Stop       time.Time     `json:"stop,omitzero"`  // when the requester disconnected; midge does not set it
 	JWT        string        `json:"jwt,omitempty"`
-	IssuerKey  string        `json:"issuer_key,omitempty"`
-	NameTag    string        `json:"name_tag,omitempty"` // the user's name, if User is a public key
+	IssuerKey  string        `json:"issuer_key,omitempty"` // public key of the issuer of the user's JWT
+	NameTag    string        `json:"name_tag,omitempty"`   // the user's name, if User is a public key
 	Tags       []string      `json:"tags,omitempty"`
-	Kind       string        `json:"kind,omitempty"`
-	ClientType string        `json:"client_type,omitempty"`
-	ClientID   string        `json:"client_id,omitempty"`
-	Nonce      string        `json:"nonce,omitempty"`
+	Kind       string        `json:"kind,omitempty"`        // kind of connection, such as "Client"
+	ClientType string        `json:"client_type,omitempty"` // protocol of a client, such as "nats" or "websocket"
+	ClientID   string        `json:"client_id,omitempty"`   // MQTT client ID; midge does not set it
+	Nonce      string        `json:"nonce,omitempty"`       // the nonce sent to the requester; midge does not set it
 }

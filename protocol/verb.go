@@ -1,6 +1,6 @@
 package protocol
 
-// Hot path.
+// Hot path: this code runs for every control line that the general parser reads.
 
 import "slices"
 
@@ -90,7 +90,8 @@ var verbs = [...][]verb{
 	},
 }
 
-// gatewayOriginVerbs lists the verbs of a gateway link on which Parser.GatewayOrigin is set.
+// gatewayOriginVerbs lists the gateway verbs plus LMSG, which carries a message's origin cluster. The list is used if
+// both ends of a gateway link support that extension (Parser.GatewayOrigin).
 var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true})
 
 // verbs returns the verbs that the peer may send.

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// peerAddress returns the address at which to dial an additional connection to a server that is already connected. It
-// starts with the address that worked before. That address may by now lead to a different server, even to this one,
-// so further calls return the server's other possible addresses in turn.
+// peerAddress returns the address at which to dial an additional connection to a server that is already connected. The
+// first call returns the address at which the server was reached before. Further calls return the server's other
+// possible addresses in turn, because the first address may by now belong to a different server.
 func (m *Manager) peerAddress(t *dialTarget) string {
 	connected := func() []string { return append([]string{t.address}, m.connectedAddresses(t.serverID)...) }
 	for _, addresses := range []func() []string{connected, m.configuredAddresses} {

@@ -25,9 +25,9 @@ type Conn struct {
 	url            *url.URL  // the URL that was dialed; nil for an accepted connection
 	address        string    // the address that url resolved to
 	configured     bool      // url is a configured route
-	configuredHost string    // host of the configured route that supplies the credentials; "" if there is none
-	gossipMode     int       // the gossip mode, if the server was discovered by gossip
-	serverID       string    // expected id of the other server, if c was dialed as an additional connection
+	configuredHost string    // host of the configured route whose credentials are sent; "" if there is none
+	gossipMode     int       // which ends announce this route (see gossipDefault), if learned by gossip
+	serverID       string    // id that the other server must have, unless this is the first connection to it
 
 	// Owned by the read loop.
 	core.Operations
@@ -36,7 +36,7 @@ type Conn struct {
 	registered            bool              // the connection has been added to the Manager
 	authServerID          string            // the other server's id, if its first INFO says that it requires credentials
 	unauthorized          bool              // the other server has refused this server's credentials
-	dialedNextOfPool      bool              // the next connection of the pool is being dialed
+	dialedNextOfPool      bool              // dialNextOfPool has already run for this connection
 	accounts              link.AccountCache // speeds up the lookup of accounts by name
 
 	// Set on registration and immutable from then on.
@@ -51,7 +51,9 @@ type Conn struct {
 	open    atomic.Bool // the handshake is complete, so the connection may be used
 	refused atomic.Bool // the other server refused this dedicated connection
 
-	timedOutProbe atomic.Pointer[<-chan struct{}] // result of the last core.Conn.Probe that timed out in AwaitInterest
+	// timedOutProbe holds a channel for the last PING on which AwaitInterest timed out. The channel is closed when the
+	// PONG arrives.
+	timedOutProbe atomic.Pointer[<-chan struct{}]
 
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]    // closes the connection if CONNECT or INFO does not arrive in time
@@ -100,7 +102,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpMsg, protocol.OpHMsg, protocol.OpSubscribe, protocol.OpUnsubscribe:
 		if !c.registered {
-			// The format of these operations is not known until the other server's INFO has arrived.
+			// The other server's INFO determines how to parse these operations, so they must not come before it.
 			return link.CloseSilently(protocol.ProtocolViolation)
 		}
 	}
@@ -132,7 +134,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // A+, A- and +OK are ignored on routes
 }
 
-// Refused logs input that the parser has rejected. No trace is published for a rejected message.
+// Refused logs input that the parser has rejected. Even if the input is a traced message, no trace is published.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
@@ -148,7 +150,8 @@ func (c *Conn) Compression() string {
 	return c.compressionMode
 }
 
-// Regrant does nothing, because a route has no user whose permissions could change.
+// Regrant is the hook for changing the permissions of a connection's user. It does nothing, because a route has no
+// user.
 func (c *Conn) Regrant(*core.Grant) {}
 
 // Closed is called when the connection has closed. It removes the connection from the Manager.
@@ -158,9 +161,9 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.manager.unregister(c)
 }
 
-// addInterest records a subscription that the other server has announced. If the account does not exist on this
-// server, addInterest creates it. Interest is announced only once, so it would otherwise be missing when the
-// account's first user connects or a reload adds the account.
+// addInterest records a subscription that the other server has announced. If the account does not exist on this server
+// yet, addInterest creates it. The other server announces the subscription only once, and it is needed if the account's
+// first user connects later or a reload adds the account.
 func (c *Conn) addInterest(p *protocol.Parser) error {
 	if !c.manager.settings().Export.MaySubscribe(string(p.Subject), "") {
 		return nil

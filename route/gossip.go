@@ -8,18 +8,18 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The gossip modes. To gossip is to announce a newly connected server to the rest of the cluster. Each announcement
-// carries a mode, which says which ends of the resulting route should gossip in turn. The server that dials that route
-// repeats the mode in its INFO, so that both ends know it. [route.md 10]
+// The gossip modes. When a server connects, its peer gossips: it announces the new server to the rest of the cluster,
+// whose servers then dial the new server. The mode in the announcement says which ends of these further routes should
+// gossip in turn. The dialing end repeats the mode in its INFO, so that both ends know it. [route.md 10]
 const (
 	gossipDefault  = iota // only the accepting end gossips
-	gossipDisabled        // neither end gossips; the announcing server informs all servers itself
-	gossipOverride        // both ends gossip; the announcing server may not know all servers
+	gossipDisabled        // neither end gossips, because the first announcement reaches all servers
+	gossipOverride        // both ends gossip, because the first announcement may miss some servers
 )
 
-// gossip announces the server at the other end of c to the other servers, so that they connect to it. If c is
-// dedicated to an account, the announcement is sent on the other connections that are dedicated to that account.
-// [R-43] [route.md 10]
+// gossip announces the server at the other end of c to the rest of the cluster, so that they connect to it. A pool
+// connection is announced only if the argument first is true. A connection that is dedicated to an account is announced
+// on that account's other dedicated connections. [R-43] [route.md 10]
 func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.configured
 	if !first && c.dedicatedAccount == "" || heard && c.gossipMode != gossipOverride || info.GossipMode == gossipDisabled {
@@ -43,7 +43,7 @@ func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
 	}
 }
 
-// gossipModeFor returns the gossip mode for announcing c's remote server to the server at the far end of recipient.
+// gossipModeFor returns the gossip mode to use when the server behind c is announced over the connection recipient.
 func (c *Conn) gossipModeFor(recipient *Conn) int {
 	switch {
 	case c.url != nil && c.configured, c.url == nil && recipient.configured:

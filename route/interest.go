@@ -88,8 +88,8 @@ func (m *Manager) AwaitInterest(acc *core.Account) {
 	}
 }
 
-// hasOverdueProbe reports whether the other server has still not responded to a PING for which AwaitInterest stopped
-// waiting.
+// hasOverdueProbe reports whether AwaitInterest has timed out on a PING to the other server, and the PONG has still not
+// arrived.
 func (c *Conn) hasOverdueProbe() bool {
 	done := c.timedOutProbe.Load()
 	if done == nil {
@@ -178,8 +178,8 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	return protocol.AppendRouteUnsub(dst, in, c.Parser.UnsubOrigin)
 }
 
-// origin returns the origin cluster to send to the other server for an interest whose origin is o. It returns "" if
-// that server does not support origins at all, or if o is core.NoOrigin and that server does not support core.NoOrigin.
+// origin returns the origin cluster o of an interest, or "" if the other server would not understand it. Some servers
+// support no origins at all. Others lack only core.NoOrigin, the placeholder for a leafnode without a cluster name.
 //
 func (c *Conn) origin(o string) string {
 	info := c.info.Load()

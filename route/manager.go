@@ -25,8 +25,8 @@ type Deps struct {
 	Authorize func(user, password string) bool
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
-	// CheckStaple returns an error if another server's first INFO shows that it should have sent an OCSP staple, but it
-	// sent none. It may be nil.
+	// CheckStaple returns an error if another server sent no OCSP staple although its first INFO shows that it should
+	// have. CheckStaple may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
 	// AccountExists reports whether an account exists, even if this server has not used it yet.
 	AccountExists func(account string) bool
@@ -53,7 +53,7 @@ type Manager struct {
 	*link.Acceptor
 	deps            Deps
 	currentSettings atomic.Pointer[Settings]
-	tallies         link.Tallies // the interest announced to the cluster
+	tallies         link.Tallies // subscription counts by account and subject, as announced to the cluster
 
 	mu            sync.Mutex             // guards the fields below
 	peers         map[string]*peer       // by server id
@@ -139,6 +139,8 @@ func (m *Manager) WebSocketURLs(includeSelf bool) []string {
 	return m.clusterURLs(includeSelf, m.deps.WebSocketURLs, func(i *protocol.Info) []string { return i.WSConnectURLs })
 }
 
+// clusterURLs returns one kind of URL for the servers of the cluster. The function ownURLs supplies this server's URLs,
+// and urlsOf selects another server's URLs from its INFO.
 func (m *Manager) clusterURLs(includeSelf bool, ownURLs func() []string, urlsOf func(*protocol.Info) []string) []string {
 	if m.settings().NoAdvertise {
 		return nil

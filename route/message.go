@@ -1,6 +1,6 @@
 package route
 
-// Hot path.
+// Hot path: this code runs for every message that arrives on a route.
 
 import (
 	"github.com/midge-nats/midge/core"
@@ -23,8 +23,8 @@ func (c *Conn) accountOf(name []byte) *core.Account {
 	return c.accounts.Find(c.manager.deps.Broker, c.accountName(name))
 }
 
-// StartTrace decides whether this server traces a message received from the route, and reports whether to go on
-// processing the message. The route's import permissions must allow the trace destination. [T-14]
+// StartTrace starts tracing a message received from the route, if the message requests it. The route's import
+// permissions must allow the trace destination. StartTrace reports whether to go on processing the message. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicatedAccount, MayTrace: func(dest string) bool {
 		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.SystemAccount()) && c.manager.settings().Import.MayPublish([]byte(dest))

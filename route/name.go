@@ -57,7 +57,7 @@ func (m *Manager) detachAllLocked() []*Conn {
 	return list
 }
 
-// closeDetached closes connections that are no longer part of the cluster, and reports the change to the server.
+// closeDetached closes connections that have been removed from the Manager, and calls Deps.URLsChanged.
 func (m *Manager) closeDetached(list []*Conn, reason protocol.CloseReason) {
 	for _, c := range list {
 		c.conn.Close(reason)

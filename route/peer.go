@@ -22,7 +22,7 @@ func Slot(account string, poolSize int) int {
 // change replaces it with a modified copy.
 type peer struct {
 	id        string
-	settings  *Settings        // the settings at the time its connections were created
+	settings  *Settings        // the cluster settings under which the peer's connections were created
 	pooled    bool             // both servers have pooling turned on
 	slots     []*Conn          // the pool; nil for a slot without a connection
 	dedicated map[string]*Conn // by account
@@ -56,8 +56,8 @@ func (p *peer) conns() []*Conn {
 // freeSlot returns the first pool slot without a connection, -1 if there is none.
 func (p *peer) freeSlot() int { return slices.Index(p.slots, nil) }
 
-// connFor returns the connection on which the interest in an account is sent. It returns nil while that connection is
-// missing; no other connection is used in its place. [route.md 7.4]
+// connFor returns the connection on which this server sends its subscriptions in an account to the peer. It returns nil
+// while that connection is down; no other connection is used in its place. [route.md 7.4]
 func (p *peer) connFor(account string) *Conn {
 	switch {
 	case !p.pooled:
@@ -107,9 +107,9 @@ func (s *Settings) negotiatePool(peerPoolSize int) (pooled bool, size int) {
 // maxPoolSize is the maximum number of pool connections to one server, whatever pool size that server announces.
 const maxPoolSize = 256
 
-// missingConn reports whether there is any connection to the given server (connected), and whether a particular
-// connection to it is missing (missing). That connection is the one dedicated to the account or, if account is empty,
-// any connection of the pool.
+// missingConn reports whether a connection to the given server has yet to be dialed. If an account is given, missing is
+// true if the account has no dedicated connection. If account is empty, missing is true if the pool has a free slot.
+// The connected result is true if there is at least one connection to the server.
 func (m *Manager) missingConn(serverID, account string) (connected, missing bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -124,8 +124,9 @@ func (m *Manager) missingConn(serverID, account string) (connected, missing bool
 }
 
 // claimSlot assigns c to a slot among the connections to the server with the given id. If this server dialed, c gets
-// the next free slot; otherwise it gets the slot that the other server chose. claimSlot returns the connection that c
-// displaces, or nil. It also reports whether c is the first pool connection to that server, and whether c got a slot.
+// the next free slot; otherwise it gets the slot that the other server chose. The result ok reports whether c got a
+// slot, first whether c is the first pool connection to that server, and displaced is the connection that held the slot
+// before, if any.
 func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Conn, first, ok bool) {
 	greater := m.deps.Info().ServerID > id // this server's id is greater than the other server's
 	m.mu.Lock()

@@ -37,7 +37,8 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	c.sendInitialInterest()
 	m.dialPool(c, info)
-	// Announcements that were sent on a displaced pool connection may have been lost, so repeat them.
+	// If c replaces a pool connection, gossip that was sent on the old connection may have been lost. Treat c like a
+	// first connection, so that it is sent again.
 	again := displaced != nil && c.dedicatedAccount == ""
 	m.gossip(c, info, first || again)
 	if first || again {
@@ -49,7 +50,8 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	return nil
 }
 
-// setFormat sets how the connection's lines are written and read.
+// setFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an account, and on
+// the features that the other server's INFO announces.
 func (c *Conn) setFormat(info *protocol.Info) {
 	style := core.LinkStyle(protocol.AppendRouteMsg)
 	switch {

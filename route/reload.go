@@ -40,9 +40,10 @@ func (m *Manager) Apply(next *Settings) {
 	m.deps.URLsChanged()
 }
 
-// renewLogin sends a new CONNECT on a dialed connection if the credentials have changed, so that the connection stays
-// open when the other server stops accepting the old credentials. It closes the connection if the other server is no
-// longer trusted. It does nothing during the handshake, because the connection may then be switching to compression.
+// renewLogin sends a new CONNECT on a dialed connection if this server's credentials have changed. That keeps the
+// connection open when the other server stops accepting the old credentials. If the other server's certificate is no
+// longer trusted, renewLogin closes the connection instead. It does nothing during the handshake, when the connection
+// may be switching to compression.
 func (c *Conn) renewLogin() {
 	if c.url != nil && c.open.Load() {
 		c.login.SendConnect(c.conn, c.buildConnect, c.manager.deps.Trust)

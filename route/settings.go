@@ -53,8 +53,8 @@ func (s *Settings) pingPolicy() link.PingPolicy {
 	return link.NewPingPolicy(s.PingInterval, s.MaxPingsOut, maxPingInterval)
 }
 
-// knownURLs returns the URLs of the configured routes if a dialing server's certificate must match one of them.
-// Otherwise it returns nil.
+// knownURLs returns the URLs of which a dialing server's certificate must match one: those of the configured routes. It
+// returns nil if KnownHostsOnly is not set.
 func (s *Settings) knownURLs() []*url.URL {
 	if !s.KnownHostsOnly {
 		return nil
@@ -62,7 +62,7 @@ func (s *Settings) knownURLs() []*url.URL {
 	return append([]*url.URL{}, s.Routes...)
 }
 
-// tlsName returns the host name that the certificate of the dialed server t must match. [route.md 4]
+// tlsName returns the host name to verify in the certificate of the server that is dialed for t. [route.md 4]
 func (s *Settings) tlsName(t *dialTarget) string {
 	if t.configured {
 		return t.url.Hostname()

@@ -29,9 +29,9 @@ const (
 type dialTarget struct {
 	url            *url.URL
 	configured     bool   // url is a configured route
-	configuredHost string // host of the configured route that supplies the credentials; "" if learned by gossip
-	maxRetries     int    // maximum number of retries, unless the route is configured
-	gossipMode     int    // the gossip mode, if the server was learned by gossip
+	configuredHost string // host of the configured route whose credentials are sent; "" if learned by gossip
+	maxRetries     int    // limit on retries; does not apply to configured routes
+	gossipMode     int    // which ends announce the route (see gossipDefault), if learned by gossip
 	serverID       string // id of the server, if this is an additional connection to it; otherwise ""
 	// address is the resolved address at which the server with serverID was reached. It is dialed instead of url, whose
 	// host name may also resolve to other servers.
@@ -91,8 +91,8 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 }
 
-// dialNextOfPool dials the next missing connection of the pool that c belongs to. It does so at most once for each
-// established connection c.
+// dialNextOfPool dials one more connection of c's pool, if the pool has a free slot. Each established connection
+// triggers at most one such dial, so the pool fills one connection at a time.
 func (m *Manager) dialNextOfPool(c *Conn) {
 	if c.url == nil || c.dedicatedAccount != "" || c.dialedNextOfPool || !c.registered {
 		return
@@ -152,15 +152,16 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 		return 0, false
 	}
 	reason, _ := t.lastConn.conn.Closed()
-	// Configured routes normally pause longer. Skip that pause if a reload closed the connection only to make it
-	// reconnect, or if the connection led to this server itself, so that the next address is tried at once.
+	// A configured route normally waits an extra second before it is dialed again. Skip that wait in two cases: a
+	// reload closed the connection to make it reconnect, or the connection led to this server itself and the next
+	// address should be tried.
 	atOnce := reason == protocol.RouteRemoved || t.lastConn.ledToSelf()
 	return t.manager.settings().retryDelay(t.configured && !atOnce || t.lastConn.unauthorized, failures), true
 }
 
 // isWanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
-// configuration. An additional connection is wanted if its slot is empty and the server is still connected. When all
-// connections to a server are lost, only the target of the first connection is therefore dialed again.
+// configuration. An additional pool or dedicated connection is wanted if its slot is empty and the server is still
+// connected. So after all connections to a server are lost, only the first one is dialed again.
 func (m *Manager) isWanted(t *dialTarget) bool {
 	if t.serverID == "" {
 		return !t.configured || m.refreshConfiguredTarget(t)
@@ -195,8 +196,8 @@ func (s *Settings) retryDelay(explicit bool, failures int) time.Duration {
 	return d
 }
 
-// shouldRedial reports whether to dial the target t again after its connection c has ended. If the pool of
-// connections to that server is complete without c, shouldRedial blocks until a connection is missing.
+// shouldRedial reports whether to dial the target t again after its connection c has ended. If other connections
+// already fill the pool to that server, shouldRedial blocks until a slot is free.
 func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	reason, _ := c.conn.Closed()
 	info := c.info.Load()
@@ -212,12 +213,12 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 		t.nameConflicts++
 		return t.nameConflicts <= maxNameConflicts
 	case !t.configured && reason != protocol.DuplicateRoute && !c.registered:
-		// Retry if the other server requires credentials. It may refuse them for a while during a password change,
-		// and the gossip that announced the server is not repeated.
+		// If the other server requires credentials, it may have refused them only because a password change is under
+		// way. Retry, because no further gossip will announce that server.
 		return c.authServerID != "" && m.Pause(dialPause) && !m.hasRouteTo(c.authServerID)
 	case !t.configured && reason == protocol.DuplicateRoute:
-		// The connection that this one duplicated may have been closed as a duplicate too. Wait, and dial again if
-		// there is no route to the server.
+		// When two servers dial each other at once, both connections may be closed as duplicates. Wait, and dial again
+		// if no route to the server is left.
 		return m.Pause(dialPause) && !m.hasRouteTo(info.ServerID)
 	}
 	for info != nil {
@@ -231,8 +232,8 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	return true
 }
 
-// ledToSelf reports whether a closed connection led to this server itself. Such a connection is closed as a
-// duplicate before its INFO is stored.
+// ledToSelf reports whether a closed connection led to this server itself. That case is recognized by the close reason
+// DuplicateRoute together with the absence of a stored INFO.
 func (c *Conn) ledToSelf() bool {
 	reason, _ := c.conn.Closed()
 	return reason == protocol.DuplicateRoute && c.info.Load() == nil

@@ -90,7 +90,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	return s.applyAccounts(st)
 }
 
-// Share implements conf.RunningAccount.
+// Share implements conf.RunningAccount. It adds the export e or the import im to the account, whichever is not nil.
 func (a runningAccount) Share(e *conf.Export, im *conf.Import) error {
 	s := a.server
 	s.reloadMu.Lock()

@@ -75,6 +75,8 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	return st, s.buildUsers(st.rules, opts)
 }
 
+// buildAccount compiles an account's limits, tracing and subject mappings. The domains argument holds the mappings of
+// the JetStream API, which precede the configured mappings.
 func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (compiledAccount, error) {
 	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited}
 	if l := a.Limits; l != nil {
@@ -159,6 +161,7 @@ func onlySystemUsers(r *auth.Rules, opts *Options) bool {
 	return true
 }
 
+// accountOf returns the running account for a configured account, or the global account if a is nil.
 func (s *Server) accountOf(a *conf.Account) *core.Account {
 	if a == nil {
 		return s.broker.Account(core.GlobalAccount)

@@ -32,16 +32,16 @@ type AccountInfo struct {
 	LastUpdate  time.Time          `json:"update_time"`
 	IsSystem    bool               `json:"is_system,omitempty"`
 	Expired     bool               `json:"expired"`
-	Complete    bool               `json:"complete"` // always true
+	Complete    bool               `json:"complete"` // always true; for compatibility with nats-server
 	JetStream   bool               `json:"jetstream_enabled"`
 	LeafCnt     int                `json:"leafnode_connections"`
 	ClientCnt   int                `json:"client_connections"`
 	SubCnt      uint32             `json:"subscriptions"`
 	Jwt         string             `json:"jwt,omitempty"`
-	IssuerKey   string             `json:"issuer_key,omitempty"`
-	NameTag     string             `json:"name_tag,omitempty"`
+	IssuerKey   string             `json:"issuer_key,omitempty"` // public key that signed the account's JWT
+	NameTag     string             `json:"name_tag,omitempty"`   // the account's display name
 	Tags        jwt.TagList        `json:"tags,omitempty"`
-	Claim       *jwt.AccountClaims `json:"decoded_jwt,omitempty"`
+	Claim       *jwt.AccountClaims `json:"decoded_jwt,omitempty"`   // the decoded Jwt
 	Sublist     *SublistStats      `json:"sublist_stats,omitempty"` // statistics of the subscription index
 }
 

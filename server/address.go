@@ -137,9 +137,8 @@ func (s *Server) writeBackChosenPorts() {
 	}
 }
 
-// restoreRandomPorts prepares the new options, next, for a reload. They may contain a port or store directory that the
-// server chose itself. restoreRandomPorts resets such a value to the one in the old options, so that the reload does
-// not see a change.
+// restoreRandomPorts keeps a reload from treating a port or store directory that the server chose itself as a change.
+// If the new options, next, contain such a value, it is reset to what the old options had: -1 or "".
 func (s *Server) restoreRandomPorts(old, next *Options) {
 	for _, p := range s.listenerPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.option(old) == RANDOM_PORT && *p.option(next) == port {

@@ -61,8 +61,8 @@ func (s *Server) reloadCallout(next *Options) {
 	}
 }
 
-// restrictCalloutGrant applies the auth callout restriction to a grant that a reload has recomputed: users in the callout
-// service's account may not publish authorization requests.
+// restrictCalloutGrant adds a restriction to the permissions in g after a reload has recomputed them: users in the auth
+// callout service's account may not publish authorization requests.
 func (s *Server) restrictCalloutGrant(g *core.Grant) *core.Grant {
 	if s.callout == nil {
 		return g

@@ -41,12 +41,12 @@ type ConnzOptions struct {
 	SubscriptionsDetail bool      `json:"subscriptions_detail"`
 	Offset              int       `json:"offset"`
 	Limit               int       `json:"limit"`
-	CID                 uint64    `json:"cid"`
-	MQTTClient          string    `json:"mqtt_client"`
+	CID                 uint64    `json:"cid"`         // only the connection with this id
+	MQTTClient          string    `json:"mqtt_client"` // matches no connection, because midge has no MQTT
 	State               ConnState `json:"state"`
-	User                string    `json:"user"`
-	Account             string    `json:"acc"`
-	FilterSubject       string    `json:"filter_subject"`
+	User                string    `json:"user"`           // only connections of this user
+	Account             string    `json:"acc"`            // only connections in this account
+	FilterSubject       string    `json:"filter_subject"` // only connections with an overlapping subscription
 }
 
 // Connz lists client connections. Total is the number of connections that match the options, and Conns is the

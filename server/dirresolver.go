@@ -11,7 +11,7 @@ import (
 // DeleteTokens selects what a DirAccResolver does with the JWT file of a deleted account.
 type DeleteTokens int
 
-// The values of DeleteTokens.
+// What happens to an account's JWT file when the account is deleted.
 const (
 	NoDelete      DeleteTokens = iota // deletion is refused
 	RenameDeleted                     // the file is renamed and kept
@@ -25,7 +25,7 @@ type DirAccResolver struct {
 	dir      *resolver.Dir
 
 	mu     sync.Mutex                   // guards the field below
-	update func(id, token string) error // does the work of Store; see setUpdate
+	update func(id, token string) error // stores a JWT; a running server also applies it to the account
 }
 
 // NewDirAccResolver opens a directory of account JWTs, creating it if necessary. The resolver stores at most limit

@@ -20,8 +20,8 @@ type SpanExporter interface {
 	Admit(account string, announced bool) bool
 	// Adhoc reports whether traced messages that carry no trace context are exported too, each as a new trace. [O-5]
 	Adhoc() bool
-	// Export exports the trace r of an admitted message. The server argument describes the server that recorded the
-	// trace. The exporter may retain both arguments, but must not modify them.
+	// Export exports the trace r of a message that Admit has accepted. The server argument describes the server that
+	// recorded the trace. The exporter may retain both arguments, but must not modify them.
 	Export(r *trace.Recorder, server *trace.Server)
 	// ExportLife exports a lifecycle event of a message in a stream, such as a delivery or an acknowledgement.
 	// [otel.md 10]
@@ -34,7 +34,7 @@ type SpanExporter interface {
 // environment variables. ExportSpans must be called before Start.
 func (s *Server) ExportSpans(e SpanExporter) { s.exporter = e }
 
-// exportTimeout is how long a shutdown waits for the collector. [O-33]
+// exportTimeout is how long a shutdown waits for the OpenTelemetry collector to accept the remaining spans. [O-33]
 const exportTimeout = 5 * time.Second
 
 // startExport starts the export of spans, if it is configured.

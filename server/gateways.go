@@ -125,7 +125,7 @@ func (s *Server) sendToRoutes(line []byte) {
 }
 
 // gatewayInterestChanged notifies the leafnode manager and JetStream that another cluster's interest in a subject has
-// changed.
+// changed. The argument by is the change in the subscription count.
 func (s *Server) gatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {

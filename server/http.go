@@ -100,7 +100,7 @@ func (w debugWriter) Write(line []byte) (int, error) {
 func (s *Server) monitoringTLS(startupConfig *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		cfg := cmp.Or(s.getOpts().TLSConfig, startupConfig)
-		// The configuration's own callback adds the OCSP staples.
+		// With OCSP, the client TLS configuration has a callback of its own, which adds the staples. Call it too.
 		if cfg.GetConfigForClient != nil {
 			own, err := cfg.GetConfigForClient(hello)
 			if err != nil {

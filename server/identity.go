@@ -20,9 +20,9 @@ const apiLevel = 5
 // identity holds the server's name, id and keys. The id and keys are generated at each startup. The name is the
 // configured one, or else equals the id.
 type identity struct {
-	// signer returns the key that signs authorization requests.
+	// signer returns the key that signs this server's requests to an auth callout service.
 	signer    func() (nkeys.KeyPair, error)
-	curveKey  nkeys.KeyPair // encrypts authorization requests
+	curveKey  nkeys.KeyPair // encrypts the requests to an auth callout service
 	publicKey string        // server id, in the form of a public nkey ("N...")
 	xkey      string        // public key of curveKey ("X...")
 	name      string
@@ -48,9 +48,9 @@ func newIdentity(opts *Options) (*identity, error) {
 
 // newID returns the server's id. If an auth callout is configured, the id is the public half of the key that signs the
 // authorization requests. The same holds in operator mode, where any account may configure a callout. Otherwise the id
-// is random bytes encoded like a public key, because generating the first key in a process takes a tenth of the startup
-// time. If a reload later adds a callout, the signing key is generated then, and the requests name that key as their
-// issuer.
+// is just random bytes encoded like a public key, since generating a real key would take a tenth of the startup time.
+// If a reload later adds a callout, the signing key is generated then, and the requests name that key as their issuer
+// instead of the id.
 func (id *identity) newID(opts *Options) (string, error) {
 	if opts.AuthCallout != nil || hasOperators(opts) {
 		keys, err := id.signer()

@@ -52,6 +52,8 @@ func newExport(e *conf.Export) *core.Export {
 	return x
 }
 
+// addImport compiles the import im and adds it to the importing account as, which has the given name. The from argument
+// is the exporting account, and exports maps configured exports to compiled ones.
 func (s *Server) addImport(as *compiledAccount, name string, im *conf.Import, from *conf.Account, exports map[*conf.Export]*core.Export) error {
 	if from == nil {
 		return fmt.Errorf("%q account not defined for import", im.Account)

@@ -27,8 +27,9 @@ func (s *Server) fillBaseInfo(info *protocol.Info) {
 	}
 }
 
-// fillFullInfo is fillBaseInfo plus the JetStream fields. It is only for clients and leafnodes: a route or gateway peer that
-// saw these fields would treat this server as a member of its meta group. [route.md 3.1]
+// fillFullInfo fills in the server's current INFO, including the JetStream fields. It is only for clients and
+// leafnodes: a route or gateway peer that saw these fields would treat this server as a member of its meta group.
+// [route.md 3.1]
 func (s *Server) fillFullInfo(info *protocol.Info) {
 	s.fillBaseInfo(info)
 	info.JetStream = s.jetstream.Load() != nil

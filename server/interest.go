@@ -63,8 +63,8 @@ func (s *Server) gatewayInterest() (list []monitor.LinkInterest) {
 	return list
 }
 
-// leafInterest returns one entry for each leafnode connection. The interest is keyed by a name that combines the
-// accounts at the two ends of the connection.
+// leafInterest returns the interest sent and received on each leafnode connection, for monitoring. The accounts at the
+// two ends may have different names, so the interest is listed under a label that names both.
 func (s *Server) leafInterest() (list []monitor.LinkInterest) {
 	for _, c := range s.leafnodes.Peers() {
 		l := monitor.LinkInterest{Type: "leafnode", Peer: c.Core().Name(), Told: make(monitor.InterestSet), Held: make(monitor.InterestSet)}

@@ -77,8 +77,8 @@ var findDisk = func(string) (vfs.FS, func(dir string) int64) {
 // ackV2Flag is the feature flag for version 2 of the acknowledgement subjects. [J-110]
 const ackV2Flag = "js_ack_fc_v2"
 
-// syncsAlways reports whether messages are synced before they are acknowledged. They are by default, when sync_interval
-// is not set.
+// syncsAlways reports whether messages are synced to disk before they are acknowledged. That is the default, which
+// applies if sync_interval is not set.
 func syncsAlways(opts *Options) bool { return opts.SyncAlways || opts.SyncInterval == 0 }
 
 // nearestExistingDir returns dir if it exists, and otherwise its nearest existing ancestor.
@@ -112,6 +112,7 @@ func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits 
 	return nil
 }
 
+// limitsOf converts an account's configured JetStream limits to the type that the JetStream API uses.
 func limitsOf(l *conf.JetStreamLimits) *api.AccountLimits {
 	return &api.AccountLimits{
 		MaxMemory: l.MaxMemory, MaxStore: l.MaxStore, MaxStreams: l.MaxStreams, MaxConsumers: l.MaxConsumers,
@@ -308,7 +309,8 @@ func (s *Server) restartJetStream() {
 	}
 	e.Stop()
 	s.jetstream.Store(s.newJetStream(opts))
-	err := s.enableJetStream(opts) // before the start, or early requests would fail as if their accounts had no JetStream
+	// Enable the accounts before the engine starts, or early requests would fail as if their accounts had no JetStream.
+	err := s.enableJetStream(opts)
 	if err == nil {
 		err = s.startJetStreamAtRuntime(opts)
 	}

@@ -63,10 +63,10 @@ func (s *Server) monitoredStreams() monitor.Streams {
 // migration as a problem.
 type migratingEngine struct {
 	*jetstream.Engine
-	progress string
+	progress string // how far the migration has come, as text for the health check
 }
 
-// Health implements monitor.Streams.
+// Health implements monitor.Streams. It reports the progress of the migration as the only problem.
 func (t migratingEngine) Health(string, string, string) []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: t.progress}}
 }

@@ -57,8 +57,8 @@ func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	return false, s.migrateAndStartJetStream(opts)
 }
 
-// startJetStreamUnlessStandby waits for standbyDiscoveryTimeout and then starts JetStream, unless another server announces in the meantime that
-// it serves streams.
+// startJetStreamUnlessStandby starts JetStream after standbyDiscoveryTimeout. If another server announces during that
+// time that it serves streams, this server goes on standby instead.
 func (s *Server) startJetStreamUnlessStandby(opts *Options) error {
 	e := s.jetstream.Load()
 	if e == nil {
@@ -124,7 +124,8 @@ func (s *Server) isStandby() bool {
 // with other servers.
 type systemAdapter struct{ *Server }
 
-// Claim implements system.Server.
+// Claim implements system.Server. It returns this server's announcement that it serves streams, or nil if it serves
+// none.
 func (m systemAdapter) Claim() *api.Claim {
 	if e := m.jetstream.Load(); e != nil {
 		return e.Standby().Claim()
@@ -132,7 +133,8 @@ func (m systemAdapter) Claim() *api.Claim {
 	return nil
 }
 
-// SendLameDuck implements system.Server.
+// SendLameDuck implements system.Server. It sends a lame duck notice to the client with the given id, and reports
+// whether that client is connected to this server.
 func (m systemAdapter) SendLameDuck(id uint64) bool {
 	return m.clients.SendLameDuck(id) || m.webSocket != nil && m.webSocket.clients.SendLameDuck(id)
 }

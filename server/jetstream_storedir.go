@@ -48,9 +48,9 @@ func (s *Server) JetStreamIsLeader() bool {
 	return node == nil || node.State().Leads
 }
 
-// effectiveStoreDir returns the store directory: the configured one, the one that chooseStoreDir created, or the default. A
-// program that restarts a server may set Options.StoreDir to JetStreamConfig().StoreDir, which is the "jetstream"
-// subdirectory; effectiveStoreDir detects this and returns the parent.
+// effectiveStoreDir returns the store directory: the configured directory, or else the temporary one, or else the
+// default. If Options.StoreDir names the "jetstream" subdirectory of a store directory, it returns the parent. That
+// happens when a program restarts a server with the value of JetStreamConfig().StoreDir.
 func (s *Server) effectiveStoreDir(opts *Options) string {
 	if dir := filepath.Clean(opts.StoreDir); opts.StoreDir != "" {
 		above := filepath.Dir(dir)
@@ -138,4 +138,5 @@ func (s *Server) removeEmptyStoreDir() {
 	}
 }
 
+// errNotEmpty means that the temporary store directory contains data, and must not be removed.
 var errNotEmpty = errors.New("there is something to keep")

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Parts of the responses about streams and consumers.
+// Types from the JetStream API that also appear in the result of Jsz.
 type (
 	// StreamConfig is the configuration of a stream.
 	StreamConfig = api.StreamConfig
@@ -25,7 +25,7 @@ type JSzOptions struct {
 	Accounts       bool   `json:"accounts,omitempty"`        // include details of each account
 	Streams        bool   `json:"streams,omitempty"`         // include details of each stream
 	Consumer       bool   `json:"consumer,omitempty"`        // include details of each consumer
-	DirectConsumer bool   `json:"direct_consumer,omitempty"` // include the consumers of mirrors and sources
+	DirectConsumer bool   `json:"direct_consumer,omitempty"` // include the internal consumers that feed mirrors and sources
 	Config         bool   `json:"config,omitempty"`          // include stream and consumer configurations
 	LeaderOnly     bool   `json:"leader_only,omitempty"`     // fail unless this server is the meta leader
 	Offset         int    `json:"offset,omitempty"`          // index of the first account to report
@@ -33,7 +33,7 @@ type JSzOptions struct {
 	RaftGroups     bool   `json:"raft,omitempty"`            // include Raft group names
 }
 
-// JSInfo describes the streams of a server.
+// JSInfo is the result of Jsz. It describes a server's JetStream usage and, if requested, its accounts and streams.
 type JSInfo struct {
 	JetStreamStats
 	ID             string           `json:"server_id"`
@@ -64,11 +64,11 @@ type StreamDetail struct {
 	Cluster        *ClusterInfo        `json:"cluster,omitempty"`
 	Config         *StreamConfig       `json:"config,omitempty"`
 	State          StreamState         `json:"state"`
-	Consumer       []*ConsumerInfo     `json:"consumer_detail,omitempty"`
-	DirectConsumer []*ConsumerInfo     `json:"direct_consumer_detail,omitempty"` // consumers of mirrors and sources
+	Consumer       []*ConsumerInfo     `json:"consumer_detail,omitempty"`        // the stream's consumers
+	DirectConsumer []*ConsumerInfo     `json:"direct_consumer_detail,omitempty"` // internal consumers that feed mirrors and sources
 	Mirror         *StreamSourceInfo   `json:"mirror,omitempty"`
 	Sources        []*StreamSourceInfo `json:"sources,omitempty"`
-	RaftGroup      string              `json:"stream_raft_group,omitempty"`
+	RaftGroup      string              `json:"stream_raft_group,omitempty"` // name of the stream's Raft group
 }
 
 // ClusterInfo describes the leader and the replicas of a stream or consumer.

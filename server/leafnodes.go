@@ -167,8 +167,8 @@ func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) 
 	if token, err = jwt.ParseDecoratedJWT(text); err != nil {
 		return "", "", "", fmt.Errorf("leafnode credentials %q: %w", file, err)
 	}
-	// Every JWT begins with "eyJ". The file's first block could instead be the secret seed, which must not be sent to
-	// the hub.
+	// If the file has no JWT, the parser may return the secret seed instead, which must not be sent to the hub. Every
+	// JWT begins with "eyJ".
 	if !strings.HasPrefix(token, "eyJ") {
 		return "", "", "", fmt.Errorf("leafnode credentials %q: the file does not begin with a user JWT", file)
 	}
@@ -181,6 +181,8 @@ func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) 
 	return token, "", sig, err
 }
 
+// signWithSeed signs a nonce with the nkey that has the given seed. It returns the public key and the signature; the
+// first result, a JWT, is always empty.
 func signWithSeed(seed string, nonce []byte) (_, public, sig string, err error) {
 	keys, err := nkeys.FromSeed([]byte(seed))
 	if err != nil {

@@ -13,13 +13,14 @@ import (
 // and otherwise authenticates leafnodes like clients. [leafnode.md 5]
 type leafAuth struct {
 	server *Server
-	next   *auth.ProxyAuthenticator
+	next   *auth.ProxyAuthenticator // checks proxy signatures, and wraps the authenticator for clients
 }
 
 func (a *leafAuth) authenticate(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
 	return a.next.AuthenticateWith(c, &said.Connect, func() (*core.Grant, error) { return a.admit(c, said) })
 }
 
+// admit checks the credentials in a leafnode's CONNECT. The caller checks the proxy signature.
 func (a *leafAuth) admit(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
 	if own := a.server.leafRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
 		return auth.New(own).Authenticate(c, &said.Connect)

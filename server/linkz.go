@@ -17,8 +17,8 @@ type Routez struct {
 	ID        string             `json:"server_id"`
 	Name      string             `json:"server_name"`
 	Now       time.Time          `json:"now"`
-	Import    *SubjectPermission `json:"import,omitempty"`
-	Export    *SubjectPermission `json:"export,omitempty"`
+	Import    *SubjectPermission `json:"import,omitempty"` // subjects that routes may send to this server
+	Export    *SubjectPermission `json:"export,omitempty"` // subjects that this server may send on routes
 	NumRoutes int                `json:"num_routes"`
 	Routes    []*RouteInfo       `json:"routes"`
 }
@@ -37,9 +37,9 @@ type RouteInfo struct {
 	RTT          string             `json:"rtt,omitempty"`
 	Uptime       string             `json:"uptime"`
 	Idle         string             `json:"idle"`
-	Import       *SubjectPermission `json:"import,omitempty"`
-	Export       *SubjectPermission `json:"export,omitempty"`
-	Pending      int                `json:"pending_size"` // bytes waiting to be sent
+	Import       *SubjectPermission `json:"import,omitempty"` // subjects that the other server accepts on the route
+	Export       *SubjectPermission `json:"export,omitempty"` // subjects that the other server may send on the route
+	Pending      int                `json:"pending_size"`     // bytes waiting to be sent
 	InMsgs       int64              `json:"in_msgs"`
 	OutMsgs      int64              `json:"out_msgs"`
 	InBytes      int64              `json:"in_bytes"`

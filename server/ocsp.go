@@ -63,8 +63,8 @@ func (s *Server) startRevocation(*Options) error {
 	return s.revocation.Start()
 }
 
-// prepareRevocation prepares OCSP for a reload: it replaces the TLS configurations in next and fetches their staples,
-// as newRevocationManager and startRevocation do at startup.
+// prepareRevocation prepares OCSP for a reload. It replaces the TLS configurations in the new options, next, with
+// configurations that perform OCSP stapling and checks, and fetches their staples.
 func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
 	plan, err := s.revocation.Prepare(next)
 	if err != nil {
