@@ -23,9 +23,9 @@ import (
 // operatorMode holds the state of a server in operator mode, in which accounts are defined by JWTs that trusted
 // operators have signed.
 type operatorMode struct {
-	trust             *operator.Trust
-	manager           *operator.Manager
-	service           *operator.Service // nil without a system account
+	trust             *operator.Trust   // the trusted operators
+	manager           *operator.Manager // holds the accounts in use, and authenticates their users
+	service           *operator.Service // receives and exchanges account JWTs; nil without a system account
 	urlResolver       *resolver.URL     // nil unless the resolver type is "url"
 	memoryResolver    resolverStore     // store of the memory resolver, or the embedding program's resolver
 	preloadedAccounts []string          // ids of the accounts that were loaded from resolver_preload
@@ -55,7 +55,8 @@ func trustOperators(opts *Options) (*operator.Trust, error) {
 		opts.Resolver = &conf.Resolver{Type: "memory"}
 	}
 	named := opts.SystemAccount
-	// The default system account cannot have been signed by an operator, so treat it as not configured.
+	// In operator mode, accounts are named by their public keys. Treat the default name of the system account as not
+	// configured.
 	if named == conf.DefaultSystemAccount {
 		named = ""
 	}
@@ -147,8 +148,8 @@ func (s *Server) startOperators() error {
 	if o == nil {
 		return nil
 	}
-	// Hold reloadMu, so that no reload runs concurrently. An earlier reload has then stored its options, which are used
-	// here, and a later reload finds the resolver open.
+	// Hold reloadMu, so that no reload is missed. If a reload comes first, its options are used here. If it comes
+	// later, it finds the resolver open and updates it.
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	opts := s.getOpts()

@@ -16,10 +16,10 @@ import (
 
 // Ports lists the URLs of a server's listeners by protocol. The ports file contains this struct as JSON. [C-13]
 type Ports struct {
-	Nats       []string `json:"nats,omitempty"`
+	Nats       []string `json:"nats,omitempty"` // the listener for clients
 	Monitoring []string `json:"monitoring,omitempty"`
 	Cluster    []string `json:"cluster,omitempty"`
-	Profile    []string `json:"profile,omitempty"`
+	Profile    []string `json:"profile,omitempty"` // the pprof listener
 	WebSocket  []string `json:"websocket,omitempty"`
 	LeafNodes  []string `json:"leafnodes,omitempty"`
 }

@@ -65,8 +65,8 @@ func (s *Server) closeUntrustedConns(old, next *Options) {
 	})
 }
 
-// keepIfTrusted reports whether the current options trust the peer's certificate, and closes c if they do not. It
-// implements link.Trust for routes, gateways and leafnodes.
+// keepIfTrusted reports whether the current options trust the peer's certificate, and closes c if they do not. It is
+// the link.TrustCheck of routes, gateways and leafnodes.
 func (s *Server) keepIfTrusted(c *core.Conn) bool {
 	err := s.checkCertificate(c, nil, s.getOpts())
 	if err != nil {
@@ -97,9 +97,9 @@ func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 }
 
 // checkCertificate returns an error if the new options, next, do not trust the certificate of c's peer. If c uses TLS,
-// its handshake must be complete. Because a server may have many clients, the certificate chain of an incoming
-// connection is verified again only if old is nil, or if the certificate authorities or the client authentication mode
-// differ between old and next.
+// its handshake must be complete. Verifying the certificate chains of many clients is expensive. The chain of an
+// incoming connection is therefore verified only if old is nil, or if next changes the certificate authorities or the
+// client authentication mode.
 func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 	p, state := tlsPolicyOf(c, next), tlsState(c)
 	switch {

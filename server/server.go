@@ -44,11 +44,11 @@ type Server struct {
 	goroutines       *group.Group
 	broker           *core.Broker
 	auth             *auth.Authenticator
-	operators        *operatorMode   // nil unless in operator mode
-	callout          *callout.Static // auth callout from the configuration; nil in operator mode
-	calloutRequester *callout.Requester
-	clients          *client.Server
-	webSocket        *webSocketServer // nil without a WebSocket listener
+	operators        *operatorMode      // nil unless in operator mode
+	callout          *callout.Static    // auth callout from the configuration; nil in operator mode
+	calloutRequester *callout.Requester // sends requests to auth callout services
+	clients          *client.Server     // serves TCP and in-process clients
+	webSocket        *webSocketServer   // nil without a WebSocket listener
 	monitor          *monitor.Monitor
 	system           *system.System   // nil without a system account
 	jwtLimits        sync.Map         // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream
@@ -57,7 +57,7 @@ type Server struct {
 	routes           *route.Manager   // nil without a cluster
 	gateways         *gateway.Manager // nil without gateways
 	leafnodes        *leafnode.Manager
-	revocation       *revocation.Manager
+	revocation       *revocation.Manager // OCSP stapling and checks
 	startTime        time.Time
 	exporter         SpanExporter // nil unless ExportSpans was called
 

@@ -19,7 +19,7 @@ type ServerInfo struct {
 	FeatureFlags map[string]bool   `json:"feature_flags,omitempty"`
 	JetStream    bool              `json:"jetstream"`
 	Flags        uint64            `json:"flags"` // bit set of JetStream capabilities
-	Seq          uint64            `json:"seq"`
+	Seq          uint64            `json:"seq"`   // sequence number among the messages that the server itself publishes
 	Time         time.Time         `json:"time"`
 }
 
@@ -32,7 +32,7 @@ type ServerAPIAnswer[T any] struct {
 
 // The response types of the individual requests.
 type (
-	// ServerAPIResponse is the response to a request that has no type of its own.
+	// ServerAPIResponse is the general form of a response, in which Data may have any type.
 	ServerAPIResponse = ServerAPIAnswer[any]
 	// ServerAPIAccountzResponse is the response to ACCOUNTZ.
 	ServerAPIAccountzResponse = ServerAPIAnswer[Accountz]

@@ -17,7 +17,7 @@ type Varz struct {
 	ID                    string                 `json:"server_id"`
 	Name                  string                 `json:"server_name"`
 	Version               string                 `json:"version"`
-	Proto                 int                    `json:"proto"`
+	Proto                 int                    `json:"proto"` // version of the client protocol
 	GitCommit             string                 `json:"git_commit,omitempty"`
 	GoVersion             string                 `json:"go"`
 	Host                  string                 `json:"host"`
@@ -53,11 +53,11 @@ type Varz struct {
 	Uptime                string                 `json:"uptime"`
 	Mem                   int64                  `json:"mem"` // resident memory
 	Cores                 int                    `json:"cores"`
-	MaxProcs              int                    `json:"gomaxprocs"`
-	MemLimit              int64                  `json:"gomemlimit,omitempty"`
-	CPU                   float64                `json:"cpu"` // CPU usage in percent
+	MaxProcs              int                    `json:"gomaxprocs"`           // GOMAXPROCS
+	MemLimit              int64                  `json:"gomemlimit,omitempty"` // GOMEMLIMIT; 0 if there is no limit
+	CPU                   float64                `json:"cpu"`                  // CPU usage in percent
 	Connections           int                    `json:"connections"`
-	TotalConnections      uint64                 `json:"total_connections"`
+	TotalConnections      uint64                 `json:"total_connections"` // connections since startup
 	Routes                int                    `json:"routes"`
 	Remotes               int                    `json:"remotes"` // number of servers that the routes lead to
 	Leafs                 int                    `json:"leafnodes"`
@@ -65,15 +65,15 @@ type Varz struct {
 	OutMsgs               int64                  `json:"out_msgs"`
 	InBytes               int64                  `json:"in_bytes"`
 	OutBytes              int64                  `json:"out_bytes"`
-	InClientMsgs          int64                  `json:"in_client_msgs"`
-	OutClientMsgs         int64                  `json:"out_client_msgs"`
-	InClientBytes         int64                  `json:"in_client_bytes"`
-	OutClientBytes        int64                  `json:"out_client_bytes"`
+	InClientMsgs          int64                  `json:"in_client_msgs"`   // the part of InMsgs that came from clients
+	OutClientMsgs         int64                  `json:"out_client_msgs"`  // the part of OutMsgs that went to clients
+	InClientBytes         int64                  `json:"in_client_bytes"`  // the part of InBytes that came from clients
+	OutClientBytes        int64                  `json:"out_client_bytes"` // the part of OutBytes that went to clients
 	SlowConsumers         int64                  `json:"slow_consumers"`
 	StaleConnections      int64                  `json:"stale_connections"`
 	StalledClients        int64                  `json:"stalled_clients"` // how often a slow receiver stalled a publisher
 	Subscriptions         uint32                 `json:"subscriptions"`
-	HTTPReqStats          map[string]uint64      `json:"http_req_stats"`
+	HTTPReqStats          map[string]uint64      `json:"http_req_stats"` // number of monitoring requests, by path
 	ConfigLoadTime        time.Time              `json:"config_load_time"`
 	ConfigDigest          string                 `json:"config_digest"`
 	Tags                  jwt.TagList            `json:"tags,omitempty"`
@@ -131,10 +131,10 @@ type JetStreamVarz struct {
 
 // JetStreamStats are the resources that the streams of a server or an account use.
 type JetStreamStats struct {
-	Memory         uint64            `json:"memory"`  // bytes in memory streams
-	Store          uint64            `json:"storage"` // bytes in file streams
-	ReservedMemory uint64            `json:"reserved_memory"`
-	ReservedStore  uint64            `json:"reserved_storage"`
+	Memory         uint64            `json:"memory"`           // bytes in memory streams
+	Store          uint64            `json:"storage"`          // bytes in file streams
+	ReservedMemory uint64            `json:"reserved_memory"`  // sum of max_bytes of the memory streams
+	ReservedStore  uint64            `json:"reserved_storage"` // sum of max_bytes of the file streams
 	Accounts       int               `json:"accounts"`
 	HAAssets       int               `json:"ha_assets"` // number of Raft groups on the server
 	API            JetStreamAPIStats `json:"api"`
@@ -158,7 +158,7 @@ type PeerInfo struct {
 	Name    string        `json:"name"`
 	Current bool          `json:"current"` // the member is up to date
 	Offline bool          `json:"offline,omitempty"`
-	Active  time.Duration `json:"active"` // time since the member was last heard from
-	Lag     uint64        `json:"lag,omitempty"`
-	Peer    string        `json:"peer"` // the server's peer ID
+	Active  time.Duration `json:"active"`        // time since the member was last heard from
+	Lag     uint64        `json:"lag,omitempty"` // number of log entries by which the member trails the leader
+	Peer    string        `json:"peer"`          // the server's peer ID
 }

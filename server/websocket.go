@@ -112,10 +112,11 @@ func webSocketAuthRules(opts *Options, rules *auth.Rules) *auth.Rules {
 
 // webSocketAuth authenticates WebSocket clients. Credentials that are missing from CONNECT may be taken from cookies.
 type webSocketAuth struct {
-	next   core.Authenticator // used in operator mode or with an auth callout
+	next   core.Authenticator // the server's own authenticator; used in operator mode or with an auth callout
 	config atomic.Pointer[webSocketAuthConfig]
 }
 
+// webSocketAuthConfig holds the settings of webSocketAuth that a reload replaces.
 type webSocketAuthConfig struct {
 	opts          *conf.WebsocketOpts
 	authenticator *auth.Authenticator

@@ -9,14 +9,14 @@ import (
 // downstream. Servers that do not export pass it on. [O-15]
 const ParentHeader = "Midge-Trace-Parent"
 
-// Origin is the position of the server that the client published to. A position identifies a server on the message's
-// path; for every other server, it is the hop id under which that server received the message.
+// Origin is the position, on a message's path, of the server that the client published to. The position of every other
+// server is the hop id under which it received the message.
 const Origin = "0"
 
 // The limits on a valid hop id: how many dot-separated numbers it may have, and how many digits each number may have.
 // Real hop ids are far shorter.
 const (
-	maxHopNumbers = 64
+	maxHopNumbers = 64 // dot-separated numbers in a hop id
 	maxHopDigits  = 9
 )
 
@@ -45,6 +45,7 @@ func IsPosition(hop string) bool {
 // that exports its own spans.
 type Announcement struct {
 	SpanContext
+	// Position is that server's place on the message's path: its hop id, or [Origin].
 	Position string
 }
 

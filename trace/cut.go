@@ -12,7 +12,8 @@ const (
 	// omittedCountsReserve is the number of bytes that a truncated trace message reserves for the counts of omitted events and
 	// headers.
 	omittedCountsReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
-	// headerShare limits the headers that are not needed for tracing to 1/headerShare of a truncated trace message.
+	// headerShare is a divisor: ordinary headers, which tracing does not need, may fill at most a quarter of a
+	// truncated trace message.
 	headerShare = 4
 )
 
@@ -60,14 +61,14 @@ func TooLargeToParse(n int) bool { return n > maxMessageBytes }
 
 // The ranks of events. When a trace message is truncated, events with a lower rank are kept first.
 const (
-	rankRequired  = iota // the ingress, and egresses to links
+	rankRequired  = iota // the ingress, and egresses to other servers
 	rankPath             // mappings, service imports and streams
 	rankFailed           // failed deliveries to clients
 	rankDelivered        // successful deliveries to clients
 )
 
-// rank returns the rank of event i. A stream export that is followed by an egress to a client has the rank of that
-// egress.
+// rank returns the rank of event i, which decides whether the event survives truncation. A stream export that is
+// followed by an egress to a client has the rank of that egress.
 func (r *Recorder) rank(i int) int {
 	e := &r.events[i]
 	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].connKind.isLink() {

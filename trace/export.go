@@ -111,7 +111,7 @@ func (e *Export) appendSpan(dst []byte) []byte {
 	return append(e.appendContext(append(dst, `,"span":"`...)), '"')
 }
 
-// appendContext appends the server's own span as "trace id-span id-flags".
+// appendContext appends the server's own span as "<trace id>-<span id>-<flags>".
 func (e *Export) appendContext(dst []byte) []byte {
 	dst = hex.AppendEncode(dst, e.Span.TraceID[:])
 	dst = hex.AppendEncode(append(dst, '-'), e.Span.SpanID[:])

@@ -5,18 +5,18 @@ import "time"
 // LifeType is the type of an event in the life of a stored message.
 type LifeType string
 
-// The event types, spelled as in the trace messages that streams publish.
+// The types of lifecycle events. The values are the strings used in the trace messages that streams publish.
 const (
 	LifeDeliver       LifeType = "deliver"
 	LifeRedeliver     LifeType = "redeliver"
 	LifeAck           LifeType = "ack"
 	LifeNak           LifeType = "nak"
 	LifeTerm          LifeType = "term"
-	LifeMaxDeliveries LifeType = "max_deliveries"
+	LifeMaxDeliveries LifeType = "max_deliveries" // the consumer gave up after max_deliver attempts
 	LifeExpire        LifeType = "expire"
 	LifeDelete        LifeType = "delete"
-	LifeMirror        LifeType = "mirror"
-	LifeSource        LifeType = "source"
+	LifeMirror        LifeType = "mirror" // a mirror stored the message
+	LifeSource        LifeType = "source" // a stream stored the message from one of its sources
 )
 
 // Life is one event in the life of a message after a stream has stored it. [otel.md 10]
@@ -29,12 +29,14 @@ type Life struct {
 	Seq     uint64
 
 	// Consumer is the consumer's name, and Deliveries is the delivery count so far. Both are zero if no consumer is
-	// involved. Acknowledged is set if the consumer expects an acknowledgement; it does not mean that one has arrived.
-	Consumer     string
-	Deliveries   uint64
+	// involved.
+	Consumer   string
+	Deliveries uint64
+	// Acknowledged is set if the consumer expects an acknowledgement. It does not mean that one has arrived.
 	Acknowledged bool
 
-	// Stored is when the message was stored, and Store is the span of that operation. [O-46]
+	// Stored is when the stream stored the message. [O-46]
 	Stored time.Time
-	Store  SpanContext
+	// Store identifies the OpenTelemetry span for storing the message. [O-46]
+	Store SpanContext
 }

@@ -44,8 +44,8 @@ type ServerInfo struct {
 	Metadata     map[string]string `json:"metadata"`
 	FeatureFlags map[string]bool   `json:"feature_flags"`
 	JetStream    bool              `json:"jetstream"`
-	Flags        int               `json:"flags"`
-	Seq          uint64            `json:"seq"`
+	Flags        int               `json:"flags"` // bit set of JetStream capabilities; see Server.Flags
+	Seq          uint64            `json:"seq"`   // sequence number among the messages that the server itself publishes
 	Time         time.Time         `json:"time"`
 }
 
@@ -62,7 +62,7 @@ type EventType string
 
 // The types of events.
 const (
-	InType            EventType = "in"
+	InType            EventType = "in" // ingress
 	MappingType       EventType = "sm"
 	StreamExportType  EventType = "se"
 	ServiceImportType EventType = "si"

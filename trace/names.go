@@ -8,15 +8,15 @@ const Level = 3
 
 // Header names. Matching is case-sensitive, except for traceparent. [T-2]
 const (
-	DestHeader           = "Nats-Trace-Dest"
-	OnlyHeader           = "Nats-Trace-Only"
-	HopHeader            = "Nats-Trace-Hop"
-	OriginAccountHeader  = "Nats-Trace-Origin-Account"
+	DestHeader           = "Nats-Trace-Dest"           // subject to publish trace messages on
+	OnlyHeader           = "Nats-Trace-Only"           // trace the message, but do not deliver it
+	HopHeader            = "Nats-Trace-Hop"            // hop id, set by the forwarding server
+	OriginAccountHeader  = "Nats-Trace-Origin-Account" // never trusted: a message that has it is not traced
 	AcceptEncodingHeader = "Accept-Encoding"
 	TraceparentHeader    = "traceparent"
 )
 
-// ContentEncodingHeader is the only header a trace message ever has. [T-35]
+// ContentEncodingHeader names the compression of a trace message. Trace messages have no other header. [T-35]
 const ContentEncodingHeader = "Content-Encoding"
 
 // RoomHeader asks a stream to check whether a trace-only message would fit within the stream's limits. The header's
@@ -80,7 +80,7 @@ func LogUnknownAccount(account string) string {
 	return "Account " + strconv.Quote(account) + " was not found, won't be able to trace events"
 }
 
-// LogOriginAccount returns the log line for a message with an [OriginAccountHeader]. That header is never trusted.
+// LogOriginAccount returns the log line for a message that is not traced because it has an [OriginAccountHeader].
 // [T-16]
 func LogOriginAccount(value string) string {
 	return "Message tracing disabled because of header " + strconv.Quote(OriginAccountHeader) +
@@ -101,10 +101,10 @@ const (
 	Client Kind = iota
 	Route
 	Gateway
-	System
+	System // a kind of internal client; never occurs in events
 	Leaf
-	JetStream
-	Account
+	JetStream // a kind of internal client; never occurs in events
+	Account   // a kind of internal client; never occurs in events
 )
 
 // String returns the kind as a readable word.

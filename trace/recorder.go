@@ -67,12 +67,12 @@ type event struct {
 	typ          eventType
 	connKind     Kind
 	cid          uint64
-	sinceIngress time.Duration // time since the ingress
-	stream       *JetStreamEvent
+	sinceIngress time.Duration   // time since the ingress
+	stream       *JetStreamEvent // the stream's decision; set only for a JetStream event
 
 	name, hop, account  string
-	subject, queue      string // subject is "subj" for an ingress and "sub" for an egress
-	from, to, errorText string
+	subject, queue      string // subject is the message's subject for an ingress, and the subscription's for an egress
+	from, to, errorText string // from and to are the subjects before and after a mapping, export or import
 }
 
 // Recorder collects the events of one message on one server. [T-17]
@@ -85,8 +85,8 @@ type Recorder struct {
 	start   time.Time // time of the ingress
 	hops    int       // number of hop ids issued by NextHop
 	events  []event
-	export  *Export // nil unless this server exports spans for the message
-	refs    atomic.Int32
+	export  *Export      // nil unless this server exports spans for the message
+	refs    atomic.Int32 // reference count; see Hold and Release
 }
 
 // recorderPool pools freed Recorders, so that their event slices are reused.
@@ -173,11 +173,11 @@ func (r *Recorder) NextHop() string {
 	return r.headers.Hop + "." + n
 }
 
-// Events returns the number of events recorded so far. The result can be passed to Forwarded as the start index.
+// Events returns the number of events recorded so far, which is also the index that the next event will get.
 func (r *Recorder) Events() int { return len(r.events) }
 
-// Forwarded calls fn with the hop id of every copy that was successfully forwarded to a server that supports tracing.
-// It looks only at the events from index start onwards. [T-46]
+// Forwarded calls fn with the hop id of each egress that successfully forwarded the message to a server that supports
+// tracing. It looks only at the events from index start onwards. [T-46]
 func (r *Recorder) Forwarded(start int, fn func(hop string)) {
 	for i := range r.events[start:] {
 		if e := &r.events[start+i]; e.typ == egressEvent && e.hop != "" && e.errorText == "" {
@@ -233,7 +233,8 @@ func (r *Recorder) Free() {
 // JetStreamEvent records how one stream handled the message. Complete may be called from any goroutine and at any
 // time, even after the trace message has been written.
 type JetStreamEvent struct {
-	// Span is the id of the stream's span. It is zero unless this server exports spans for the message.
+	// Span is the id of the OpenTelemetry span for storing the message in the stream. It is zero unless this server
+	// exports spans for the message.
 	Span SpanID
 
 	start   time.Time

@@ -2,8 +2,8 @@ package trace
 
 import "sync"
 
-// maxTrackedHops is the maximum number of hop ids that one Returns tracks. If there are more, the response mapping is
-// removed only by its timer, as it is when a trace message never arrives.
+// maxTrackedHops is the maximum number of hop ids that one Returns tracks. Beyond this number, Returns never reports
+// that all trace messages have arrived, and the response mapping stays until it times out.
 const maxTrackedHops = 1 << 14
 
 // Returns tracks the trace messages that are expected back after a traced message has crossed into another account.
@@ -21,7 +21,7 @@ type Returns struct {
 	mu          sync.Mutex
 	state       map[string]hopState // by hop id
 	outstanding int                 // number of expected trace messages that have not arrived
-	sealed      bool                // Seal was called
+	sealed      bool                // this server will forward the message no further
 	overflowed  bool                // more than maxTrackedHops hop ids occurred, so tracking was abandoned
 }
 
@@ -33,21 +33,21 @@ const (
 	hopArrived                       // the trace message has arrived
 )
 
-// NewReturns returns an unsealed Returns that expects no trace messages yet.
+// NewReturns creates a Returns that expects no trace messages yet.
 func NewReturns() *Returns {
 	return &Returns{state: make(map[string]hopState)}
 }
 
-// Expect records that a trace message is expected for hop, the hop id of a copy that this server forwarded after the
-// account crossing. It must not be called for copies that failed.
+// Expect records that a trace message is expected for the given hop id. Call it each time this server successfully
+// forwards the message to another server, after the message has crossed into the other account.
 func (r *Returns) Expect(hop string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mark(hop, hopExpected)
 }
 
-// Seal records that this server will forward no more copies. It returns true if no trace message is outstanding, in
-// which case the response mapping can be removed immediately.
+// Seal records that this server will forward the message no further. It returns true if no trace message is
+// outstanding, in which case the response mapping can be removed immediately.
 func (r *Returns) Seal() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,9 +55,10 @@ func (r *Returns) Seal() bool {
 	return r.complete()
 }
 
-// Returned records a trace message that came back, and reports whether it was the last one expected. A body that is
-// not a trace message is ignored. Compressed trace messages are ignored too, because decompressing them would delay
-// other messages; the response mapping is then removed by its timer, as in nats-server. [trace.md 9.2]
+// Returned records the arrival of a trace message from another server, and reports whether it was the last one
+// expected. A body that is not a trace message is ignored. Compressed trace messages are ignored too, because
+// decompressing them would delay other messages. In that case the response mapping stays until it times out, as in
+// nats-server. [trace.md 9.2]
 func (r *Returns) Returned(body []byte) bool {
 	m, err := Parse(body, "")
 	if err != nil {

@@ -67,8 +67,9 @@ func Wanted(hdr []byte, external bool) bool {
 	}
 }
 
-// isSampledValue reports whether a traceparent header requests tracing. rest is the header block after that header's
-// colon. Most traceparent headers do not request tracing, and this check is all that they cost. [O-35]
+// isSampledValue reports whether a traceparent header requests tracing. The rest argument is the header block after
+// that header's colon. Most traceparent headers do not request tracing, and such messages need no work beyond this
+// check. [O-35]
 func isSampledValue(rest []byte) bool {
 	end := bytes.IndexByte(rest, '\r') // end of the line, unless the line is malformed
 	if end < 0 {
@@ -111,6 +112,7 @@ func mentionsDest(hdr []byte) bool {
 	return false
 }
 
+// destBytes is the header name Nats-Trace-Dest as a byte slice.
 var destBytes = []byte(DestHeader)
 
 func hasTraceparentSuffix(b []byte) bool {

@@ -5,9 +5,9 @@ import (
 	"reflect"
 )
 
-// A decoded event or string can take a hundred times the memory of its shortest JSON form. To bound that memory, a
-// trace message may contain only as many events and values as a genuine message of the maximum size could. These
-// constants are lower bounds on the JSON size of one event and of one value, as a server writes them.
+// Lower bounds on the JSON size of one event and of one value, as a server writes them. Dividing the size limit by
+// these gives the most events and values that a trace message may contain. Without such a limit, a forged message could
+// take a hundred times its size in memory when decoded.
 const (
 	minEventBytes = 64 // an event's type, time, kind and id already take more than this
 	minValueBytes = 8  // a value with its key, or a header

@@ -75,13 +75,13 @@ func lowerHexDigit(c byte) (byte, bool) {
 	return 0, false
 }
 
-// traceparentSelector picks one trace context if a message has several traceparent headers. It picks the first valid context
-// that is sampled, or else the first valid context. Ties between header names that differ in case are broken by byte
-// order, so that the result does not depend on the order in which the names are visited. [O-14]
+// traceparentSelector picks one trace context if a message has several traceparent headers. It picks the first valid
+// context that is sampled, or else the first valid context. If the header names differ in case, "first" follows the
+// byte order of the names, so that the order of a map does not affect the result. [O-14]
 type traceparentSelector struct {
-	context SpanContext
-	name    string
-	found   bool
+	context SpanContext // the best context so far
+	name    string      // name of the header that the context came from
+	found   bool        // a valid context has been seen
 }
 
 // offer considers one header, and keeps its context if it is a valid traceparent that ranks above the current choice.

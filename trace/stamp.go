@@ -9,13 +9,14 @@ import (
 // formattedSecond caches the formatted date, time of day and zone for one wall-clock second. All traces within that second
 // share it, because formatting these parts each time would be a tenth of the cost of a trace.
 type formattedSecond struct {
-	unix     int64
+	unix     int64 // the second, as Unix time
 	location *time.Location
-	date     string // 2006-01-02T15:04:05
-	zone     string // -07:00, or Z
+	date     string // formatted like 2006-01-02T15:04:05
+	zone     string // formatted like -07:00, or Z
 }
 
-// The most recently formatted seconds: lastLocalSecond for event timestamps, and lastUTCSecond for the time in the server block.
+// Caches of the most recently formatted second. Event timestamps use lastLocalSecond, and the time in the JSON object
+// "server" uses lastUTCSecond.
 var lastLocalSecond, lastUTCSecond atomic.Pointer[formattedSecond]
 
 // appendEventTime appends a local time in the format of encoding/json, followed by the closing quote of the JSON

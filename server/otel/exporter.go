@@ -49,16 +49,16 @@ type activeConfig struct {
 	settings      *otlp.Settings
 	systemAccount string // name of the system account
 	sender        *otlp.Sender
-	maker         *spans.Maker // owned by the run goroutine
+	maker         *spans.Maker // builds the spans; owned by the run goroutine
 }
 
 // exportResult classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
 type exportResult int
 
 const (
-	exported exportResult = iota
-	overLimit
-	queueFull
+	exported  exportResult = iota // the message's spans were queued for sending
+	overLimit                     // dropped because of the account's rate limit
+	queueFull                     // dropped because a queue was full
 	numResults
 )
 
@@ -116,13 +116,14 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	return true
 }
 
-// Adhoc implements [server.SpanExporter].
+// Adhoc implements [server.SpanExporter]. It reports whether traced messages without a trace context are exported too.
 func (x *Exporter) Adhoc() bool {
 	s := x.state.Load()
 	return s != nil && s.settings.Adhoc
 }
 
-// Admit implements [server.SpanExporter]. [O-6]
+// Admit implements [server.SpanExporter]. It reports whether a message in the account may be exported. The announced
+// argument is true if another server has already admitted the message. [O-6]
 func (x *Exporter) Admit(account string, announced bool) bool {
 	s := x.state.Load()
 	if s == nil || !s.exportsAccount(account) {
@@ -249,10 +250,10 @@ func (x *Exporter) exportMessage(s *activeConfig, w *inboxItem) {
 	x.messageCounts[exported].Add(1)
 }
 
-// spanIDs returns the span ids for a message: the ids that this server assigned while handling it and announced to the
-// next servers. If the collector option is set, an external exporter builds the spans of the upstream servers, and
-// computes their ids from the trace messages. The parent id is then computed in the same way, for the nearest upstream
-// server. [O-17]
+// spanIDs returns the span ids for a message. Normally these are the ids that this server chose while handling the
+// message. If the collector option is set, "midge trace export" builds the spans of the upstream servers and derives
+// their ids from the trace messages. In that case spanIDs derives the parent id in the same way, so that it matches the
+// span of the nearest upstream server. [O-17]
 func (s *activeConfig) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
 	ids := spans.IDs{Span: e.Span, Parent: e.Parent, Stream: func(event int) trace.SpanID {
 		n := 0

@@ -13,9 +13,9 @@ const (
 	maxInboxBytes = 8 << 20
 )
 
-// The number of items, and of bytes, at which a batch is full and the run goroutine is woken early. Below these
-// thresholds, messages are batched for half of the export interval, because waking the goroutine and processing
-// messages one at a time would cost more than building their spans.
+// A batch is full when it reaches batchSize items or batchBytes bytes, and the run goroutine is then woken at once.
+// Otherwise the goroutine waits for half of the export interval, because waking it for each message would cost more
+// than building the message's spans.
 const (
 	batchSize  = 256
 	batchBytes = 1 << 20
@@ -49,7 +49,7 @@ func (w *inboxItem) memoryBytes() int {
 // inbox queues the items from which spans are built. It is safe for concurrent use, and never blocks. Each account
 // may fill only a share of its capacity. [O-36]
 type inbox struct {
-	signal chan struct{} // signaled for the first item, and when a batch is full
+	signal chan struct{} // wakes the run goroutine: when the first item arrives, and when a batch is full
 
 	// Guarded by mu.
 	mu   sync.Mutex

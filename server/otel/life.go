@@ -7,14 +7,13 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxUnacked is the maximum number of unacknowledged deliveries that are tracked in one map. There are two maps. When
-// the current map is full, it becomes the older map, and the previous older map is discarded. The spans of the
-// discarded deliveries get no duration.
+// maxUnacked is the capacity of each of the two maps in unackedDeliveries. When the current map is full, it replaces
+// the older map, whose deliveries are forgotten. The spans of those deliveries get no duration.
 const maxUnacked = 1 << 15
 
 // unackedDeliveries tracks the deliveries that await an acknowledgement. It is owned by the run goroutine.
 type unackedDeliveries struct {
-	current, older map[deliveryKey]deliveryInfo
+	current, older map[deliveryKey]deliveryInfo // two generations, to bound the memory; see maxUnacked
 }
 
 // deliveryKey identifies the delivery of one stream message to one consumer.
@@ -26,7 +25,7 @@ type deliveryKey struct {
 // deliveryInfo records when a message was delivered, and its delivery count.
 type deliveryInfo struct {
 	at    time.Time
-	count uint64
+	count uint64 // delivery count; 1 for the first delivery
 }
 
 func (d *unackedDeliveries) add(key deliveryKey, o deliveryInfo) {

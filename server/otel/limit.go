@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
-// announcedLimitFactor multiplies an account's rate limit for messages that another server has announced as admitted
-// for export. The limit must be higher for these, because each of the other servers may admit messages up to the normal
-// limit. The higher limit is only a safeguard against forged announcements, which a client can inject through a server
-// that does not export.
+// announcedLimitFactor multiplies an account's rate limit for messages that an upstream server has already admitted for
+// export. These need a higher limit, because every upstream server may admit messages at the normal rate. They still
+// need some limit, because a client can forge the announcement of admission by publishing through a server that does
+// not export.
 const announcedLimitFactor = 100
 
 // accountLimiters holds the two rate limiters of an account: announced for messages that an upstream server has already

@@ -20,6 +20,7 @@ func (x *Exporter) loadMessageCounts() (list [numResults]int64) {
 	return list
 }
 
+// begin starts a period of drops and logs a warning, unless a period is already under way.
 func (t *dropPeriod) begin(x *Exporter) {
 	if t.nextCheck != nil {
 		return

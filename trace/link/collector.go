@@ -81,6 +81,8 @@ func (c *Collector) Complete() bool {
 	return c.root != nil && c.complete(c.root, "")
 }
 
+// complete reports whether the trace messages of all servers downstream of m have arrived. The hop argument is the hop
+// id of the server that published m.
 func (c *Collector) complete(m *trace.Message, hop string) bool {
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -101,7 +103,8 @@ func leadsToChild(e *trace.Event, hop string) bool {
 	return e.Type == trace.EgressType && e.Hop != "" && parentHop(e.Hop) == hop && validHop(e.Hop)
 }
 
-// parentHop returns the hop id of the server that issued hop, or "" if the root issued it.
+// parentHop returns the hop id of the previous server on the path, such as "1" for "1.2". It returns "" if the previous
+// server is the root.
 func parentHop(hop string) string {
 	return hop[:max(0, strings.LastIndexByte(hop, '.'))]
 }

@@ -69,8 +69,8 @@ func newPlaceholder(hop string) *Node {
 	return n
 }
 
-// inferFromChild fills in the placeholder n from a child's ingress event, which gives n's server name and the latest time at
-// which the message can have been at n.
+// inferFromChild fills in the placeholder n from a child's ingress event. That event names n's server. Its time is used
+// as n's ingress time, unless another child received the message earlier.
 func (n *Node) inferFromChild(child *Node) {
 	in, from := n.Message.Ingress(), child.Message.Ingress()
 	if n.Message.Server.Name == Unknown && from.Name != "" {

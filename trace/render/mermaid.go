@@ -37,7 +37,7 @@ func Mermaid(w io.Writer, root *link.Node) error {
 // chart accumulates the text of a Mermaid diagram. It counts the shapes to give each a unique name.
 type chart struct {
 	strings.Builder
-	shapes int
+	shapes int // number of shapes written so far
 }
 
 // writeShape writes a flowchart node with the given shape format and label, and returns the node's generated name.

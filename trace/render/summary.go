@@ -14,10 +14,10 @@ import (
 type treeTotals struct {
 	egress        map[trace.Kind]int // number of successful egresses, by kind of connection
 	otherEgresses int                // egresses to connections of an unexpected kind
-	errors        int
-	streams       []string // streams that received the message, formatted like "T" on "S1"
-	missing       []string // names of the servers whose trace message did not arrive
-	truncations   []string // notes on events and headers omitted from truncated trace messages
+	errors        int                // number of failed egresses and JetStream events
+	streams       []string           // streams that received the message, each as "<stream>" on "<server>"
+	missing       []string           // names of the servers whose trace message did not arrive
+	truncations   []string           // notes on events and headers omitted from truncated trace messages
 	links         []linkTiming
 	skewed        bool          // a time was negative, so the servers' clocks differ
 	elapsed       time.Duration // time from the first ingress to the last event
@@ -25,7 +25,7 @@ type treeTotals struct {
 
 // linkTiming is one server-to-server link that the message traveled over, formatted for display.
 type linkTiming struct {
-	label      string // the two servers, such as "N1" --> "N0"
+	label      string // the two server names with an arrow between them, such as "N1" --> "N0"
 	travelTime string
 }
 
@@ -52,6 +52,7 @@ func computeTotals(root *link.Node) treeTotals {
 	return t
 }
 
+// add adds the event e of the node n to the totals. The server argument is n's name, formatted for display.
 func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 	if d, ok := n.Since(e); ok {
 		t.elapsed = max(t.elapsed, d)

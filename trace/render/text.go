@@ -33,7 +33,7 @@ type kindStyle struct {
 	label   string // printed before the connection's name
 	idLabel string // printed before the connection's id
 	arrow   string
-	plural  string // used in the egress count
+	plural  string // plural of the kind's name, as in "2 clients"
 }
 
 var kindStyles = map[trace.Kind]kindStyle{
