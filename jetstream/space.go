@@ -30,7 +30,7 @@ func (e *Engine) newReserve() *reserve {
 // configured with memory storage.
 func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
 
-// LacksSpace implements stream.Space.
+// LacksSpace implements stream.Host.
 func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
@@ -38,7 +38,7 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	return !acc.engine.reserve.hasSpaceFor(size) || acc.replicasLackSpace(c)
 }
 
-// IsDiskFull implements stream.Space.
+// IsDiskFull implements stream.Host.
 func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
 // spaceProblems returns the /healthz problems for a full disk. As long as the server can still purge and delete, a

@@ -30,7 +30,8 @@ var faults = []fault{
 		what: "a server in operator mode opens its replicas before its resolver",
 		edits: []edit{
 			{"server/server.go", "if err := s.startOperators(); err != nil {", "if err := error(nil); err != nil {"},
-			{"server/server.go", "s.loadStoredAccounts()", "if err := s.startOperators(); err != nil { return err }; s.loadStoredAccounts()"},
+			// Accounts are loaded in the background, so the resolver is delayed to let them come first.
+			{"server/server.go", "s.loadStoredAccounts()", "s.loadStoredAccounts(); time.Sleep(time.Second); if err := s.startOperators(); err != nil { return err }"},
 			{"internal/auth/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
 		},
 		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `panic: `,

@@ -52,8 +52,8 @@ type Store struct {
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
 	builder       indexBuilder       // builds the index files of segments
 	compressBuf   []byte             // buffer for compression
-	scratchRecord store.Record
-	removalWindow readAhead // read-ahead window for removing the oldest messages in order
+	scratchRecord store.Record       // used only while mu is locked exclusively, so reindex needs no wmu
+	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
 
 	diskFull bool  // the disk was found full, so the next checkpoint frees as much space as it can
 	stageErr error // set if a change could not be staged; the next Commit discards the batch
