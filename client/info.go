@@ -10,7 +10,7 @@ import (
 // INFOs when it connects, and thousands of clients may connect at once.
 type infoLine struct {
 	protocol.Info
-	line []byte
+	encoded []byte
 }
 
 var infoPool = sync.Pool{New: func() any { return new(infoLine) }}
@@ -40,8 +40,8 @@ func (c *Conn) newInfo() *infoLine {
 
 // text returns the encoded INFO line, which is valid until free is called.
 func (i *infoLine) text() []byte {
-	i.line = i.Append(i.line[:0])
-	return i.line
+	i.encoded = i.Append(i.encoded[:0])
+	return i.encoded
 }
 
 // free returns the INFO to the pool; neither it nor its line may be used afterwards.

@@ -10,7 +10,7 @@ import (
 // in the order in which nats-server logs them. [C-20]
 func describeChanges(old, next *Options) *Changes {
 	c := new(Changes)
-	c.compareLog(old, next)
+	c.compareLogging(old, next)
 	c.compareUsers(old, next)
 	c.compareLimits(old, next)
 	c.compareLinks(old, next)
@@ -35,7 +35,7 @@ func (c *Changes) addIf(changed bool, name string, value ...any) {
 	c.Lines = append(c.Lines, line)
 }
 
-func (c *Changes) compareLog(old, next *Options) {
+func (c *Changes) compareLogging(old, next *Options) {
 	c.addIf(old.ClientAdvertise != next.ClientAdvertise, "client_advertise", next.ClientAdvertise)
 	c.addIf(old.Trace != next.Trace, "trace", next.Trace)
 	c.addIf(old.Debug != next.Debug, "debug", next.Debug)

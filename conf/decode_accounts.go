@@ -124,7 +124,7 @@ func (d *decoder) accountLimits(f *field) *AccountLimits {
 		return nil
 	}
 	l := &AccountLimits{MaxConn: -1, MaxLeafs: -1, MaxSubs: -1, MaxPayload: -1}
-	decodeBlock(d, accountLimitFields, l, t, unknownLimits)
+	decodeBlock(d, accountLimitFields, l, t, unknownLimitsKey)
 	return l
 }
 
@@ -151,7 +151,7 @@ func (d *decoder) decodeMsgTrace(a *Account, f *field) {
 				sampled = true
 				a.TraceSampling = d.traceSampling(f)
 			},
-		}, a, v, unknownTrace)
+		}, a, v, unknownMsgTraceKey)
 		switch {
 		case a.TraceDest == "" && sampled:
 			d.warn(f.Pos, "Trace destination sampling ignored since no destination was set")

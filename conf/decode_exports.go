@@ -32,7 +32,7 @@ func init() {
 			}
 			d.decodeExportSubject(f, &e.Service)
 		},
-		"accounts":               func(d *decoder, e *E, f *field) { e.Accounts = d.strings(f) },
+		"accounts":               func(d *decoder, e *E, f *field) { e.Accounts = d.stringList(f) },
 		"account_token_position": intOption(func(e *E) *int { return &e.TokenPosition }),
 		"response_type":          func(d *decoder, e *E, f *field) { e.responsePos = f.Pos; d.decodeResponseType(&e.Export, f) },
 		"response_threshold": func(d *decoder, e *E, f *field) {

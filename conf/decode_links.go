@@ -17,7 +17,7 @@ var (
 	remoteGatewayFields block[RemoteGatewayOpts]
 	leafFields          block[LeafNodeOpts]
 	leafRemoteFields    block[RemoteLeafOpts]
-	proxyFields         block[ProxyOpts]
+	httpProxyFields     block[ProxyOpts]
 )
 
 // tlsTargets holds pointers to the TLSConfig, TLSTimeout and TLSBlock fields of an options struct, so that one decoder
@@ -97,11 +97,11 @@ func init() {
 	}
 	clusterFields.alias("host", "net")
 	clusterFields.alias("advertise", "cluster_advertise")
-	initGateways()
-	initLeafnodes()
+	initGatewayFields()
+	initLeafFields()
 }
 
-func initGateways() {
+func initGatewayFields() {
 	type G = GatewayOpts
 	gatewayFields = block[G]{
 		"name":   func(d *decoder, g *G, f *field) { d.decodeName(f, &g.Name, "gateway name") },
@@ -142,7 +142,7 @@ func initGateways() {
 	remoteGatewayFields.alias("url", "urls")
 }
 
-func initLeafnodes() {
+func initLeafFields() {
 	type L = LeafNodeOpts
 	leafFields = block[L]{
 		"listen":         func(d *decoder, l *L, f *field) { d.decodeAddress(f, &l.Host, &l.Port) },
@@ -193,7 +193,7 @@ func initLeafnodes() {
 		"jetstream_cluster_migrate": unsupportedOption[R](remedyMigrate),
 		"ws_compression":            boolOption(func(r *R) *bool { return &r.WSCompression }),
 		"ws_no_masking":             boolOption(func(r *R) *bool { return &r.WSNoMasking }),
-		"proxy": blockOption(&proxyFields, func(r *R) *ProxyOpts {
+		"proxy": blockOption(&httpProxyFields, func(r *R) *ProxyOpts {
 			r.Proxy = new(ProxyOpts)
 			return r.Proxy
 		}, unknownField),
@@ -206,7 +206,7 @@ func initLeafnodes() {
 		leafRemoteFields.alias(name, others...)
 	}
 	type P = ProxyOpts
-	proxyFields = block[P]{
+	httpProxyFields = block[P]{
 		"url":      decodeProxyURL,
 		"username": stringOption(func(p *P) *string { return &p.Username }),
 		"password": stringOption(func(p *P) *string { return &p.Password }),

@@ -4,9 +4,9 @@ import "strings"
 
 // Error formats for unknown keys in the OCSP blocks. They begin with the same text as nats-server's errors.
 const (
-	unknownOCSP      unknownKeyFormat = "error parsing ocsp config: unsupported field %q"
-	unknownOCSPPeer  unknownKeyFormat = "error parsing tls peer config, unknown field [%q]"
-	unknownOCSPCache unknownKeyFormat = "error parsing OCSP peer cache config, unknown field [%q]"
+	unknownOCSPKey      unknownKeyFormat = "error parsing ocsp config: unsupported field %q"
+	unknownOCSPPeerKey  unknownKeyFormat = "error parsing tls peer config, unknown field [%q]"
+	unknownOCSPCacheKey unknownKeyFormat = "error parsing OCSP peer cache config, unknown field [%q]"
 )
 
 // decodeBoolOrMap decodes an option whose value is a boolean or a map. It passes a boolean to setBool, and decodes a
@@ -35,7 +35,7 @@ func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
 		"warn_only":                        boolOption(func(p *P) *bool { return &p.WarnOnly }),
 		"unknown_is_good":                  boolOption(func(p *P) *bool { return &p.UnknownIsGood }),
 		"allow_when_ca_unreachable":        boolOption(func(p *P) *bool { return &p.AllowWhenCAUnreachable }),
-	}, unknownOCSPPeer)
+	}, unknownOCSPPeerKey)
 	if p.ClockSkew < 0 {
 		p.ClockSkew = DefaultOCSPClockSkew
 	}
@@ -73,7 +73,7 @@ func decodeOCSPCache(d *decoder, o *Options, f *field) {
 		"local_store":      stringOption(func(c *C) *string { return &c.LocalStore }),
 		"preserve_revoked": boolOption(func(c *C) *bool { return &c.PreserveRevoked }),
 		"save_interval":    secondsOption(func(c *C) *float64 { return &c.SaveInterval }),
-	}, unknownOCSPCache)
+	}, unknownOCSPCacheKey)
 	o.OCSPCacheConfig = c
 }
 
@@ -85,7 +85,7 @@ func decodeOCSP(d *decoder, o *Options, f *field) {
 			c.Mode = OCSPModeNever
 		}
 	}
-	decodeBoolOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders}, unknownOCSP)
+	decodeBoolOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders}, unknownOCSPKey)
 	o.OCSPConfig = c
 }
 

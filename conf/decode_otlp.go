@@ -36,7 +36,7 @@ var otlpFields = block[OTLP]{
 	"timeout":     durationOption(func(o *OTLP) *time.Duration { return &o.Timeout }),
 	"tls": func(d *decoder, o *OTLP, f *field) {
 		if t, ok := typedValue[*tree](d, f); ok {
-			decodeBlock(d, otlpTLSFields, o, t, unknownTLS)
+			decodeBlock(d, otlpTLSFields, o, t, unknownTLSKey)
 		}
 	},
 	"service":    stringOption(func(o *OTLP) *string { return &o.Service }),

@@ -29,7 +29,7 @@ func (d *decoder) permissions(f *field) *Permissions {
 		return nil
 	}
 	p := new(Permissions)
-	decodeBlock(d, permissionFields, p, t, unknownPerms)
+	decodeBlock(d, permissionFields, p, t, unknownPermissionsKey)
 	return p
 }
 
@@ -48,7 +48,7 @@ func (d *decoder) subjectPermission(f *field, allowQueues bool) *SubjectPermissi
 		"deny": func(d *decoder, p *SubjectPermission, f *field) {
 			p.Deny, p.DenyPos = d.subjectList(f, allowQueues), Pos(f.Pos)
 		},
-	}, p, t, unknownSubjectPermission)
+	}, p, t, unknownSubjectPermissionKey)
 	return p
 }
 
@@ -59,7 +59,7 @@ func (d *decoder) subjectList(f *field, allowQueues bool) []string {
 		d.fail(f.Pos, "Expected subject permissions to be a subject, or array of subjects, got %s", typeName(f.Node.Value))
 		return nil
 	}
-	list := d.strings(f)
+	list := d.stringList(f)
 	for _, s := range list {
 		words := strings.Fields(s)
 		switch {
@@ -85,7 +85,7 @@ func (d *decoder) responsePermission(f *field) *ResponsePermission {
 		return new(ResponsePermission)
 	case *tree:
 		r := new(ResponsePermission)
-		decodeBlock(d, responseFields, r, v, unknownPerms)
+		decodeBlock(d, responsePermissionFields, r, v, unknownPermissionsKey)
 		return r
 	default:
 		d.fail(f.Pos, "error parsing response permissions, expected a boolean or a map")
@@ -93,14 +93,14 @@ func (d *decoder) responsePermission(f *field) *ResponsePermission {
 	}
 }
 
-var responseFields block[ResponsePermission]
+var responsePermissionFields block[ResponsePermission]
 
 func init() {
 	type R = ResponsePermission
-	responseFields = block[R]{
+	responsePermissionFields = block[R]{
 		"max":     intOption(func(r *R) *int { return &r.MaxMsgs }),
 		"expires": durationOption(func(r *R) *time.Duration { return &r.Expires }),
 	}
-	responseFields.alias("max", "max_msgs", "max_messages", "max_responses")
-	responseFields.alias("expires", "expiration", "ttl")
+	responsePermissionFields.alias("max", "max_msgs", "max_messages", "max_responses")
+	responsePermissionFields.alias("expires", "expiration", "ttl")
 }

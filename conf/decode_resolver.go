@@ -143,7 +143,7 @@ func decodeOperators(d *decoder, o *Options, f *field) {
 	for _, w := range d.stringsWithPos(f) {
 		token := strings.TrimSpace(w.text)
 		if !strings.HasPrefix(token, "eyJ") {
-			raw, err := textfile.ReadArmored(token)
+			raw, err := textfile.ReadKeyMaterial(token)
 			if err != nil {
 				d.fail(w.pos, "error parsing operator JWT: %v", err)
 				continue

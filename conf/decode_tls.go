@@ -18,10 +18,10 @@ import (
 // tlsEntry holds the values of a tls block that is being decoded.
 type tlsEntry struct {
 	TLS
-	minVersion uint16
-	suites     []uint16
-	curves     []tls.CurveID
-	certs      []certFiles
+	minVersion   uint16
+	cipherSuites []uint16
+	curves       []tls.CurveID
+	certs        []certFiles
 }
 
 // certFiles holds the paths of a certificate file and its key file.
@@ -83,7 +83,7 @@ func (d *decoder) tlsBlock(f *field, fields block[tlsEntry]) (*TLS, *tls.Config)
 	}
 	t := &tlsEntry{TLS: TLS{Pos: Pos(f.Pos)}, minVersion: tls.VersionTLS12}
 	before := len(d.problems)
-	decodeBlock(d, fields, t, m, unknownTLS)
+	decodeBlock(d, fields, t, m, unknownTLSKey)
 	if len(d.problems) > before {
 		return nil, nil
 	}
@@ -97,7 +97,7 @@ func (d *decoder) tlsBlock(f *field, fields block[tlsEntry]) (*TLS, *tls.Config)
 
 // config loads the certificates and returns the TLS configuration.
 func (t *tlsEntry) config() (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: t.minVersion, CipherSuites: t.suites, CurvePreferences: t.curves, InsecureSkipVerify: t.Insecure}
+	cfg := &tls.Config{MinVersion: t.minVersion, CipherSuites: t.cipherSuites, CurvePreferences: t.curves, InsecureSkipVerify: t.Insecure}
 	switch {
 	case t.CertFile != "" && t.KeyFile == "":
 		return nil, fmt.Errorf("missing 'key_file' in TLS configuration")
@@ -117,7 +117,7 @@ func (t *tlsEntry) config() (*tls.Config, error) {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	if t.CaFile != "" {
-		pem, err := textfile.ReadArmored(t.CaFile)
+		pem, err := textfile.ReadKeyMaterial(t.CaFile)
 		if err != nil {
 			return nil, err
 		}
@@ -156,7 +156,7 @@ func (d *decoder) certificates(f *field) []certFiles {
 		decodeBlock(d, block[certFiles]{
 			"cert_file": stringOption(func(c *certFiles) *string { return &c.cert }),
 			"key_file":  stringOption(func(c *certFiles) *string { return &c.key }),
-		}, &c, n.Value.(*tree), unknownTLS)
+		}, &c, n.Value.(*tree), unknownTLSKey)
 		list = append(list, c)
 	}
 	return list
@@ -212,7 +212,7 @@ func decodeCipherSuites(d *decoder, t *tlsEntry, f *field) {
 			return
 		}
 	}
-	t.suites = append(t.suites, decodeTLSNames(d, f, known, "cipher")...)
+	t.cipherSuites = append(t.cipherSuites, decodeTLSNames(d, f, known, "cipher")...)
 }
 
 func decodeCurves(d *decoder, t *tlsEntry, f *field) {

@@ -86,7 +86,7 @@ var connectionTypes = []string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS
 
 func (d *decoder) connectionTypes(f *field) []string {
 	var types, unknown []string
-	for _, s := range d.strings(f) {
+	for _, s := range d.stringList(f) {
 		if u := strings.ToUpper(s); slices.Contains(connectionTypes, u) {
 			types = append(types, u)
 		} else {

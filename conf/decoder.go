@@ -59,12 +59,12 @@ func (b block[T]) only(names ...string) block[T] {
 type unknownKeyFormat string
 
 const (
-	unknownField             unknownKeyFormat = "unknown field %q"
-	unknownPerms             unknownKeyFormat = "Unknown field %q parsing permissions"
-	unknownLimits            unknownKeyFormat = "Unknown field %q parsing account limits"
-	unknownTLS               unknownKeyFormat = "error parsing tls config, unknown field %q"
-	unknownTrace             unknownKeyFormat = "Unknown field %q parsing account message trace map/struct \"msg_trace\""
-	unknownSubjectPermission unknownKeyFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
+	unknownField                unknownKeyFormat = "unknown field %q"
+	unknownPermissionsKey       unknownKeyFormat = "Unknown field %q parsing permissions"
+	unknownLimitsKey            unknownKeyFormat = "Unknown field %q parsing account limits"
+	unknownTLSKey               unknownKeyFormat = "error parsing tls config, unknown field %q"
+	unknownMsgTraceKey          unknownKeyFormat = "Unknown field %q parsing account message trace map/struct \"msg_trace\""
+	unknownSubjectPermissionKey unknownKeyFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
 )
 
 // maxProblemsWithHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
@@ -230,10 +230,10 @@ func (d *decoder) parseDuration(at position, key, text string) (time.Duration, b
 
 // stringListOption returns a decoder for an option whose value is a list of strings or a single string.
 func stringListOption[T any](target func(*T) *[]string) decodeField[T] {
-	return func(d *decoder, to *T, f *field) { *target(to) = d.strings(f) }
+	return func(d *decoder, to *T, f *field) { *target(to) = d.stringList(f) }
 }
 
-func (d *decoder) strings(f *field) []string {
+func (d *decoder) stringList(f *field) []string {
 	list := d.stringsWithPos(f)
 	texts := make([]string, len(list))
 	for i, w := range list {

@@ -12,9 +12,9 @@ import (
 // exports to unknown accounts, imports that no export authorizes, imports with an invalid subject mapping, duplicate
 // imports, and import cycles.
 func CheckImports(accounts []*Account) []Problem {
-	c := importChecker{byName: make(map[string]*Account), validImports: make(map[string][]*Import)}
+	c := importChecker{accountsByName: make(map[string]*Account), validImports: make(map[string][]*Import)}
 	for _, a := range accounts {
-		c.byName[a.Name] = a
+		c.accountsByName[a.Name] = a
 	}
 	for _, a := range accounts {
 		for _, e := range a.Exports {
@@ -32,9 +32,9 @@ func CheckImports(accounts []*Account) []Problem {
 
 // importChecker checks the accounts' imports and exports against each other and collects the problems.
 type importChecker struct {
-	byName       map[string]*Account
-	validImports map[string][]*Import // imports that passed the checks, by name of the importing account
-	problems     []Problem
+	accountsByName map[string]*Account
+	validImports   map[string][]*Import // imports that passed the checks, by name of the importing account
+	problems       []Problem
 }
 
 func (c *importChecker) addProblem(format string, v ...any) {
@@ -53,7 +53,7 @@ func kindAndSubject(stream, service string) (word, subj string) {
 func (c *importChecker) checkExport(e *Export) {
 	word, subj := kindAndSubject(e.Stream, e.Service)
 	for _, name := range e.Accounts {
-		if c.byName[name] == nil {
+		if c.accountsByName[name] == nil {
 			c.addProblem("%q account not defined for %s export", name, word)
 		}
 	}
@@ -76,7 +76,7 @@ func tokenAt(subj string, n int) string {
 // duplicates.
 func (c *importChecker) checkImport(a *Account, im *Import, seen map[string]bool) {
 	word, subj := kindAndSubject(im.Stream, im.Service)
-	from := c.byName[im.Account]
+	from := c.accountsByName[im.Account]
 	switch why := im.checkLocalSubject(); {
 	case from == nil:
 		c.addProblem("%q account not defined for %s import", im.Account, word)

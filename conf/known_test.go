@@ -38,7 +38,7 @@ func knownKeys() map[string]knownBlock {
 		no_randomize dont_randomize compression first_info_timeout dial_timeout disabled isolate_leafnode_interest isolate request_isolation
 		ignore_discovered_servers jetstream_cluster_migrate js_cluster_migrate ws_compression ws_compress websocket_compress
 		websocket_compression ws_no_masking websocket_no_masking proxy`},
-		"leafnode proxy": {keys(proxyFields), "url username password timeout"},
+		"leafnode proxy": {keys(httpProxyFields), "url username password timeout"},
 		"jetstream": {keys(jetStreamFields), `store_dir store storedir max_memory_store max_mem_store max_mem max_file_store max_file domain sync_interval
 		sync enabled strict unique_tag limits key ek encryption_key prev_key cipher tpm extension_hint no_extend will_extend
 		max_outstanding_catchup max_buffered_size max_buffered_msgs request_queue_limit info_queue_limit meta_compact meta_compact_size
@@ -54,7 +54,7 @@ func knownKeys() map[string]knownBlock {
 		"account":     {keys(accountFields), "nkey users default_permissions imports exports jetstream mappings maps limits msg_trace trace_dest"},
 		"user":        {keys(userFields), "user username password pass nkey permissions permission authorization allowed_connection_types connection_types clients proxy_required"},
 		"permissions": {keys(permissionFields), "publish pub import subscribe sub export allow_responses publish_allow_responses"},
-		"responses":   {keys(responseFields), "max max_msgs max_messages max_responses expires expiration ttl"},
+		"responses":   {keys(responsePermissionFields), "max max_msgs max_messages max_responses expires expiration ttl"},
 		"limits":      {keys(accountLimitFields), "max_connections max_conn max_leafnodes max_leafs max_subscriptions max_subs max_payload max_pay"},
 		"export": {keys(exportFields), `stream service accounts response_type response response_threshold threshold response_max_time response_time latency
 		account_token_position allow_trace`},

@@ -46,9 +46,9 @@ type Account struct {
 	handlersMu        sync.Mutex                 // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]struct{} // internal subscriptions that also receive from stream imports
 
-	remoteQueueMembers atomic.Int64   // number of queue group members on other servers
-	singleResponseSubs atomic.Int64   // number of subscriptions to the reply subject of one particular service request
-	measuredReplies    latencyReplies // reply subjects of the account's pending requests whose latency is measured
+	remoteQueueMembers atomic.Int64        // number of queue group members on other servers
+	singleResponseSubs atomic.Int64        // number of subscriptions to the reply subject of one particular service request
+	measuredReplies    measuredReplyCounts // reply subjects of the account's pending requests whose latency is measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu sync.Mutex
@@ -137,7 +137,7 @@ func (a *Account) Tracing() *Tracing {
 	if t := a.tracing.Load(); t != nil {
 		return t
 	}
-	return a.broker.exportTracing()
+	return a.broker.defaultTracing()
 }
 
 // SetLimits replaces the account's limits. If the account has more connections than the new limit allows, the newest

@@ -54,9 +54,9 @@ var leafnodeKinds = kindSetOf(KindLeafHub, KindLeafSpoke)
 // advertisedToRoutes lists the kinds of link whose subscriptions this server announces to its routes. [L-12]
 var advertisedToRoutes = kindSetOf(KindLeafHub)
 
-// alwaysGetReplies lists the kinds of link to which the response to a service import is always forwarded, even if the
+// alwaysGetResponses lists the kinds of link to which the response to a service import is always forwarded, even if the
 // forwarding rules in the audience table forbid it. [L-11]
-var alwaysGetReplies = kindSetOf(KindLeafSpoke)
+var alwaysGetResponses = kindSetOf(KindLeafSpoke)
 
 // advertisedToLeafnodes lists the kinds of subscriber whose interest is announced over a leafnode connection, indexed
 // by this server's side of that connection. A hub announces all interest. A spoke announces its local interest and, if

@@ -79,11 +79,11 @@ const (
 func (p *Publisher) pauseForBacklog(c *Conn) {
 	o := &c.outbound
 	o.mu.Lock()
-	if !p.kind.IsClient() || p.conn == c || o.pendingBytes <= maxBacklog || o.writtenMsgs == p.writtenAtLastPause || p.broker.noStall.Load() {
+	if !p.kind.IsClient() || p.conn == c || o.pendingBytes <= maxBacklog || o.writtenMsgs == p.msgsWrittenAtLastPause || p.broker.noStall.Load() {
 		o.mu.Unlock()
 		return
 	}
-	p.writtenAtLastPause = o.writtenMsgs
+	p.msgsWrittenAtLastPause = o.writtenMsgs
 	o.flags |= outPublisherPaused
 	if o.stallEnded == nil {
 		o.stallEnded = make(chan struct{})
@@ -105,10 +105,10 @@ func waitUntilClosed(c <-chan struct{}, limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// checkPending marks the connection as slow if its backlog is above the stall threshold, and closes it if the backlog
+// checkBacklog marks the connection as slow if its backlog is above the stall threshold, and closes it if the backlog
 // exceeds its limit. It is called without c.outbound.mu, after a message or a protocol response has taken the backlog
 // above the stall threshold.
-func (c *Conn) checkPending() {
+func (c *Conn) checkBacklog() {
 	o := &c.outbound
 	o.mu.Lock()
 	most := o.maxPending

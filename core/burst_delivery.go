@@ -47,8 +47,8 @@ func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 		verb = "HMSG "
 	}
 	subject := p.localSubject(sub.viaImport, b.subject)
-	p.textScratch = append(append(append(append(append(p.textScratch[:0], verb...), subject...), ' '), sub.sid...), ' ')
-	if !p.queueBurst(sub.conn, p.textScratch, sub.countingSubscription()) {
+	p.lineScratch = append(append(append(append(append(p.lineScratch[:0], verb...), subject...), ' '), sub.sid...), ' ')
+	if !p.queueBurst(sub.conn, p.lineScratch, sub.countingSubscription()) {
 		return false
 	}
 	b.account.stats.client.addMany(b.count, b.msgBytes)
@@ -72,8 +72,8 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	if !b.fitsPayloadLimit(c) || !line.WellFormed() || line.ArgBytes()+maxSizeFieldsLen > c.peerMaxControlLine() {
 		return false
 	}
-	p.textScratch = c.style(p.textScratch[:0], line)
-	if !p.queueBurst(c, p.textScratch[:len(p.textScratch)-sizes], nil) {
+	p.lineScratch = c.style(p.lineScratch[:0], line)
+	if !p.queueBurst(c, p.lineScratch[:len(p.lineScratch)-sizes], nil) {
 		return false
 	}
 	b.account.stats.links[c.Kind().linkGroup()].addMany(b.count, b.msgBytes)
@@ -162,7 +162,7 @@ const earlyFlushBytes = blockBytes / 2
 func (p *Publisher) deliverBurstOneByOne(to *Conn, send func(*Msg) string) {
 	b := &p.burst
 	for _, rest := range b.buffered[:b.count] {
-		m := p.pushBurstFrame()
+		m := p.pushBurstMsg()
 		end := bytes.IndexByte(rest, '\r')
 		m.SizeText, m.Wire = rest[:end], rest[end+len(crlf):]
 		if b.hasHeaders {

@@ -21,7 +21,7 @@ func (p *Publisher) findBurstReceivers() bool {
 		return false
 	}
 	class := classifyReceivers(r)
-	if class == needsSingleDelivery {
+	if class == needsOneByOne {
 		return false
 	}
 	b.result, b.clientCount = r, len(r.Plain)
@@ -34,9 +34,9 @@ func (p *Publisher) findBurstReceivers() bool {
 // These classes describe the subscriptions that match a subject, and decide whether a burst can be delivered to them as
 // a whole. classifyReceivers caches the class in sublist.Result.Memo.
 const (
-	onlyClients         uint32 = iota + 1 // only local clients, each with one matching subscription
-	hasLinks                              // links, and possibly local clients with one matching subscription each
-	needsSingleDelivery                   // messages have to be delivered one by one
+	onlyClients   uint32 = iota + 1 // only local clients, each with one matching subscription
+	hasLinks                        // links, and possibly local clients with one matching subscription each
+	needsOneByOne                   // messages have to be delivered one by one
 )
 
 // classifyReceivers returns the class of the receivers in r, and caches it in r. If a client has two matching
@@ -53,8 +53,8 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 		case c != nil && c.Kind().IsLink() && sub.viaImport == nil:
 			note = hasLinks
 		case c == nil || !c.Kind().IsClient() || c.customFormat || seen[c]:
-			r.Memo.Store(needsSingleDelivery)
-			return needsSingleDelivery
+			r.Memo.Store(needsOneByOne)
+			return needsOneByOne
 		default:
 			seen[c] = true
 		}
@@ -66,7 +66,7 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 // findBurstLinks adds the links that receive the burst to p.links.
 func (p *Publisher) findBurstLinks() {
 	b := &p.burst
-	m := p.pushBurstFrame()
+	m := p.pushBurstMsg()
 	for _, sub := range b.result.Plain {
 		if sub.conn.Kind().IsLink() {
 			b.clientCount--
@@ -79,9 +79,9 @@ func (p *Publisher) findBurstLinks() {
 	p.Pop()
 }
 
-// pushBurstFrame pushes a Msg onto the publisher's message stack, and fills in the fields that all messages of the
+// pushBurstMsg pushes a Msg onto the publisher's message stack, and fills in the fields that all messages of the
 // burst share.
-func (p *Publisher) pushBurstFrame() *Msg {
+func (p *Publisher) pushBurstMsg() *Msg {
 	b, m := &p.burst, p.Push()
 	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.skipQueues
 	return m

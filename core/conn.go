@@ -19,13 +19,13 @@ type Conn struct {
 	peer          Peer // the protocol-specific half of the connection
 	broker        *Broker
 	startTime     time.Time
-	style         LinkStyle // formats the control lines of a link; nil for clients
-	format        Format    // formats the messages for a client
-	customFormat  bool      // whether SetFormat has replaced the NATS format
-	nonce         string    // the nonce that the peer has to sign; empty if there is none
-	tlsFirst      bool      // TLS began before INFO
-	remoteAccount string    // the other server's name for the account, if it differs from ours; see SetRemoteAccount
-	startWriter   func()    // writeLoop as a bound method, so that starting it allocates no closure
+	style         ControlLineFormatter // formats the control lines of a link; nil for clients
+	format        Format               // formats the messages for a client
+	customFormat  bool                 // whether SetFormat has replaced the NATS format
+	nonce         string               // the nonce that the peer has to sign; empty if there is none
+	tlsFirst      bool                 // TLS began before INFO
+	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
+	startWriter   func()               // writeLoop as a bound method, so that starting it allocates no closure
 
 	// The transport is set before Serve, and changed later only by WrapTransport. The read loop and the flushing
 	// goroutine read it without a lock; other goroutines must hold mu.
@@ -197,7 +197,7 @@ func (c *Conn) Reply(bytes []byte) {
 		c.publisher.toFlush = append(c.publisher.toFlush, c)
 	}
 	if behind {
-		c.checkPending()
+		c.checkBacklog()
 	}
 }
 
@@ -222,7 +222,7 @@ func (c *Conn) Send(bytes []byte) {
 	o.mu.Unlock()
 	c.flush(true, time.Now().UnixNano())
 	if behind {
-		c.checkPending()
+		c.checkBacklog()
 	}
 }
 

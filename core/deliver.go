@@ -172,7 +172,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		p.toFlush = append(p.toFlush, c)
 	}
 	if behind {
-		c.checkPending()
+		c.checkBacklog()
 	}
 	return ""
 }

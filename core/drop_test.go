@@ -93,7 +93,7 @@ func TestEventsAreNoLoss(t *testing.T) {
 	b := newBench(t)
 	acc := b.broker.Account("A")
 	p := b.broker.NewPublisher(KindSystem)
-	p.PublishOutput(acc, []byte("event"), nil, nil, nil, nil)
+	p.PublishToUserSubject(acc, []byte("event"), nil, nil, nil, nil)
 	p.PublishInternal(acc, []byte("event"), nil, nil, nil)
 	p.EndBatch()
 	if acc.Drops() != nil {

@@ -42,9 +42,9 @@ func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
 	b.spanExport.Store(&spanExportState{Exporter: e, server: server, tracing: new(Tracing)})
 }
 
-// exportTracing returns the tracing configuration for accounts that have none of their own, or nil if spans are not
+// defaultTracing returns the tracing configuration for accounts that have none of their own, or nil if spans are not
 // exported.
-func (b *Broker) exportTracing() *Tracing {
+func (b *Broker) defaultTracing() *Tracing {
 	if x := b.spanExport.Load(); x != nil {
 		return x.tracing
 	}

@@ -19,7 +19,7 @@ func (p *Publisher) Push() *Msg {
 	p.depth++
 	m.Reply, m.DeliverSubject, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
 	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
-	m.importedBy, m.firstImport, m.request, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
+	m.importedBy, m.firstImport, m.originalRequest, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
 	m.marks = marks{}
 	return m
 }

@@ -26,7 +26,7 @@ func (b *Broker) LogPanic(what, subject string, value any) {
 // Guard calls f, which may publish on p. If f panics, Guard logs the panic with LogPanic, discards the messages that f
 // was publishing, and returns ErrInternal.
 func (p *Publisher) Guard(what, subject string, f func()) (err error) {
-	defer p.recoverTo(p.stackPosition(), what, subject, &err)
+	defer p.recoverTo(p.checkpoint(), what, subject, &err)
 	f()
 	return nil
 }
@@ -35,25 +35,25 @@ func (p *Publisher) Guard(what, subject string, f func()) (err error) {
 func withPanicRecovery(h MsgHandler) MsgHandler {
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
 		var err error
-		defer p.recoverTo(p.stackPosition(), "the handler of", s.subject, &err)
+		defer p.recoverTo(p.checkpoint(), "the handler of", s.subject, &err)
 		return h(p, s, m)
 	}
 }
 
-// stackPosition records how many messages, target links and served queue groups a Publisher holds, so that the
+// publisherCheckpoint records how many messages, target links and served queue groups a Publisher holds, so that the
 // Publisher can be reset to that state after a panic.
-type stackPosition struct{ frames, links, queues int }
+type publisherCheckpoint struct{ frames, links, queues int }
 
-func (p *Publisher) stackPosition() stackPosition {
+func (p *Publisher) checkpoint() publisherCheckpoint {
 	if p.publishState == nil {
-		return stackPosition{}
+		return publisherCheckpoint{}
 	}
-	return stackPosition{p.depth, len(p.links), len(p.servedQueues)}
+	return publisherCheckpoint{p.depth, len(p.links), len(p.servedQueues)}
 }
 
 // recoverTo recovers from a panic, logs it, and sets *err to ErrInternal. It also discards the delivery state that the
 // publisher has built up since the position was recorded. It calls recover, so it must be deferred directly.
-func (p *Publisher) recoverTo(at stackPosition, what, subject string, err *error) {
+func (p *Publisher) recoverTo(at publisherCheckpoint, what, subject string, err *error) {
 	value := recover()
 	if value == nil {
 		return

@@ -18,7 +18,7 @@ func (a *Account) insertSubscription(s *Subscription) error {
 		return err
 	}
 	a.broker.subscriptions.Add(1)
-	if a.matchesSingleResponses(s.subject) {
+	if a.matchesOneRequest(s.subject) {
 		a.singleResponseSubs.Add(1)
 	}
 	a.reportInterestLocked(s, s.weight.Load())
@@ -39,7 +39,7 @@ func (a *Account) removeFromIndex(s *Subscription) {
 	defer a.interestMu.Unlock()
 	if a.subs.Remove(s.subject, s.queue, s) {
 		a.broker.subscriptions.Add(-1)
-		if a.matchesSingleResponses(s.subject) {
+		if a.matchesOneRequest(s.subject) {
 			a.singleResponseSubs.Add(-1)
 		}
 		a.reportInterestLocked(s, -s.weight.Load())

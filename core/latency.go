@@ -28,17 +28,17 @@ const (
 
 // Measurement is the latency record of one completed request to a service. [ADR-3]
 type Measurement struct {
-	Export        *Export         // the service that was requested
-	Exporter      *Account        // the account that exports the service
-	Requester     string          // the requester's description in JSON, as sent to the service
-	RequesterRTT  time.Duration   // 0 when it is not known
-	Header        []SampledHeader // the headers by which the request asked to be measured
-	Start         time.Time       // when the requester sent the request
-	Status        LatencyStatus
-	Responder     *Conn         // nil unless a client of this server responded
-	RemoteRequest string        // the request's reply subject, if the responder is on another server; otherwise empty
-	ServiceTime   time.Duration // from forwarding the request to receiving the response, including the responder's RTT
-	Total         time.Duration // from Start to the response; 0 if there was no response
+	Export             *Export       // the service that was requested
+	ExportingAccount   *Account      // the account that exports the service
+	Requester          string        // the requester's description in JSON, as sent to the service
+	RequesterRTT       time.Duration // 0 when it is not known
+	Header             []HeaderField // the headers by which the request asked to be measured
+	Start              time.Time     // when the requester sent the request
+	Status             LatencyStatus
+	Responder          *Conn         // nil unless a client of this server responded
+	RemoteReplySubject string        // the request's reply subject, if the responder is on another server; otherwise empty
+	ServiceTime        time.Duration // from forwarding the request to receiving the response, including the responder's RTT
+	Total              time.Duration // from Start to the response; 0 if there was no response
 
 	sentAt           time.Time // when the request was forwarded to the service
 	hadReplyInterest bool      // whether the reply subject had a subscriber when the request was sent
@@ -51,10 +51,10 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
 		return nil
 	}
-	var header []SampledHeader
+	var header []HeaderField
 	switch {
 	case l.Sampling == 0:
-		if header = MatchSampling(m.Header()); header == nil {
+		if header = FindSamplingHeaders(m.Header()); header == nil {
 			return nil
 		}
 	case l.Sampling < 100 && int(p.random.Uint64()%100) >= l.Sampling:
@@ -62,7 +62,7 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	}
 	now := time.Now()
 	ms := &Measurement{
-		Export: im.Export, Exporter: im.From, Requester: im.requesterInfo(p, n).text, Header: header, sentAt: now,
+		Export: im.Export, ExportingAccount: im.From, Requester: im.requesterInfo(p, n).text, Header: header, sentAt: now,
 		hadReplyInterest: len(m.Reply) > 0 && im.importer.HasInterest(m.Reply),
 	}
 	if p.conn != nil {
@@ -92,7 +92,7 @@ func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) 
 	case p.conn.Kind().IsClient():
 		ms.Responder = p.conn
 	default:
-		ms.RemoteRequest = string(m.Subject)
+		ms.RemoteReplySubject = string(m.Subject)
 	}
 	ms.finish(p.broker, LatencyOK)
 }
@@ -118,19 +118,19 @@ func (a *Account) endAbandonedMeasurements() {
 	}
 }
 
-// latencyReplies counts an account's pending requests whose latency is being measured, by reply subject. With these
+// measuredReplyCounts counts an account's pending requests whose latency is being measured, by reply subject. With these
 // counts the server notices when a requester unsubscribes, and can report that to the service at once.
-type latencyReplies struct {
+type measuredReplyCounts struct {
 	nonEmpty atomic.Bool    // whether replies has entries; checked on every unsubscribe
 	mu       sync.Mutex     // guards the field below
 	replies  map[string]int // number of pending requests, by reply subject
 }
 
 // HasPending reports whether any measured request is pending.
-func (a *latencyReplies) HasPending() bool { return a.nonEmpty.Load() }
+func (a *measuredReplyCounts) HasPending() bool { return a.nonEmpty.Load() }
 
 // Add records a pending request with the given reply subject.
-func (a *latencyReplies) Add(reply []byte) {
+func (a *measuredReplyCounts) Add(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies == nil {
@@ -141,7 +141,7 @@ func (a *latencyReplies) Add(reply []byte) {
 }
 
 // Remove removes one pending request with the given reply subject.
-func (a *latencyReplies) Remove(reply []byte) {
+func (a *measuredReplyCounts) Remove(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies[string(reply)]--; a.replies[string(reply)] <= 0 {
@@ -151,7 +151,7 @@ func (a *latencyReplies) Remove(reply []byte) {
 }
 
 // Matches reports whether pattern matches the reply subject of a pending request.
-func (a *latencyReplies) Matches(pattern string) bool {
+func (a *measuredReplyCounts) Matches(pattern string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies[pattern] > 0 {

@@ -66,7 +66,7 @@ func TestLatencyOfResponse(t *testing.T) {
 			t.Fatalf("%d measurements", len(list))
 		}
 		m := list[0]
-		if m.Status != LatencyOK || m.Responder != svc.Conn || m.Exporter != svc.Account() || m.Requester != `{"acc":"IMP","rtt":3000000000}` {
+		if m.Status != LatencyOK || m.Responder != svc.Conn || m.ExportingAccount != svc.Account() || m.Requester != `{"acc":"IMP","rtt":3000000000}` {
 			t.Errorf("measured %+v", m)
 		}
 		if m.ServiceTime != time.Second || m.Total != 4*time.Second || !m.Start.Equal(asked.Add(-3*time.Second)) {
@@ -165,7 +165,7 @@ func TestLatencyForAnotherServer(t *testing.T) {
 		if len(f.timed) != 1 {
 			t.Fatalf("%d responses were timed", len(f.timed))
 		}
-		if a := f.timed[0]; a.Request != measured || a.MeasuringServer != "SERVER12" || a.Responder != svc.Conn || a.Total != time.Second || a.Account != svc.Account() {
+		if a := f.timed[0]; a.ReplySubject != measured || a.MeasuringServer != "SERVER12" || a.Responder != svc.Conn || a.Total != time.Second || a.Account != svc.Account() {
 			t.Errorf("timed %+v", a)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 
 // SetLink makes the connection a link: it sets the style of its control lines, and whether the other server supports
 // headers and tracing. Call it before Serve or on the read loop, before the connection's first subscription.
-func (c *Conn) SetLink(style LinkStyle, headers, traces bool) {
+func (c *Conn) SetLink(style ControlLineFormatter, headers, traces bool) {
 	c.style = style
 	c.peerSupportsTracing.Store(traces)
 	c.SetDeliveryOptions(headers, true)

@@ -43,7 +43,7 @@ type Msg struct {
 	// importedBy is the service import that forwarded the message into this account. A request may pass through a chain
 	// of imports, and firstImport is the first of them.
 	importedBy, firstImport *ServiceImport
-	request                 *Msg   // the original request, before any service import forwarded it
+	originalRequest         *Msg   // the original request, before any service import forwarded it
 	traceDest               string // if not empty, replaces the trace destination in Trace
 	crossedAccount          bool   // the message has crossed an account boundary, so stream imports skip it
 

@@ -12,7 +12,7 @@ import (
 // blockBytes is the size of a full outbound block, and thus the maximum size of one socket write. A block is large
 // enough for the messages of a full read, including their longer outgoing control lines, because an extra system call
 // costs more than copying a few kilobytes.
-const blockBytes = bufpool.Full
+const blockBytes = bufpool.Huge
 
 // The flags of an Outbound.
 const (

@@ -27,9 +27,9 @@ type Position struct {
 	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
 }
 
-// Latest is a special value for Position.Created and Position.Index. It is higher than any real value, so a request
+// LatestPosition is a special value for Position.Created and Position.Index. It is higher than any real value, so a request
 // that requires it can be served only by the stream's leader.
-const Latest = math.MaxInt64
+const LatestPosition = math.MaxInt64
 
 // Before reports whether a is earlier than b. Both must refer to the same stream name.
 func (a Position) Before(b Position) bool {
@@ -131,8 +131,8 @@ func (p *Publisher) setNeededPosition(m *Msg) {
 	}
 }
 
-// maxWrittenStreams is the maximum number of streams whose position one connection remembers.
-const maxWrittenStreams = 1024
+// maxRememberedStreams is the maximum number of streams whose position one connection remembers.
+const maxRememberedStreams = 1024
 
 // writtenPositions records, for each stream, the position of the latest write that was acknowledged to a connection.
 type writtenPositions struct {
@@ -145,7 +145,7 @@ func (w *writtenPositions) record(at Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch old, known := w.byStream[at.Stream]; {
-	case !known && len(w.byStream) >= maxWrittenStreams:
+	case !known && len(w.byStream) >= maxRememberedStreams:
 		w.overflowed = true
 	case !known || old.Before(at):
 		w.byStream[at.Stream] = at
@@ -160,7 +160,7 @@ func (w *writtenPositions) find(stream uint64) (Position, bool) {
 	if at, known := w.byStream[stream]; known {
 		return at, true
 	}
-	return Position{Stream: stream, Created: Latest, Index: Latest}, w.overflowed
+	return Position{Stream: stream, Created: LatestPosition, Index: LatestPosition}, w.overflowed
 }
 
 // On routes and gateways a position is sent as the name of a queue group, like an intent mark (see intent_mark.go). No

@@ -18,7 +18,7 @@ func TestWrittenPositions(t *testing.T) {
 			t.Errorf("after %v: %v, want %v", c.noted, got, c.want)
 		}
 	}
-	for stream := range uint64(maxWrittenStreams) {
+	for stream := range uint64(maxRememberedStreams) {
 		w.record(Position{stream, 12, 1})
 	}
 	if got, ok := w.find(5000); ok {
@@ -26,7 +26,7 @@ func TestWrittenPositions(t *testing.T) {
 	}
 	w.record(Position{5000, 12, 1})
 	w.record(Position{1, 12, 2})
-	if got, ok := w.find(5000); !ok || got != (Position{5000, Latest, Latest}) || len(w.byStream) != maxWrittenStreams {
+	if got, ok := w.find(5000); !ok || got != (Position{5000, LatestPosition, LatestPosition}) || len(w.byStream) != maxRememberedStreams {
 		t.Errorf("past the limit: %v, with %d streams", got, len(w.byStream))
 	}
 	if got, _ := w.find(1); got != (Position{1, 12, 2}) {
@@ -40,7 +40,7 @@ func TestPositionMark(t *testing.T) {
 	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
 		c := new(Conn)
 		c.kind.Store(uint32(kind))
-		sent := &Msg{marks: marks{role: positionNeeded}, position: Position{StreamKey("A", []byte("S")), -1, Latest}}
+		sent := &Msg{marks: marks{role: positionNeeded}, position: Position{StreamKey("A", []byte("S")), -1, LatestPosition}}
 		route, target := &linkTarget{conn: new(Conn)}, &linkTarget{conn: c}
 		route.conn.kind.Store(uint32(KindRoute))
 		p, got := &Publisher{kind: kind}, new(Msg)

@@ -28,12 +28,12 @@ type Publisher struct {
 	accounts map[*Account]*accountState
 	active   []*accountState // states of the accounts that were used in this batch
 
-	toFlush            []*Conn            // connections with queued output that this publisher will flush
-	parallelFlush      *sharedWork[*Conn] // flushes several connections in parallel; nil until first needed
-	traces             []*trace.Recorder  // completed traces, to be published at the end of the batch
-	stallTime          time.Duration      // total time that the publisher was stalled in this batch
-	writtenAtLastPause int64              // messages written to a slow receiver when the publisher last paused for it
-	permissionCache    access.Cache       // caches checks of the connection's publish permissions
+	toFlush                []*Conn            // connections with queued output that this publisher will flush
+	parallelFlush          *sharedWork[*Conn] // flushes several connections in parallel; nil until first needed
+	traces                 []*trace.Recorder  // completed traces, to be published at the end of the batch
+	stallTime              time.Duration      // total time that the publisher was stalled in this batch
+	msgsWrittenAtLastPause int64              // messages written to a slow receiver when the publisher last paused for it
+	permissionCache        access.Cache       // caches checks of the connection's publish permissions
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
@@ -53,7 +53,7 @@ type publishState struct {
 	subjectScratch []byte   // reusable buffer for the subject of an imported message
 	traceScratch   []byte   // reusable buffer for a trace message
 	destScratch    []byte   // reusable buffer for the destination subject of a trace message
-	textScratch    []byte   // reusable buffer for the control line of one delivery
+	lineScratch    []byte   // reusable buffer for the control line of one delivery
 	replyScratch   []byte   // reusable buffer for the reply subject of a JetStream delivery over a link
 	deferredWork   []Worker // work to run at the end of the batch
 

@@ -66,7 +66,7 @@ func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 // request's latency is a different one.
 type TimedResponse struct {
 	Account         *Account
-	Request         string // the request's reply subject
+	ReplySubject    string // the request's reply subject
 	MeasuringServer string // the name of the server that measures the latency, taken from the reply subject
 	Responder       *Conn
 	Start           time.Time     // when the request was delivered to the responder
@@ -95,7 +95,7 @@ func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
 	}
 	tokens := bytes.Split(m.Subject, []byte("."))
 	c.broker.latencies.ResponseTimed(&TimedResponse{
-		Account: m.Account, Request: string(m.Subject), MeasuringServer: string(tokens[len(tokens)-2]), Responder: c,
+		Account: m.Account, ReplySubject: string(m.Subject), MeasuringServer: string(tokens[len(tokens)-2]), Responder: c,
 		Start: began, Total: time.Since(began),
 	})
 }

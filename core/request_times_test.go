@@ -34,7 +34,7 @@ func TestTimesAreForgotten(t *testing.T) {
 // Whoever waits for several responses at one subject waits until the last has come, and a
 // subscription to a pattern may be theirs.
 func TestWaiting(t *testing.T) {
-	var w latencyReplies
+	var w measuredReplyCounts
 	w.Add([]byte("inbox.1"))
 	w.Add([]byte("inbox.1"))
 	for range 2 {

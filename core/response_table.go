@@ -52,8 +52,8 @@ type responseExtras struct {
 	traceReturns *trace.Returns // counts trace messages from other servers; nil in an entry for responses
 }
 
-// subject returns the requester's reply subject.
-func (r *responseEntry) subject() []byte {
+// replySubject returns the requester's reply subject.
+func (r *responseEntry) replySubject() []byte {
 	if r.extras != nil && r.extras.reply != nil {
 		return r.extras.reply
 	}
@@ -129,7 +129,7 @@ func (t *responseTable) removeLocked(r *responseEntry) {
 	r.id = 0
 	if r.extras != nil {
 		if ms := r.extras.measurement; ms != nil && ms.hadReplyInterest {
-			r.viaImport.importer.measuredReplies.Remove(r.subject())
+			r.viaImport.importer.measuredReplies.Remove(r.replySubject())
 		}
 		r.extras = nil
 	}
@@ -160,7 +160,7 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 	for i := range t.slots {
 		r := &t.slots[i]
 		if r.id != 0 && r.viaImport.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.hadReplyInterest {
-			found[r.id] = bytes.Clone(r.subject())
+			found[r.id] = bytes.Clone(r.replySubject())
 		}
 	}
 	return found
@@ -178,7 +178,7 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 		return nil, dst, nil
 	}
 	im, extras = r.viaImport, r.extras
-	reply = append(dst, r.subject()...)
+	reply = append(dst, r.replySubject()...)
 	switch {
 	case extras != nil && extras.traceReturns != nil:
 	case im.Export.Response == ResponseSingle || m.Size() == 0:

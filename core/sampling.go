@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SampledHeader is the name and value of one header of a request.
-type SampledHeader struct{ Name, Value string }
+// HeaderField is the name and value of one header of a request.
+type HeaderField struct{ Name, Value string }
 
 // samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which they are
 // checked. [ADR-3]
@@ -24,10 +24,10 @@ var samplingHeaders = []struct {
 	{"Traceparent", func(v string) bool { return trace.SampledTraceparent([]byte(v)) }, "Trace"},
 }
 
-// MatchSampling returns the tracing headers in hdr that mark a request as sampled for latency measurement, or nil if
+// FindSamplingHeaders returns the tracing headers in hdr that mark a request as sampled for latency measurement, or nil if
 // the request is not sampled. Header names are compared case-insensitively, because clients in different languages
 // capitalize them differently.
-func MatchSampling(hdr []byte) []SampledHeader {
+func FindSamplingHeaders(hdr []byte) []HeaderField {
 	fields := headerFields(hdr)
 	for _, s := range samplingHeaders {
 		value, found := findHeader(fields, s.name)
@@ -39,7 +39,7 @@ func MatchSampling(hdr []byte) []SampledHeader {
 		if !found || !s.says(value) {
 			continue
 		}
-		var shown []SampledHeader
+		var shown []HeaderField
 		for _, f := range fields {
 			if len(f.Name) >= len(s.group) && strings.EqualFold(f.Name[:len(s.group)], s.group) {
 				shown = append(shown, f)
@@ -50,11 +50,11 @@ func MatchSampling(hdr []byte) []SampledHeader {
 	return nil
 }
 
-// maxSamplingFields is the maximum number of headers that MatchSampling examines.
+// maxSamplingFields is the maximum number of headers that FindSamplingHeaders examines.
 const maxSamplingFields = 64
 
 // headerFields parses a header block and returns copies of its first maxSamplingFields headers.
-func headerFields(hdr []byte) (list []SampledHeader) {
+func headerFields(hdr []byte) (list []HeaderField) {
 	_, rest, _ := bytes.Cut(hdr, []byte("\r\n"))
 	for len(list) < maxSamplingFields {
 		line, behind, ended := bytes.Cut(rest, []byte("\r\n"))
@@ -62,14 +62,14 @@ func headerFields(hdr []byte) (list []SampledHeader) {
 			break
 		}
 		if name, value, ok := bytes.Cut(line, []byte(":")); ok {
-			list = append(list, SampledHeader{string(name), string(bytes.TrimSpace(value))})
+			list = append(list, HeaderField{string(name), string(bytes.TrimSpace(value))})
 		}
 		rest = behind
 	}
 	return list
 }
 
-func findHeader(fields []SampledHeader, name string) (value string, found bool) {
+func findHeader(fields []HeaderField, name string) (value string, found bool) {
 	for _, f := range fields {
 		if strings.EqualFold(f.Name, name) {
 			return f.Value, true

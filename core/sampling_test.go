@@ -19,7 +19,7 @@ func TestMatch(t *testing.T) {
 		"Traceparent: " + trace + "01\r\nTracestate: q": "[{Traceparent " + trace + "01} {Tracestate q}]",
 		"Traceparent: " + trace + "00":                  "[]", "Traceparent: x": "[]", "Other: 1": "[]", "": "[]", "no colon": "[]",
 	} {
-		if got := fmt.Sprint(MatchSampling([]byte("NATS/1.0\r\n" + hdr + "\r\n\r\n"))); got != want {
+		if got := fmt.Sprint(FindSamplingHeaders([]byte("NATS/1.0\r\n" + hdr + "\r\n\r\n"))); got != want {
 			t.Errorf("%q: %s, want %s", hdr, got, want)
 		}
 	}
@@ -30,7 +30,7 @@ func FuzzMatch(f *testing.F) {
 	f.Add([]byte("NATS/1.0\r\nB3: t-s-1\r\n\r\n"))
 	f.Add([]byte("NATS/1.0\r\nUber-Trace-Id:1:2:3:4\r\n"))
 	f.Fuzz(func(t *testing.T, hdr []byte) {
-		if n := len(MatchSampling(hdr)); n > maxSamplingFields {
+		if n := len(FindSamplingHeaders(hdr)); n > maxSamplingFields {
 			t.Errorf("%d lines", n)
 		}
 	})

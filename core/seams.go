@@ -24,8 +24,8 @@ type SubscriptionObserver interface {
 	SubscriptionChanged(s *Subscription, delta int32)
 }
 
-// LinkStyle appends the control line for m to dst, in the syntax of a link's protocol.
-type LinkStyle func(dst []byte, m *protocol.LinkMsg) []byte
+// ControlLineFormatter appends the control line for m to dst, in the syntax of a link's protocol.
+type ControlLineFormatter func(dst []byte, m *protocol.LinkMsg) []byte
 
 // Gateways forwards messages to other clusters. The broker's Gateways is nil if no gateways are configured.
 type Gateways interface {

@@ -128,8 +128,8 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 		return false
 	}
 	n.Account, n.From, n.intent, n.importedBy, n.crossedAccount = im.From, m.From, m.intent, im, true
-	if n.firstImport, n.request = m.firstImport, m.request; n.firstImport == nil {
-		n.firstImport, n.request = im, m
+	if n.firstImport, n.originalRequest = m.firstImport, m.originalRequest; n.firstImport == nil {
+		n.firstImport, n.originalRequest = im, m
 	}
 	switch {
 	case !im.setSubject(n, m):
@@ -292,8 +292,8 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 // import in a chain applies. If the server itself sent the message, as it does with traces, there is no connection to
 // describe.
 func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
-	k := requestInfoKey{im: im, firstImport: n.firstImport, account: n.request.Account}
-	if p.conn != nil && n.request.From == p.kind {
+	k := requestInfoKey{im: im, firstImport: n.firstImport, account: n.originalRequest.Account}
+	if p.conn != nil && n.originalRequest.From == p.kind {
 		k.conn, k.rtt = p.conn, p.conn.RTT()
 	}
 	c := &p.requestInfo

@@ -155,9 +155,9 @@ func (a *Account) responseLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesSingleResponses reports whether a subscription to pattern would receive the responses to just one request to
+// matchesOneRequest reports whether a subscription to pattern would receive the responses to just one request to
 // the account's services. The last token of such a pattern is a request's token, not a wildcard.
-func (a *Account) matchesSingleResponses(pattern string) bool {
+func (a *Account) matchesOneRequest(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false
 	}

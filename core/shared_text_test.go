@@ -16,7 +16,7 @@ func TestOwnMessageAfterOneWithoutHeaders(t *testing.T) {
 	header, payload := []byte("NATS/1.0\r\nContent-Encoding: gzip\r\n\r\n"), bytes.Repeat([]byte("x"), 200)
 	publish := map[string]func(p *Publisher, acc *Account){
 		"internal": func(p *Publisher, acc *Account) { p.PublishInternal(acc, []byte("tr"), nil, header, payload) },
-		"own kind": func(p *Publisher, acc *Account) { p.PublishOutput(acc, []byte("tr"), nil, nil, header, payload) },
+		"own kind": func(p *Publisher, acc *Account) { p.PublishToUserSubject(acc, []byte("tr"), nil, nil, header, payload) },
 	}
 	for name, publish := range publish {
 		t.Run(name, func(t *testing.T) {

@@ -39,7 +39,7 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.returnsToHub(sub, m) {
 		return false
 	}
-	return mayReach(m.From, c.Kind()) || alwaysGetReplies&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
+	return mayReach(m.From, c.Kind()) || alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
 // returnsToHub reports whether an import on this server would send m back to the hub that it came from, through the
@@ -303,8 +303,8 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	// Strip the headers if the other server does not support them.
 	if m.HdrLen > 0 && o.flags&outHeaders == 0 {
 		wire = wire[m.HdrLen:]
-		p.textScratch = appendInt(p.textScratch[:0], len(wire)-len(crlf))
-		line.HdrText, line.SizeText = nil, p.textScratch
+		p.lineScratch = appendInt(p.lineScratch[:0], len(wire)-len(crlf))
+		line.HdrText, line.SizeText = nil, p.lineScratch
 	}
 	b := o.reserveLocked(len("HMSG \r\n") + line.ArgBytes() + len(wire))
 	before := len(b)
@@ -323,7 +323,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		p.toFlush = append(p.toFlush, c)
 	}
 	if behind {
-		c.checkPending()
+		c.checkBacklog()
 	}
 	return ""
 }

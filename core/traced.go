@@ -123,16 +123,16 @@ func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subje
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishOutput publishes a message that the server generated, with the publisher's own Kind as the sender. The subject
+// PublishToUserSubject publishes a message that the server generated, with the publisher's own Kind as the sender. The subject
 // is treated as chosen by a user (IntentUserSubject). If the deliver argument is not nil, subscribers see it as the
-// message's subject. PublishOutput does not retain the slices. Handlers that receive the message may publish on p
+// message's subject. PublishToUserSubject does not retain the slices. Handlers that receive the message may publish on p
 // during the call.
-func (p *Publisher) PublishOutput(acc *Account, subject, reply, deliver, header, payload []byte) bool {
+func (p *Publisher) PublishToUserSubject(acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	return p.publishInternal(p.kind, IntentUserSubject, acc, subject, reply, deliver, header, payload)
 }
 
 // PublishWithIntent publishes a message that the server generated, with the publisher's own Kind as the sender. The
-// intent determines which reserved subjects the message may reach. See also PublishOutput.
+// intent determines which reserved subjects the message may reach. See also PublishToUserSubject.
 func (p *Publisher) PublishWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(p.kind, intent, acc, subject, reply, nil, header, payload)
 }

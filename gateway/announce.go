@@ -24,7 +24,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	acc, i := s.Account(), link.InterestOf(s)
 	all := m.tallies.Of(acc)
 	before, now := all.Add(i, by)
-	if !link.BeganOrEnded(before, now) {
+	if !link.ChangedFromOrToZero(before, now) {
 		return
 	}
 	for _, c := range m.Inbound() {

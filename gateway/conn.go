@@ -143,7 +143,7 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 func (c *Conn) setInfo(info *protocol.Info) {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
-	style := core.LinkStyle(formatWithoutOrigin)
+	style := core.ControlLineFormatter(formatWithoutOrigin)
 	if info.GatewayOrigin { // [G-41]
 		style, c.Parser.GatewayOrigin = protocol.AppendRouteMsg, !c.IsOutbound()
 	}

@@ -13,7 +13,7 @@ func (c *Conn) startFailover(serverID string) {
 	m, r := c.manager, c.remote
 	failover := &link.Failover{
 		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, ProbeServerID: r.probeServerID,
-		Prefer: func(address string) { r.preferredAddress.Store(&address) },
+		SetNextAddress: func(address string) { r.preferredAddress.Store(&address) },
 	}
 	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
 }

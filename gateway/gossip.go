@@ -22,7 +22,7 @@ func (m *Manager) gossipLines(recipient string) []byte {
 
 // gossipLine returns an INFO with the addresses of a cluster.
 func gossipLine(id, name string, r *remote) []byte {
-	i := protocol.Info{ServerID: id, ServerName: name, Gateway: r.name, GatewayURLs: r.addresses(), GatewayCmd: cmdGossip}
+	i := protocol.Info{ServerID: id, ServerName: name, Gateway: r.name, GatewayURLs: r.addressesLocked(), GatewayCmd: cmdGossip}
 	return i.Marshal()
 }
 

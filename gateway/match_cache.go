@@ -34,7 +34,7 @@ func matchCacheOf(p *core.Publisher, acc *core.Account) *matchCache {
 // match looks up a subject in the interest of the cluster that c leads to, using the cache. It reports whether a plain
 // subscription matches, and returns the matching queue groups.
 func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
-	a := m.clusterOf(c)
+	a := m.cacheFor(c)
 	if a.interest == nil {
 		if a.interest = c.interest.forAccount(account); a.interest == nil {
 			return false, nil
@@ -43,9 +43,9 @@ func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool,
 	return a.interest.effectiveMatch(a.cache.Match(a.interest.subs, subject))
 }
 
-// clusterOf returns the cache for a connection's cluster, creating it if necessary. When it creates a cache, it also
+// cacheFor returns the cache for a connection's cluster, creating it if necessary. When it creates a cache, it also
 // drops the caches of closed connections.
-func (m *matchCache) clusterOf(c *Conn) *clusterCache {
+func (m *matchCache) cacheFor(c *Conn) *clusterCache {
 	for _, a := range m.clusters {
 		if a.conn == c {
 			return a

@@ -41,8 +41,8 @@ func (r *remote) learnAddressesLocked(urls []string) {
 	}
 }
 
-// addresses returns the cluster's configured and announced addresses. The caller must hold Manager.mu.
-func (r *remote) addresses() []string {
+// addressesLocked returns the cluster's configured and announced addresses. The caller must hold Manager.mu.
+func (r *remote) addressesLocked() []string {
 	list := slices.Collect(maps.Keys(r.learnedAddresses))
 	if r.config != nil {
 		for _, u := range r.config.URLs {
@@ -57,7 +57,7 @@ func (r *remote) addresses() []string {
 func (r *remote) listAddresses() []string {
 	r.manager.mu.Lock()
 	defer r.manager.mu.Unlock()
-	return r.addresses()
+	return r.addressesLocked()
 }
 
 // clientTLS returns the TLS configuration and handshake timeout for dialing host. It sets the TLS server name if the

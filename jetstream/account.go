@@ -41,7 +41,7 @@ type account struct {
 	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by changeMu
 	withheldStreams []*stream.Stream          // found on disk, not served until the meta group confirms them; guarded by changeMu
 	restoreWorkers  group.Group
-	runningRestores atomic.Int32 // number of running restores
+	numRestores     atomic.Int32 // number of running restores
 
 	mu          sync.RWMutex // guards the fields below
 	limits      api.AccountLimits
@@ -61,7 +61,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 	acc.streamEnv = &stream.Env{
 		Options: stream.Options{
 			FS: o.FS, Wall: o.WallClock, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
-			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAddresses, TraceLifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
+			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAckSubjects, TraceLifecycle: o.TraceLifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, OnHalt: acc.reopenHaltedStream,
@@ -181,7 +181,7 @@ func (acc *account) stopStreams() {
 		if err := s.Messages.Close(); err != nil {
 			acc.engine.log.Errorf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
 		}
-		s.ReturnQuota()
+		s.ReleaseUsage()
 	}
 }
 

@@ -57,13 +57,13 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	if rs.config.Sealed {
 		rs.config.Seal()
 	}
-	if acc.runningRestores.Add(1) > maxRestores {
-		acc.runningRestores.Add(-1)
+	if acc.numRestores.Add(1) > maxRestores {
+		acc.numRestores.Add(-1)
 		return api.ErrStreamRestore.With(errTooManyRestores)
 	}
 	receiver, failed := backup.NewReceiver(acc.core, name, acc.quit)
 	if failed != nil {
-		acc.runningRestores.Add(-1)
+		acc.numRestores.Add(-1)
 		return api.ErrRestoreSubscribeFailed.With(receiver.Subject(), failed)
 	}
 	rs.receiver = receiver
@@ -93,7 +93,7 @@ func (rs *restore) run() {
 	rs.receiver.Publisher = p
 	resp := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
 	err := rs.recoverPanic(func() error { return rs.build(&resp.StreamInfo) })
-	rs.account.runningRestores.Add(-1)
+	rs.account.numRestores.Add(-1)
 	rs.receiver.Close(err != nil)
 	if errors.Is(err, api.ErrClusterNotAvail) {
 		resp.Error = api.ErrClusterNotAvail // this error code tells clients that they may retry
@@ -251,7 +251,7 @@ func (acc *account) isRestoringInto(dir string) bool {
 
 // undo removes a partly restored stream.
 func (rs *restore) undo(s *stream.Stream) error {
-	s.ReturnQuota()
+	s.ReleaseUsage()
 	for _, c := range s.SortedConsumers() {
 		s.RemoveConsumer(c, false)
 	}

@@ -431,7 +431,7 @@ func (acc *account) removeStream(s *stream.Stream) error {
 	acc.leaveGroup(s, true)
 	s.StopServing()
 	s.Stop()
-	s.ReturnQuota()
+	s.ReleaseUsage()
 	acc.mu.Lock()
 	delete(acc.streams, s.Name)
 	acc.mu.Unlock()

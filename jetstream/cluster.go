@@ -41,7 +41,7 @@ type clusterEngine struct {
 	dedupe      rpc.Dedupe // keeps a repeated request from being executed twice
 
 	interruptedCreates interruptedCreates
-	returning          restartCatchUp // progress of catching up with the meta group after a restart
+	restartCatchUp     restartCatchUp // progress of catching up with the meta group after a restart
 
 	heldReads heldReads
 	repeater  *rpc.Repeater // republishes requests that have received no response
@@ -130,7 +130,7 @@ func (e *Engine) startCluster() error {
 		ce.recoveryPending.Store(true)
 		ce.workers.Go("jetstream held streams", func() { ce.recoverPostponedStreams(leader) })
 	} else if ce.node.StartedWithMeta() {
-		ce.returning.begin()
+		ce.restartCatchUp.begin()
 	}
 	if err := ce.rpc.Open(ce.node.HandleAnnouncement, ce.remoteUsage.HandleReport, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
@@ -181,7 +181,7 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 			ce.engine.serveForwarded(p, f)
 			return nil, nil
 		})
-	case cluster.AssignMethod, cluster.UnassignMethod, cluster.FormedMethod:
+	case cluster.AssignMethod, cluster.UnassignMethod, cluster.EndFormingMethod:
 		return nil, ce.registrar.Serve(c)
 	case describeMethod:
 		return decodeAndHandle(c, func(q *describeRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
@@ -228,7 +228,7 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
 		entry, offered = *a.Record, false
 	} else if rep := acc.replica(s); rep != nil { // the meta group was recreated, and has no assignment for this replica
-		entry.Group, entry.Identity = rep.Group(), s.FileStore().Identity()
+		entry.Group, entry.StoreIdentity = rep.Group(), s.FileStore().Identity()
 		for _, c := range rep.Progress() {
 			entry.Members = append(entry.Members, c.Server)
 		}
@@ -264,7 +264,7 @@ func (e *Engine) startClusterWork() {
 		return
 	}
 	ce.reconciler.Start()
-	if ce.returning.inProgress.Load() {
+	if ce.restartCatchUp.inProgress.Load() {
 		ce.workers.Go("jetstream return", ce.serveWithheldAfterCatchUp)
 	}
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
@@ -272,7 +272,7 @@ func (e *Engine) startClusterWork() {
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
 	e.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
 	ce.replicas.MustCompactSoon = func() bool { return ce.node.State().HasFullDisk() }
-	e.broker.Go("jetstream replicas", func() { ce.replicas.SaveAll(ce.stop) })
+	e.broker.Go("jetstream replicas", func() { ce.replicas.RunSaveLoop(ce.stop) })
 	e.broker.Go("jetstream regroup", func() { ce.regrouper.Run(ce.stop) })
 }
 
@@ -466,7 +466,7 @@ func (acc *account) stopStream(s *stream.Stream) {
 		// Close the consumer, or other servers would keep routing its pull requests to this server.
 		c.Close()
 	}
-	s.ReturnQuota()
+	s.ReleaseUsage()
 	acc.mu.Lock()
 	delete(acc.streams, s.Name)
 	acc.mu.Unlock()

@@ -46,7 +46,7 @@ func (r *request) claimResponse() (bool, *api.Error) {
 		return false, nil
 	}
 	if r.needsRepeater && (r.isReadOnly() || api.IsRepeatable(r.endpoint.typ)) {
-		ce.repeater.Watch(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
+		ce.repeater.RepeatUntilResponse(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
 	r.needsRepeater = false
 	scope := r.streamName()

@@ -81,8 +81,8 @@ func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog,
 	}
 	servers := slices.Clone(a.Members)
 	// If the stream has been moved, its leader may still be on one of its previous servers.
-	if a.Origin != nil {
-		servers = append(servers, a.Origin.Members...)
+	if a.PlacementBeforeMove != nil {
+		servers = append(servers, a.PlacementBeforeMove.Members...)
 	}
 	slices.Sort(servers)
 	return ce.requestBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))

@@ -47,7 +47,7 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 
 // transferLeadership transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]
 func (ce *clusterEngine) transferLeadership(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
-	return ce.node.State().TransferStream(ce.engine.opts.ServerName, rep.Progress(), q, rep.TransferLeadership)
+	return ce.node.State().TransferStreamLeadership(ce.engine.opts.ServerName, rep.Progress(), q, rep.TransferLeadership)
 }
 
 // publishStreamElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has become
@@ -77,7 +77,7 @@ func (e *Engine) publishMetaElected(st *cluster.State) {
 	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
 	e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
 		all := append(g.Replicas, &api.Replica{Name: g.Leader, Current: true, Peer: g.Peer})
-		return &events.DomainAdvisory{Advisory: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
+		return &events.MetaLeaderAdvisory{Advisory: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
 	})
 	p.EndBatch()
 }
@@ -167,6 +167,6 @@ func (ce *clusterEngine) transferAllLeaderships() {
 // transferStreamLeaderships transfers the leadership of this server's replicated streams. It is called before the server stops.
 func (e *Engine) transferStreamLeaderships() {
 	if ce := e.cluster.Load(); ce != nil {
-		ce.replicas.TransferLeadership()
+		ce.replicas.PrepareShutdown()
 	}
 }

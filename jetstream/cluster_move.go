@@ -38,7 +38,7 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	if !slices.Equal(servers, a.Members) {
 		from = &meta.Origin{Members: a.Members, Placement: s.Config().Placement}
 	} else if acc.isMoving(s, a) {
-		from = a.Origin // the move can still be canceled after an unrelated update
+		from = a.PlacementBeforeMove // the move can still be canceled after an unrelated update
 	}
 	if err := acc.assignToServers(s, a, next, servers, from); err != nil {
 		return err
@@ -46,7 +46,7 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	// If the stream is scaled down to one replica because the other replica was lost, it has no leader. Let the
 	// surviving replica lead on its own; see shrinksToSurvivor.
 	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads {
-		if rep.ContinueAlone() != nil || !rep.AwaitLeader(rpc.Timeout) {
+		if rep.ContinueAlone() != nil || !rep.AwaitLeading(rpc.Timeout) {
 			return api.ErrClusterNotAvail
 		}
 	}
@@ -63,14 +63,14 @@ func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bo
 // assignToServers records in the meta group which servers should have a stream.
 func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
 	entry := *a.Record
-	entry.Members, entry.Origin = servers, from
+	entry.Members, entry.PlacementBeforeMove = servers, from
 	if entry.Group == "" && !slices.Equal(servers, a.Members) {
 		messages := s.FileStore()
 		if messages == nil {
 			return errNeedsDir
 		}
 		// Give the group a new name, because some server may still have the stream's previous group.
-		entry.Group, entry.Identity, entry.BootstrapServer = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), acc.engine.opts.ServerName
+		entry.Group, entry.StoreIdentity, entry.BootstrapServer = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), acc.engine.opts.ServerName
 	}
 	ce := acc.engine.cluster.Load()
 	before := a
@@ -213,12 +213,12 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	a := acc.assignment(s.Name)
 	// Scaling is not a move. Returning to the previous servers would leave the stream with another number of replicas
 	// than its configuration states.
-	if a == nil || a.Origin == nil || len(a.Origin.Members) != len(a.Members) || !acc.isMoving(s, a) {
+	if a == nil || a.PlacementBeforeMove == nil || len(a.PlacementBeforeMove.Members) != len(a.Members) || !acc.isMoving(s, a) {
 		return api.ErrStreamReconfigureNotInProgress
 	}
 	c := *s.Config()
-	c.Placement = a.Origin.Placement
-	if err := acc.assignToServers(s, a, &c, a.Origin.Members, nil); err != nil {
+	c.Placement = a.PlacementBeforeMove.Placement
+	if err := acc.assignToServers(s, a, &c, a.PlacementBeforeMove.Members, nil); err != nil {
 		return err
 	}
 	if failed := s.Call(func() { err = s.Reconfigure(&c) }); failed != nil {

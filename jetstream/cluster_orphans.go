@@ -247,7 +247,7 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	// group.
 	s := stream.New(acc.streamEnv, o.config, o.Created, path.Join(acc.directory(), name))
 	entry := &meta.Record{
-		ID: streamID(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, Identity: o.identity,
+		ID: streamID(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, StoreIdentity: o.identity,
 		Group: fmt.Sprintf("S-%s-r%08x", streamID(s), crc32.ChecksumIEEE([]byte(o.group))),
 	}
 	if err := s.Save(o.config); err != nil {

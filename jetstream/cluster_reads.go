@@ -52,9 +52,9 @@ type heldReads struct {
 // own, so that the other gets for the stream do not wait for that request.
 type readQueueKey struct {
 	meta.Key
-	// needsMeta is set if the get and the local replica disagree on when the stream was created. The stream has then
+	// needsMetaLeader is set if the get and the local replica disagree on when the stream was created. The stream has then
 	// been recreated, and the meta leader must be asked which creation time is current.
-	needsMeta bool
+	needsMetaLeader bool
 }
 
 // push adds g to a queue. It returns ok = false if there is no space for g. It returns first = true if the queue is
@@ -123,7 +123,7 @@ func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, ge
 	for _, g := range gets {
 		// In these two cases the stream's leader has responded with its latest position. No replica is further ahead,
 		// so replace the get's required position with the leader's.
-		if found != nil && (k.needsMeta || found.Position.Before(g.MinPosition)) {
+		if found != nil && (k.needsMetaLeader || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
 		if s := ce.replicaAt(k.Key, g.MinPosition); s != nil {
@@ -174,12 +174,12 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
 	defer cancel()
 	canceled := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
-	if k.needsMeta {
+	if k.needsMetaLeader {
 		created, ok := ce.requestCreationTime(k.Key, canceled)
 		if !ok {
 			return nil
 		}
-		needs.Created, needs.Index = created, core.Latest
+		needs.Created, needs.Index = created, core.LatestPosition
 	}
 	own := ce.engine.opts.ServerName
 	servers := ce.listCandidates(k.Key)
@@ -253,7 +253,7 @@ func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canc
 
 // reportPosition tells another server whether the local replica has reached a position (positionReachedMethod). A
 // leader whose leadership a majority has confirmed always responds with success, because it has every acknowledged
-// message. That matters for an index that no replica can reach: core.Latest, or an index that was lost when `midge js
+// message. That matters for an index that no replica can reach: core.LatestPosition, or an index that was lost when `midge js
 // rescue` was used.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
 	s := ce.localReplica(q.Key)

@@ -139,7 +139,7 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		return have
 	}
 	have.Replica = &reconcile.Replica{
-		Group: rep.Group(), Members: rep.DesiredServers(), Removed: rep.Ended(), LeftOut: rep.LeftOut(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
+		Group: rep.Group(), DesiredServers: rep.DesiredServers(), Removed: rep.Ended(), LeftOut: rep.LeftOut(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
@@ -203,14 +203,14 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		return acc.removeStream(s)
 	case reconcile.DropReplica:
 		return acc.dropReplica(s)
-	case reconcile.Discard: // keep the Raft state in the journal, because the group may still count this server as a member
+	case reconcile.DiscardEmptyReplica: // keep the Raft state in the journal, because the group may still count this server as a member
 		_ = acc.closeStream(s) // its files are removed anyway
 		return acc.discardStream(s)
 	case reconcile.ResolveUnconfirmed:
 		return acc.resolveUnconfirmedStream(k, want)
 	case reconcile.Unassign:
 		return acc.engine.cluster.Load().withdrawAbandonedCreate(k, want)
-	case reconcile.Withdraw:
+	case reconcile.DeleteHalfCreated:
 		return acc.withdrawFormingStream(k, want)
 	case reconcile.ContinueAlone:
 		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
@@ -219,13 +219,13 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		return acc.createEmptyReplica(want, false)
 	case reconcile.Recreate:
 		return acc.recreateInMemory(want)
-	case reconcile.Recover:
+	case reconcile.OpenOfflineStream:
 		acc.recoverOfflineStream(k.Stream)
 	case reconcile.Reopen:
 		acc.reopenReplica(s)
-	case reconcile.Replace:
+	case reconcile.ReplaceReplica:
 		return acc.replaceReplica(s, rep, want)
-	case reconcile.Quarantine:
+	case reconcile.QuarantineOffline:
 		return acc.quarantineDir(k.Stream)
 	case reconcile.QuarantineSuperseded:
 		return acc.retireSupersededStream(k.Stream)
@@ -235,7 +235,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		return acc.engine.cluster.Load().regrouper.Quarantine(k)
 	case reconcile.Bootstrap:
 		return acc.convertToReplicated(s, want)
-	case reconcile.SetMembers:
+	case reconcile.SetDesiredServers:
 		rep.SetDesiredServers(want.Members)
 	case reconcile.AssignMissingReplicas:
 		acc.assignMissingReplicas(rep, want)
@@ -308,7 +308,7 @@ func (acc *account) reconcileLater(name string) {
 // retryPendingStreams queues all streams that do not match their assignments for immediate reconciliation, without waiting
 // for their backoff to expire.
 func (ce *clusterEngine) retryPendingStreams() {
-	for _, s := range ce.reconciler.Pending() {
+	for _, s := range ce.reconciler.OutOfSync() {
 		ce.reconciler.Retry(s.Key)
 	}
 }

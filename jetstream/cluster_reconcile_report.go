@@ -24,7 +24,7 @@ func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthPro
 	if ce == nil {
 		return nil
 	}
-	for _, s := range ce.reconciler.Pending() {
+	for _, s := range ce.reconciler.OutOfSync() {
 		if account != "" && s.Account != account || stream != "" && s.Stream != stream {
 			continue
 		}
@@ -46,7 +46,7 @@ const (
 
 // listObstacles returns the reasons why replicas that are assigned to this server are not open here.
 func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
-	for _, s := range ce.reconciler.Pending() {
+	for _, s := range ce.reconciler.OutOfSync() {
 		o := cluster.Obstacle{Account: s.Account, Stream: s.Stream, Why: s.Why[:min(len(s.Why), maxObstacleBytes)]}
 		if s.NoAccount {
 			o.Stream = ""

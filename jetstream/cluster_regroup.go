@@ -48,8 +48,8 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	if err != nil || m.Migrated == nil || acc.stream(c.Stream) != nil {
 		return err
 	}
-	if len(b.Consumers)+len(b.Deleted) > 0 {
-		if err := ce.engine.migration.SetConsumers(c.Account, c.Dir, m.Config, b.Consumers, b.Deleted); err != nil {
+	if len(b.Consumers)+len(b.DeletedConsumers) > 0 {
+		if err := ce.engine.migration.SetConsumers(c.Account, c.Dir, m.Config, b.Consumers, b.DeletedConsumers); err != nil {
 			return err
 		}
 	}
@@ -71,10 +71,10 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	}
 	entry := &meta.Record{
 		ID: c.ID, Members: b.Servers, Created: s.Created, BootstrapServer: ce.engine.opts.ServerName, Group: "S-" + c.ID,
-		Identity: s.FileStore().Identity(), Migrated: &c.Migrated,
+		StoreIdentity: s.FileStore().Identity(), Migrated: &c.Migrated,
 	}
 	if err := ce.registrar.Assign(acc.name, entry, m.Config, true); err != nil {
-		s.ReturnQuota()
+		s.ReleaseUsage()
 		return errors.Join(err, s.Messages.Close())
 	}
 	ce.regrouper.RemoveWaiting(c)

@@ -36,7 +36,7 @@ func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
-	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), Identity: s.FileStore().Identity()}
+	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), StoreIdentity: s.FileStore().Identity()}
 	entry.Precondition = pre
 	entry.Forming = ce.node.State().SupportsForming(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
@@ -64,7 +64,7 @@ const createTimeout = 15 * time.Second
 // creating a replica. After an error, the client may create the stream again.
 func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
-	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval); {
+	for began := time.Now(); !rep.AwaitLeading(raft.TickInterval); {
 		a, st := ce.assignments.Get(k.Account, k.Stream), ce.node.State()
 		switch id := streamID(rep.Stream); {
 		case a != nil && a.RecordsDeletionOf(id):
@@ -151,7 +151,7 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 // closeUnstartedStream closes a stream that is open and has no goroutine yet.
 func (acc *account) closeUnstartedStream(s *stream.Stream) error {
 	acc.leaveGroup(s, false)
-	s.ReturnQuota()
+	s.ReleaseUsage()
 	return s.Messages.Close()
 }
 
@@ -204,7 +204,7 @@ func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) er
 		return err
 	}
 	next := stream.New(acc.streamEnv, a.StreamConfig, s.Created, s.Dir)
-	next.Replicated, next.Identity = true, a.Identity
+	next.Replicated, next.Identity = true, a.StoreIdentity
 	err := next.Open(a.StreamConfig)
 	if err == nil {
 		err = acc.startGroup(next, a.Record)
@@ -221,10 +221,10 @@ func (acc *account) dissolveGroup(rep *replica.Replica, a *meta.Assignment) erro
 		return err
 	}
 	entry, ce, s := *a.Record, acc.engine.cluster.Load(), rep.Stream
-	if rep.HasAllAcknowledged() && entry.Group != "" {
+	if rep.HasAllAckedMessages() && entry.Group != "" {
 		entry.MarkDissolved()
 	}
-	entry.Group, entry.Identity, entry.BootstrapServer = "", 0, ""
+	entry.Group, entry.StoreIdentity, entry.BootstrapServer = "", 0, ""
 	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
 		return err
 	}
@@ -253,7 +253,7 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 		return err
 	}
 	s := stream.New(acc.streamEnv, a.StreamConfig, a.Created, dir)
-	s.Replicated, s.Identity, s.Group = true, a.Identity, a.Group
+	s.Replicated, s.Identity, s.Group = true, a.StoreIdentity, a.Group
 	if err = s.Save(a.StreamConfig); err == nil {
 		err = s.Open(a.StreamConfig)
 	}
@@ -265,7 +265,7 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 		return errors.Join(err, acc.discardStream(s))
 	}
 	if !isMember {
-		err = rep.RejoinEmpty()
+		err = rep.AbandonMembership()
 	}
 	// Remove the files on failure, or they would turn up as a second replica after a restart.
 	if err != nil {
@@ -314,7 +314,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		return errStreamConflict
 	}
 	// Take the store's identity from the assignment: a store that has never had a message has no identity on disk.
-	s.Replicated, s.Identity = true, a.Identity
+	s.Replicated, s.Identity = true, a.StoreIdentity
 	c := a.StreamConfig
 	if s.Group == a.Group {
 		c = s.Config() // use the group's committed configuration; the assignment's may be stale or from a failed update

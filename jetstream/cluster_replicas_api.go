@@ -63,7 +63,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	rep, a := ce.replicas.OfStream(s), ce.assignments.Live(acc.name, s.Name)
 	if rep == nil {
 		if a.IsReplicated() {
-			c.Desired = ce.placer.Desired(ce.node.State(), a, "meta", "expanding assignment with desired peers")
+			c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "meta", "expanding assignment with desired peers")
 		}
 		return c
 	}
@@ -77,9 +77,9 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	case !who.Leads && !rep.IsServingDeferred() || a == nil || !acc.isMoving(s, a):
 		return c
 	case slices.ContainsFunc(c.Replicas, learns):
-		c.Desired = ce.placer.Desired(ce.node.State(), a, "catchup", "waiting for peer to catch up before adding it")
+		c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "catchup", "waiting for peer to catch up before adding it")
 	default:
-		c.Desired = ce.placer.Desired(ce.node.State(), a, "membership", "waiting for peer set to settle")
+		c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "membership", "waiting for peer set to settle")
 	}
 	c.Desired.Status.Detail = ce.describeMembershipMismatch(meta.Key{Account: acc.name, Stream: s.Name}, a, rep.Progress())
 	return c

@@ -262,7 +262,7 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 // forwardToStandIn forwards a request about a leaderless stream to the stream's next online server in name order, which
 // may have the data that this server lacks. It reports whether it forwarded the request.
 func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
-	next := ce.node.State().NextStandIn(r.engine.opts.ServerName, a.Members)
+	next := ce.node.State().NextServerToTry(r.engine.opts.ServerName, a.Members)
 	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil
 }
 

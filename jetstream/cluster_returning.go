@@ -38,13 +38,13 @@ func (r *restartCatchUp) begin() {
 
 // isStarting reports whether this server is still waiting for the meta group before it serves the streams on its disk.
 func (ce *clusterEngine) isStarting() bool {
-	return ce.recoveryPending.Load() || ce.returning.inProgress.Load()
+	return ce.recoveryPending.Load() || ce.restartCatchUp.inProgress.Load()
 }
 
 // serveRecoveredStream subscribes a recovered, unreplicated stream to its subjects, unless the stream has been deleted.
 // While this server cannot know that yet, the stream is added to withheldStreams instead. The caller holds changeMu.
 func (acc *account) serveRecoveredStream(s *stream.Stream) error {
-	if ce := acc.engine.cluster.Load(); ce != nil && ce.returning.withholdsStreams.Load() {
+	if ce := acc.engine.cluster.Load(); ce != nil && ce.restartCatchUp.withholdsStreams.Load() {
 		acc.withheldStreams = append(acc.withheldStreams, s)
 		return nil
 	}
@@ -64,11 +64,11 @@ func (ce *clusterEngine) serveWithheldAfterCatchUp() {
 			return
 		}
 	}
-	ce.returning.withholdsStreams.Store(false)
+	ce.restartCatchUp.withholdsStreams.Store(false)
 	for _, acc := range ce.engine.accountList() {
 		acc.serveWithheldStreams()
 	}
-	ce.returning.inProgress.Store(false)
+	ce.restartCatchUp.inProgress.Store(false)
 	ce.retryPendingStreams()
 }
 

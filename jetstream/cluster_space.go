@@ -20,8 +20,8 @@ func (e *Engine) isJournalStalled() bool {
 	return ce != nil && ce.node.StalledFor() > stalledTimeout
 }
 
-// announce sends this server's state to the others without waiting for the next periodic announcement.
-func (e *Engine) announce() {
+// announceState sends this server's state to the others without waiting for the next periodic announcement.
+func (e *Engine) announceState() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.node.Announce()
 	}
@@ -49,7 +49,7 @@ func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 		rep.CloseIfStalled()
 	case rep.Leadership().Leads && ce.engine.reserve.isFull():
 		able := slices.DeleteFunc(rep.Progress(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
-		if server := st.Successor(able, new(api.StepDownRequest)); server != "" {
+		if server := st.ChooseNextLeader(able, new(api.StepDownRequest)); server != "" {
 			rep.PrepareTransferTo(server)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // supersedesAssigned reports whether an unreplicated stream on this server's disk may replace the assigned streams
 // that it conflicts with.
 func (ce *clusterEngine) supersedesAssigned(account string, s *stream.Stream) bool {
-	older, ok := ce.assignments.Predecessors(account, s.Config(), s.Created)
+	older, ok := ce.assignments.FindSuperseded(account, s.Config(), s.Created)
 	return ok && len(older) > 0 && ce.startedWithoutMeta
 }
 
@@ -24,7 +24,7 @@ func (ce *clusterEngine) supersedesAssigned(account string, s *stream.Stream) bo
 func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	streams := &acc.engine.cluster.Load().assignments
 	if s := acc.stream(name); s != nil {
-		return want != nil && want.ID != streamID(s) && streams.HasSuccessor(acc.name, s.Config(), s.Created)
+		return want != nil && want.ID != streamID(s) && streams.IsSuperseded(acc.name, s.Config(), s.Created)
 	}
 	m, _, err := layout.ReadStream(acc.engine.opts.FS, path.Join(acc.directory(), name))
 	if err != nil {
@@ -32,7 +32,7 @@ func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	}
 	// A replica is obsolete even if the newer stream has itself been deleted since, because the replica's Raft group
 	// no longer exists.
-	return streams.HasSuccessor(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
+	return streams.IsSuperseded(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
 }
 
 // retireSupersededStream quarantines a stream that has been replaced by a newer stream. The caller holds changeMu.

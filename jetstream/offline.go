@@ -88,7 +88,7 @@ func (acc *account) refusePublishers(list []unopenedStream) {
 					return false
 				}
 				if len(m.Reply) > 0 {
-					p.PublishOutput(acc.core, bytes.Clone(m.Reply), nil, nil, nil, body)
+					p.PublishToUserSubject(acc.core, bytes.Clone(m.Reply), nil, nil, nil, body)
 				}
 				return true
 			})

@@ -44,8 +44,8 @@ type Options struct {
 	// Cipher, Key and PreviousKey configure the encryption of stored data. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
-	// Lifecycle enables the trace events that follow a message after it is stored, such as its delivery to a consumer.
-	Lifecycle bool
+	// TraceLifecycle enables the trace events that follow a message after it is stored, such as its delivery to a consumer.
+	TraceLifecycle bool
 	// ServerName is the name of this server. API responses show it as the leader of the streams served here.
 	ServerName string
 	// ClusterSize is the number of servers in the JetStream cluster. If it is 0, CountServers is called to get that
@@ -58,8 +58,8 @@ type Options struct {
 	UniqueTag    string
 	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64
-	// FullAddresses selects the long form of acknowledgement subjects, which includes the domain and the account.
-	FullAddresses bool
+	// FullAckSubjects selects the long form of acknowledgement subjects, which includes the domain and the account.
+	FullAckSubjects bool
 	// MaxRequests bounds the number of queued API requests, and MaxInfoRequests the number of read-only requests
 	// among them. [J-128]
 	MaxRequests, MaxInfoRequests int

@@ -43,7 +43,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	if err == nil {
 		return nil
 	}
-	if !acc.engine.clustered() && acc.runningRestores.Load() == 1 {
+	if !acc.engine.clustered() && acc.numRestores.Load() == 1 {
 		return err
 	}
 	for deadline := time.Now().Add(restoreSpaceTimeout + rand.N(2*restoreSpaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {

@@ -19,7 +19,7 @@ var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 // newReserve returns the disk space reserve for the store directory.
 func (e *Engine) newReserve() *reserve {
 	o := &e.opts
-	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announce}
+	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announceState}
 	if e.isClusterConfigured() && o.FreeBytes != nil {
 		opt.FreeBytes, opt.UsedBytes = func() int64 { return o.FreeBytes(o.Dir) }, e.diskBytes.Load
 	}
@@ -30,7 +30,7 @@ func (e *Engine) newReserve() *reserve {
 // configured with memory storage.
 func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
 
-// LacksSpace implements stream.Host.
+// LacksSpace implements the stream package's spaceHost.
 func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
@@ -38,7 +38,7 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	return !acc.engine.reserve.hasSpaceFor(size) || acc.replicasLackSpace(c)
 }
 
-// IsDiskFull implements stream.Host.
+// IsDiskFull implements the stream package's spaceHost.
 func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
 // spaceProblems returns the /healthz problems for a full disk. As long as the server can still purge and delete, a

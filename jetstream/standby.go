@@ -89,7 +89,7 @@ func newSingleLeaderStandby(opt standbyOptions) *Standby {
 // newClusteredStandby returns the Standby of a clustered server.
 func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaBootstrapped func() bool) *Standby {
 	st := &standbyState{opt: opt, replaced: make(chan struct{})}
-	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaUsable: isMetaBootstrapped}}
+	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaBootstrapped: isMetaBootstrapped}}
 }
 
 // InitialRole returns the role in which this server starts, based on its previous run. The argument is true if the
@@ -148,7 +148,7 @@ func (s *Standby) healthProblems(account string) []api.HealthProblem {
 	}
 	for name, r := range s.rivals {
 		if r.isOverdue() {
-			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: rivalText(name)})
+			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: rivalWarning(name)})
 		}
 	}
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Text, b.Text) })
@@ -213,7 +213,7 @@ const rivalTimeout = 2 * time.Second
 
 func (r *rival) isOverdue() bool { return time.Since(r.since) >= rivalTimeout }
 
-// rivalText returns the warning that the named server also serves streams although it should stand by.
-func rivalText(server string) string {
+// rivalWarning returns the warning that the named server also serves streams although it should stand by.
+func rivalWarning(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)
 }

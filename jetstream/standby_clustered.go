@@ -11,8 +11,8 @@ import (
 // serves the streams, and only while its own meta group has not been bootstrapped.
 type clusteredPolicy struct {
 	*standbyState
-	isMetaUsable func() bool // reports whether the meta group has been bootstrapped
-	hadMeta      bool        // the meta group was already in use in an earlier run of this server
+	isMetaBootstrapped func() bool // reports whether the meta group has been bootstrapped
+	hadMeta            bool        // the meta group was already in use in an earlier run of this server
 }
 
 // clusteredSince is the time since which every clustered server claims to have served streams. The earlier claim wins,
@@ -29,7 +29,7 @@ func (s *clusteredPolicy) initialRole(alone bool) Role {
 // ownClaim returns nil until the meta group has been bootstrapped. Until then, a server that is not clustered may keep
 // serving its streams.
 func (s *clusteredPolicy) ownClaim() *api.Claim {
-	if !s.isMetaUsable() {
+	if !s.isMetaBootstrapped() {
 		return nil
 	}
 	return &api.Claim{Since: clusteredSince, Streams: true, Shared: true}
@@ -46,7 +46,7 @@ func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy 
 	case c == nil || c.Shared || s.ownClaim() == nil:
 		delete(s.rivals, server)
 	case s.noteRivalLocked(server):
-		s.opt.Log.Errorf("%s", rivalText(server))
+		s.opt.Log.Errorf("%s", rivalWarning(server))
 	}
 	return false
 }

@@ -80,7 +80,7 @@ func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (stand
 	}
 	if s.claimLocked().Before(s.opt.Server, c, server) {
 		if s.noteRivalLocked(server) {
-			s.opt.Log.Errorf("%s", rivalText(server))
+			s.opt.Log.Errorf("%s", rivalWarning(server))
 		}
 		return false
 	}

@@ -181,6 +181,6 @@ func (l *lane) carry(to *bench, m *core.Msg, subj string) {
 			p.PublishWithIntent(core.IntentServer, to.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
 			return
 		}
-		p.PublishOutput(to.account, []byte(subj), []byte(reply), []byte(deliver), []byte(header), []byte(payload))
+		p.PublishToUserSubject(to.account, []byte(subj), []byte(reply), []byte(deliver), []byte(header), []byte(payload))
 	})
 }

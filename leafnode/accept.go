@@ -153,7 +153,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if c.compressionMode == "" {
 		c.compressionMode = orDefault(connect.Compression, link.NotSupported)
 	}
-	c.stopTimer()
+	c.stopHandshakeTimer()
 	c.peerConnect = connect
 	c.conn.SetConnect(&connect.Connect)
 	c.conn.SetName(connect.Name)
@@ -191,7 +191,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	c.conn.SetLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
 	c.conn.SetPeerSupportsIntents(connect.Intents)
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
-	info := c.connectInfo(grant)
+	info := c.infoAfterConnect(grant)
 	c.conn.Send(info.Marshal())
 	if isOlder(connect.Version, own.MinVersion) {
 		return link.Refuse(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
@@ -199,9 +199,9 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return c.manager.register(c)
 }
 
-// connectInfo returns the INFO that is sent in response to a spoke's CONNECT. It carries the account that the spoke
+// infoAfterConnect returns the INFO that is sent in response to a spoke's CONNECT. It carries the account that the spoke
 // is bound to, and the spoke's permissions.
-func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
+func (c *Conn) infoAfterConnect(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
 	info.ClientID, info.ConnectInfo, info.RemoteAccount = c.conn.ID(), true, g.Account.Name()
 	info.IsSystem = c.manager.deps.SystemAccount() == g.Account

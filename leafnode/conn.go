@@ -139,7 +139,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 
 // Closed is called when the connection has closed. It removes the connection from its account's list of leafnodes.
 func (c *Conn) Closed(reason protocol.CloseReason) {
-	c.stopTimer()
+	c.stopHandshakeTimer()
 	name := ""
 	if n := c.conn.Name(); n != "" {
 		name = " - Remote: " + n
@@ -163,7 +163,7 @@ func (c *Conn) handleErr(text string) {
 
 func (c *Conn) log() core.Logger { return c.manager.deps.Broker.Log() }
 
-func (c *Conn) stopTimer() {
+func (c *Conn) stopHandshakeTimer() {
 	if t := c.handshakeTimer.Swap(nil); t != nil {
 		t.Stop()
 	}

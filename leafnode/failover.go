@@ -15,8 +15,8 @@ func (d *dialer) newFailover(c *Conn, serverID string) *link.Failover {
 			}
 			return list
 		},
-		ProbeServerID: func(a string) string { return d.probeServerID(c.remote, a) },
-		Prefer:        func(a string) { d.preferredAddress.Store(&a) },
+		ProbeServerID:  func(a string) string { return d.probeServerID(c.remote, a) },
+		SetNextAddress: func(a string) { d.preferredAddress.Store(&a) },
 	}
 }
 

@@ -144,7 +144,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if c.registered {
 		return nil
 	}
-	c.stopTimer()
+	c.stopHandshakeTimer()
 	c.remoteAccount = info.RemoteAccount
 	c.conn.SetRemoteAccount(c.remoteAccount)
 	return c.manager.register(c)

@@ -22,14 +22,14 @@ func (r *requestInfoCorrector) correctAccount(m *core.Msg) {
 	}
 	claimed := protocol.HeaderValue(m.Header(), protocol.RequestInfoHeader)
 	if r.corrected == "" || string(claimed) != string(r.claimed) {
-		r.claimed, r.corrected = append(r.claimed[:0], claimed...), withAccount(claimed, m.Account)
+		r.claimed, r.corrected = append(r.claimed[:0], claimed...), requestInfoWithAccount(claimed, m.Account)
 	}
 	m.SetRequestInfo(r.corrected)
 }
 
-// withAccount returns a copy of a request info header value in which the account is replaced by acc. If the value
+// requestInfoWithAccount returns a copy of a request info header value in which the account is replaced by acc. If the value
 // cannot be parsed, the result holds only the account.
-func withAccount(claimed []byte, acc *core.Account) string {
+func requestInfoWithAccount(claimed []byte, acc *core.Account) string {
 	var info protocol.RequestInfo
 	if json.Unmarshal(claimed, &info) != nil {
 		info = protocol.RequestInfo{}
@@ -43,7 +43,7 @@ func withAccount(claimed []byte, acc *core.Account) string {
 	text, err := json.Marshal(&info)
 	// Marshal fails for a time that JSON cannot represent. Discard the claimed fields in that case.
 	if err != nil {
-		return withAccount(nil, acc)
+		return requestInfoWithAccount(nil, acc)
 	}
 	return string(text)
 }

@@ -111,7 +111,7 @@ func AppendRouteMsg(dst []byte, m *LinkMsg) []byte {
 		dst = append(dst, m.Account...)
 		dst = append(dst, ' ')
 	}
-	return appendLinkTarget(dst, m, hdr)
+	return appendLinkMsgArgs(dst, m, hdr)
 }
 
 // AppendLeafMsg appends the control line for a message to a leafnode: LMSG, or HMSG if there are headers.
@@ -122,12 +122,12 @@ func AppendLeafMsg(dst []byte, m *LinkMsg) []byte {
 	} else {
 		dst = append(dst, "LMSG "...)
 	}
-	return appendLinkTarget(dst, m, m.HdrText)
+	return appendLinkMsgArgs(dst, m, m.HdrText)
 }
 
 var zeroText = []byte("0")
 
-func appendLinkTarget(dst []byte, m *LinkMsg, hdr []byte) []byte {
+func appendLinkMsgArgs(dst []byte, m *LinkMsg, hdr []byte) []byte {
 	dst = append(dst, m.Subject...)
 	dst = append(dst, ' ')
 	if len(m.Queues) > 0 {

@@ -19,22 +19,22 @@ const protocolLevel = trace.Level
 // Conn is a connection to another server of the cluster. It implements the route protocol on top of a core.Conn.
 type Conn struct {
 	// Immutable after construction.
-	conn           *core.Conn
-	manager        *Manager
-	settings       *Settings // the settings at the time the connection was created
-	url            *url.URL  // the URL that was dialed; nil for an accepted connection
-	address        string    // the address that url resolved to
-	configured     bool      // url is a configured route
-	configuredHost string    // host of the configured route whose credentials are sent; "" if there is none
-	gossipMode     int       // which ends announce this route (see gossipDefault), if learned by gossip
-	serverID       string    // id that the other server must have, unless this is the first connection to it
+	conn             *core.Conn
+	manager          *Manager
+	settings         *Settings // the settings at the time the connection was created
+	url              *url.URL  // the URL that was dialed; nil for an accepted connection
+	address          string    // the address that url resolved to
+	configured       bool      // url is a configured route
+	configuredHost   string    // host of the configured route whose credentials are sent; "" if there is none
+	gossipMode       int       // which ends announce this route (see gossipDefault), if learned by gossip
+	expectedServerID string    // id that the other server must have, unless this is the first connection to it
 
 	// Owned by the read loop.
 	core.Operations
 	compressionNegotiated bool              // compression has been negotiated
 	connectAccepted       bool              // the dialer's CONNECT was accepted
 	registered            bool              // the connection has been added to the Manager
-	authServerID          string            // the other server's id, if its first INFO says that it requires credentials
+	authRequiredBy        string            // the other server's id, if its first INFO says that it requires credentials
 	unauthorized          bool              // the other server has refused this server's credentials
 	dialedNextOfPool      bool              // dialNextOfPool has already run for this connection
 	accounts              link.AccountCache // speeds up the lookup of accounts by name
@@ -71,7 +71,7 @@ func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, settings: s}
 	if t != nil {
-		c.url, c.configured, c.gossipMode, c.serverID, c.dedicatedAccount = t.url, t.configured, t.gossipMode, t.serverID, t.account
+		c.url, c.configured, c.gossipMode, c.expectedServerID, c.dedicatedAccount = t.url, t.configured, t.gossipMode, t.serverID, t.account
 		c.address, c.configuredHost = nc.RemoteAddr().String(), t.configuredHost
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)

@@ -142,7 +142,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 		c.manager.recordRouteToSelf(c.url)
 		// This server has connected to itself.
 		return link.CloseSilently(protocol.DuplicateRoute)
-	case c.serverID != "" && info.ServerID != c.serverID:
+	case c.expectedServerID != "" && info.ServerID != c.expectedServerID:
 		// The address now leads to a different server than the one this connection was dialed for.
 		return link.CloseSilently(protocol.DuplicateRoute)
 	case c.manager.hasOtherClusterName(info):
@@ -158,7 +158,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 			}
 		}
 		if info.AuthRequired {
-			c.authServerID = info.ServerID
+			c.authRequiredBy = info.ServerID
 		}
 		if again, err := c.negotiateCompression(info); again || err != nil {
 			return err

@@ -165,7 +165,7 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	if !c.manager.settings().Import.MaySubscribe(i.Subject, "") {
 		return dst
 	}
-	in := &protocol.Interest{Origin: c.origin(i.Origin), Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
+	in := &protocol.Interest{Origin: c.supportedOrigin(i.Origin), Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
 	if c.dedicatedAccount == "" {
 		in.Account = acc.Name()
 	}
@@ -178,10 +178,10 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	return protocol.AppendRouteUnsub(dst, in, c.Parser.UnsubOrigin)
 }
 
-// origin returns the origin cluster o of an interest, or "" if the other server would not understand it. Some servers
+// supportedOrigin returns the origin cluster o of an interest, or "" if the other server would not understand it. Some servers
 // support no origins at all. Others lack only core.NoOrigin, the placeholder for a leafnode without a cluster name.
 //
-func (c *Conn) origin(o string) string {
+func (c *Conn) supportedOrigin(o string) string {
 	info := c.info.Load()
 	if info == nil || !info.LeafOrigin || o == core.NoOrigin && !info.LeafNoOrigin {
 		return ""

@@ -31,7 +31,7 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	parted := m.detachAllLocked()
 	m.mu.Unlock()
 	m.deps.Broker.Log().Noticef("Cluster name updated to %s", name)
-	m.closeDetached(parted, protocol.ClusterNameConflict)
+	m.closeRemovedConns(parted, protocol.ClusterNameConflict)
 	m.deps.ClusterRenamed()
 	return true
 }
@@ -57,8 +57,8 @@ func (m *Manager) detachAllLocked() []*Conn {
 	return list
 }
 
-// closeDetached closes connections that have been removed from the Manager, and calls Deps.URLsChanged.
-func (m *Manager) closeDetached(list []*Conn, reason protocol.CloseReason) {
+// closeRemovedConns closes connections that have been removed from the Manager, and calls Deps.URLsChanged.
+func (m *Manager) closeRemovedConns(list []*Conn, reason protocol.CloseReason) {
 	for _, c := range list {
 		c.conn.Close(reason)
 	}

@@ -53,7 +53,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 // setFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an account, and on
 // the features that the other server's INFO announces.
 func (c *Conn) setFormat(info *protocol.Info) {
-	style := core.LinkStyle(protocol.AppendRouteMsg)
+	style := core.ControlLineFormatter(protocol.AppendRouteMsg)
 	switch {
 	case c.dedicatedAccount != "":
 		style, c.dedicatedName = formatWithoutAccount, []byte(c.dedicatedAccount)

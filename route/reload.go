@@ -28,7 +28,7 @@ func (m *Manager) Apply(next *Settings) {
 		gone = m.detachAllLocked()
 	}
 	m.mu.Unlock()
-	m.closeDetached(gone, protocol.RouteRemoved)
+	m.closeRemovedConns(gone, protocol.RouteRemoved)
 	for _, u := range next.Routes {
 		if old.findRoute(u) == nil {
 			m.solicit(&dialTarget{manager: m, url: u, configuredHost: u.Host, configured: true})

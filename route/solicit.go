@@ -80,7 +80,7 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 		return
 	}
 	c.conn.MeasureRTT()
-	if c.serverID != "" {
+	if c.expectedServerID != "" {
 		return
 	}
 	for _, acc := range m.settings().DedicatedAccounts {
@@ -215,7 +215,7 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	case !t.configured && reason != protocol.DuplicateRoute && !c.registered:
 		// If the other server requires credentials, it may have refused them only because a password change is under
 		// way. Retry, because no further gossip will announce that server.
-		return c.authServerID != "" && m.Pause(dialPause) && !m.hasRouteTo(c.authServerID)
+		return c.authRequiredBy != "" && m.Pause(dialPause) && !m.hasRouteTo(c.authRequiredBy)
 	case !t.configured && reason == protocol.DuplicateRoute:
 		// When two servers dial each other at once, both connections may be closed as duplicates. Wait, and dial again
 		// if no route to the server is left.

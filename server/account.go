@@ -76,7 +76,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	}
 	l := api.Unlimited
 	if limits != nil {
-		l = *limitsOf(limits)
+		l = *limitsFromConfig(limits)
 	}
 	s.runtimeLimits.Store(a.name, &l)
 	if err := e.Enable(acc, l, nil); err != nil || hasOperators(opts) {

@@ -20,7 +20,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 	return gateway.New(gateway.Deps{
 		Broker: s.broker, Info: newInfoFunc(s.fillBaseInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
-		CheckStaple: s.stapleCheck(revocation.Gateway), Trust: s.keepIfTrusted,
+		CheckStaple: s.stapleCheck(revocation.KindGateway), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
 			return acceptsLinkCredentials(s.getOpts().Gateway.Users(), user, password)
 		},
@@ -37,7 +37,7 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		Network: network(opts),
 		Name:    g.Name, Host: g.Host, Port: g.Port, Advertise: g.Advertise,
 		AuthTimeout: seconds(g.AuthTimeout),
-		TLS:         g.TLSConfig, TLSTimeout: revocation.DialTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownHostsOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
+		TLS:         g.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownHostsOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
 		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, FailureLog: failureLogPolicy(opts),
 		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
@@ -47,7 +47,7 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		set.WriteDeadline = g.WriteDeadline
 	}
 	for _, r := range g.Gateways {
-		timeout := revocation.DialTimeout(r.TLSBlock, seconds(cmp.Or(r.TLSTimeout, g.TLSTimeout)))
+		timeout := revocation.DialHandshakeTimeout(r.TLSBlock, seconds(cmp.Or(r.TLSTimeout, g.TLSTimeout)))
 		set.Remotes = append(set.Remotes, gateway.Remote{Name: r.Name, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: timeout})
 	}
 	return set

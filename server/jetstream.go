@@ -35,8 +35,8 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	o := jetstream.Options{
 		Dir: s.effectiveStoreDir(opts), MaxMemory: opts.JetStreamMaxMemory, MaxStore: opts.JetStreamMaxStore, Domain: opts.JetStreamDomain,
 		SyncInterval: opts.SyncInterval, SyncAlways: syncsAlways(opts), Strict: opts.JetStreamStrict || opts.ConfigFile == "",
-		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), Lifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
-		ReserveBytes: diskReserveBytes, OnClaimChange: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[ackV2Flag],
+		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), TraceLifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
+		ReserveBytes: diskReserveBytes, OnClaimChange: s.system.PublishStatsz, FullAckSubjects: opts.FeatureFlags[ackV2Flag],
 		MaxRequests: int(opts.JetStreamRequestQueueLimit), MaxInfoRequests: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
 		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) },
@@ -102,7 +102,7 @@ func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits 
 	for _, a := range opts.Accounts {
 		anyEnabled = anyEnabled || a.JetStream != nil
 		if a.Name == name && a.JetStream != nil {
-			return limitsOf(a.JetStream)
+			return limitsFromConfig(a.JetStream)
 		}
 	}
 	if !anyEnabled && name == core.GlobalAccount {
@@ -112,8 +112,8 @@ func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits 
 	return nil
 }
 
-// limitsOf converts an account's configured JetStream limits to the type that the JetStream API uses.
-func limitsOf(l *conf.JetStreamLimits) *api.AccountLimits {
+// limitsFromConfig converts an account's configured JetStream limits to the type that the JetStream API uses.
+func limitsFromConfig(l *conf.JetStreamLimits) *api.AccountLimits {
 	return &api.AccountLimits{
 		MaxMemory: l.MaxMemory, MaxStore: l.MaxStore, MaxStreams: l.MaxStreams, MaxConsumers: l.MaxConsumers,
 		MaxAckPending: l.MaxAckPending, MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, StoreMaxStreamBytes: l.StoreMaxStreamBytes,

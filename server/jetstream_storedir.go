@@ -122,7 +122,7 @@ func (s *Server) removeEmptyStoreDir() {
 	var made []string
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && e.Name() != lockFile && e.Name() != reserveFile {
-			return errNotEmpty
+			return errStoreDirNotEmpty
 		}
 		made = append(made, path)
 		return err
@@ -133,10 +133,10 @@ func (s *Server) removeEmptyStoreDir() {
 			err = os.Remove(path)
 		}
 	}
-	if err != nil && !errors.Is(err, errNotEmpty) {
+	if err != nil && !errors.Is(err, errStoreDirNotEmpty) {
 		s.log.Warnf("JetStream: remove the empty directory %s: %v", dir, err)
 	}
 }
 
-// errNotEmpty means that the temporary store directory contains data, and must not be removed.
-var errNotEmpty = errors.New("there is something to keep")
+// errStoreDirNotEmpty means that the temporary store directory contains data, and must not be removed.
+var errStoreDirNotEmpty = errors.New("there is something to keep")

@@ -30,7 +30,7 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthentica
 	if err != nil {
 		return nil, err
 	}
-	own := &leafAuth{server: s, next: authenticator}
+	own := &leafAuth{server: s, proxyAuth: authenticator}
 	return leafnode.New(leafnode.Deps{
 		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.otherLeafAddrs, Authenticate: own.authenticate, SystemAccount: s.systemAccount,
 		Trust: s.keepIfTrusted, Account: s.loadAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
@@ -107,7 +107,7 @@ func leafCompression(mode string, rtt []time.Duration) link.Compression {
 
 func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote, error) {
 	remote := &leafnode.Remote{
-		Config: r, Account: r.LocalAccount, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: revocation.DialTimeout(r.TLSBlock, seconds(r.TLSTimeout)),
+		Config: r, Account: r.LocalAccount, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(r.TLSBlock, seconds(r.TLSTimeout)),
 		HandshakeFirst: r.TLSBlock != nil && r.TLSBlock.HandshakeFirst, IsHub: r.Hub,
 		Compression: leafCompression(r.Compression, r.CompressionRTT), DenyImports: r.DenyImports, DenyExports: r.DenyExports, NoRandomize: r.NoRandomize,
 		IgnoreDiscovered: r.IgnoreDiscovered, Isolate: r.Isolate, RequestIsolation: r.RequestIsolation,
@@ -160,7 +160,7 @@ func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
 // signWithCreds returns the user JWT from a credentials file, and the signature of nonce made with the file's seed.
 // It reads the file on every call, because the credentials may have been renewed.
 func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) {
-	text, err := textfile.ReadArmored(file)
+	text, err := textfile.ReadKeyMaterial(file)
 	if err != nil {
 		return "", "", "", fmt.Errorf("leafnode credentials: %w", err)
 	}

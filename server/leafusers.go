@@ -12,16 +12,16 @@ import (
 // leafAuth authenticates incoming leafnode connections. It uses the users of the leafnodes block if there are any,
 // and otherwise authenticates leafnodes like clients. [leafnode.md 5]
 type leafAuth struct {
-	server *Server
-	next   *auth.ProxyAuthenticator // checks proxy signatures, and wraps the authenticator for clients
+	server    *Server
+	proxyAuth *auth.ProxyAuthenticator // checks proxy signatures, and wraps the authenticator for clients
 }
 
 func (a *leafAuth) authenticate(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
-	return a.next.AuthenticateWith(c, &said.Connect, func() (*core.Grant, error) { return a.admit(c, said) })
+	return a.proxyAuth.AuthenticateWith(c, &said.Connect, func() (*core.Grant, error) { return a.checkCredentials(c, said) })
 }
 
-// admit checks the credentials in a leafnode's CONNECT. The caller checks the proxy signature.
-func (a *leafAuth) admit(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
+// checkCredentials checks the credentials in a leafnode's CONNECT. The caller checks the proxy signature.
+func (a *leafAuth) checkCredentials(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
 	if own := a.server.leafRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
 		return auth.New(own).Authenticate(c, &said.Connect)
 	}
@@ -29,7 +29,7 @@ func (a *leafAuth) admit(c *core.Conn, said *protocol.LinkConnect) (*core.Grant,
 		// Use the WebSocket authenticator, because the websocket block may have its own no_auth_user.
 		return a.server.webSocket.auth.Authenticate(c, &said.Connect)
 	}
-	return a.next.Next.Authenticate(c, &said.Connect)
+	return a.proxyAuth.Next.Authenticate(c, &said.Connect)
 }
 
 // leafRules returns the authentication rules of the leafnodes block, or nil if leafnodes authenticate like clients.

@@ -28,7 +28,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		AccountExists: func(account string) bool {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
-		CheckStaple: s.stapleCheck(revocation.Router), Trust: s.keepIfTrusted,
+		CheckStaple: s.stapleCheck(revocation.KindRouter), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
 			return acceptsLinkCredentials(s.getOpts().Cluster.Users(), user, password)
 		},
@@ -58,7 +58,7 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 		Network: network(opts),
 		Name:    c.Name, Host: c.Host, Port: c.Port, Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 		AuthTimeout: seconds(c.AuthTimeout),
-		TLS:         c.TLSConfig, TLSTimeout: revocation.DialTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownHostsOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
+		TLS:         c.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownHostsOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
 		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, FailureLog: failureLogPolicy(opts),
 		Compression:  link.Compression{Mode: c.Compression, RTTThresholds: c.CompressionRTT},
 		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), MaxPingsOut: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),

@@ -39,7 +39,7 @@ func GenTLSConfig(o *TLSConfigOpts) (*tls.Config, error) {
 	if o.CaFile == "" {
 		return config, nil
 	}
-	pem, err := textfile.ReadArmored(o.CaFile)
+	pem, err := textfile.ReadKeyMaterial(o.CaFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificate authority: %w", err)
 	}

@@ -63,7 +63,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		s.broker.SetServer(s.describeServer(opts))
 		s.broker.SetRequesterInfo(s.system.RequestInfo)
 		s.broker.OnLimitsChanged(s.system.LimitsChanged)
-		s.broker.SetLatencies(s.system, s.system.ShortName())
+		s.broker.SetLatencies(s.system, s.system.NameHash())
 		events = append(events, s.system)
 	}
 	if s.operators != nil {

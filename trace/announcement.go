@@ -16,8 +16,8 @@ const Origin = "0"
 // The limits on a valid hop id: how many dot-separated numbers it may have, and how many digits each number may have.
 // Real hop ids are far shorter.
 const (
-	maxHopNumbers = 64 // dot-separated numbers in a hop id
-	maxHopDigits  = 9
+	maxHopDepth  = 64 // dot-separated numbers in a hop id
+	maxHopDigits = 9
 )
 
 // IsPosition reports whether hop is a well-formed hop id, and so can be a server's position on the message's path. It
@@ -34,7 +34,7 @@ func IsPosition(hop string) bool {
 		default:
 			return false
 		}
-		if digits > maxHopDigits || numbers > maxHopNumbers {
+		if digits > maxHopDigits || numbers > maxHopDepth {
 			return false
 		}
 	}

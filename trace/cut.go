@@ -12,9 +12,9 @@ const (
 	// omittedCountsReserve is the number of bytes that a truncated trace message reserves for the counts of omitted events and
 	// headers.
 	omittedCountsReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
-	// headerShare is a divisor: ordinary headers, which tracing does not need, may fill at most a quarter of a
+	// headerSpaceDivisor is a divisor: ordinary headers, which tracing does not need, may fill at most a quarter of a
 	// truncated trace message.
-	headerShare = 4
+	headerSpaceDivisor = 4
 )
 
 // AppendCut is like Append, but truncates the trace message to at most limit bytes. It always keeps the ingress and
@@ -26,7 +26,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	limit = min(limit, maxMessageBytes)
 	cut := &Recorder{headers: r.headers, size: r.size, start: r.start, hops: r.hops, export: r.export}
 	var headers int
-	cut.headers.block, headers = truncateHeader(r.headers.block, limit/headerShare)
+	cut.headers.block, headers = truncateHeader(r.headers.block, limit/headerSpaceDivisor)
 	scratch := cut.Append(nil, s, seq, now)
 	space := limit - omittedCountsReserve - len(scratch)
 
@@ -61,10 +61,10 @@ func TooLargeToParse(n int) bool { return n > maxMessageBytes }
 
 // The ranks of events. When a trace message is truncated, events with a lower rank are kept first.
 const (
-	rankRequired  = iota // the ingress, and egresses to other servers
-	rankPath             // mappings, service imports and streams
-	rankFailed           // failed deliveries to clients
-	rankDelivered        // successful deliveries to clients
+	rankRequired   = iota // the ingress, and egresses to other servers
+	rankProcessing        // mappings, service imports and streams
+	rankFailed            // failed deliveries to clients
+	rankDelivered         // successful deliveries to clients
 )
 
 // rank returns the rank of event i, which decides whether the event survives truncation. A stream export that is
@@ -82,7 +82,7 @@ func (r *Recorder) rank(i int) int {
 	case e.typ == egressEvent, e.typ == streamExportEvent:
 		return rankDelivered
 	}
-	return rankPath
+	return rankProcessing
 }
 
 // truncateHeader returns a shortened header block. It always keeps the first value of each header that is needed to

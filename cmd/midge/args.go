@@ -44,14 +44,14 @@ func parseServerArgs(args []string) (values flagValues, words []string, err erro
 			value, args = args[0], args[1:]
 		}
 		if err := f.check(value); err != nil {
-			return values, nil, badFlagValue(f, name, value, err)
+			return values, nil, flagValueError(f, name, value, err)
 		}
 		values[f.names[0]] = value
 	}
 	return values, nil, nil
 }
 
-func badFlagValue(f serverFlag, name, value string, err error) error {
+func flagValueError(f serverFlag, name, value string, err error) error {
 	if f.kind == boolFlag {
 		return fmt.Errorf("invalid boolean value %q for -%s: %w", value, name, err)
 	}

@@ -147,7 +147,7 @@ func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	}
 	lines, ok := e.lines[at.File]
 	if !ok {
-		if text, err := textfile.ReadArmored(at.File); err == nil {
+		if text, err := textfile.ReadKeyMaterial(at.File); err == nil {
 			lines = strings.Split(redact.Config(string(text)), "\n")
 		}
 		e.lines[at.File] = lines

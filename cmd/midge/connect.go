@@ -71,14 +71,14 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 		o = append(o, nats.Token(c.token))
 	}
 	if c.creds != "" {
-		text, err := textfile.ReadArmored(c.creds)
+		text, err := textfile.ReadKeyMaterial(c.creds)
 		if err != nil {
 			return nil, fmt.Errorf("credentials file: %w", err)
 		}
 		o = append(o, nats.UserCredentialBytes(text))
 	}
 	if c.nkey != "" {
-		text, err := textfile.ReadArmored(c.nkey)
+		text, err := textfile.ReadKeyMaterial(c.nkey)
 		if err != nil {
 			return nil, fmt.Errorf("nkey file: %w", err)
 		}
@@ -126,7 +126,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 
 // readCAFile reads a PEM file of CA certificates.
 func readCAFile(file string) (*x509.CertPool, error) {
-	pem, err := textfile.ReadArmored(file)
+	pem, err := textfile.ReadKeyMaterial(file)
 	if err != nil {
 		return nil, fmt.Errorf("certificate authority: %w", err)
 	}

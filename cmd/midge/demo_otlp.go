@@ -20,7 +20,7 @@ import (
 type demoSpan struct {
 	sender  *otlp.Sender
 	warning *firstWarningLog // the sender's first warning, shown if the export fails
-	trace   trace.TraceID
+	traceID trace.TraceID
 	id      trace.SpanID
 }
 
@@ -36,12 +36,12 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	trouble := new(firstWarningLog)
 	return &demoSpan{
 		sender:  otlp.NewSender(settings, otlp.Options{Version: server.Build(), Log: trouble}),
-		warning: trouble, trace: trace.NewTraceID(), id: trace.NewSpanID(),
+		warning: trouble, traceID: trace.NewTraceID(), id: trace.NewSpanID(),
 	}, nil
 }
 
 // header returns the traceparent header line that makes this span the parent of the demo message's trace.
-func (d *demoSpan) header() string { return fmt.Sprintf("traceparent: 00-%v-%v-01", d.trace, d.id) }
+func (d *demoSpan) header() string { return fmt.Sprintf("traceparent: 00-%v-%v-01", d.traceID, d.id) }
 
 // sendDemoSpan sends the publisher's span to the collector and prints the trace ID. The span's timestamp is the time at
 // which the message was published. sendDemoSpan returns an error if the collector does not accept the span.
@@ -56,7 +56,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 			text("telemetry.sdk.name", "github.com/midge-nats/midge/cmd/midge"), text("telemetry.sdk.language", "go"), text("telemetry.sdk.version", server.Build()),
 		}},
 		ScopeSpans: []*tracepb.ScopeSpans{{Spans: []*tracepb.Span{{
-			TraceId: d.trace[:], SpanId: d.id[:], Flags: 1, Name: "publish orders.new", Kind: tracepb.Span_SPAN_KIND_PRODUCER,
+			TraceId: d.traceID[:], SpanId: d.id[:], Flags: 1, Name: "publish orders.new", Kind: tracepb.Span_SPAN_KIND_PRODUCER,
 			// The span has zero duration, because a publish does not wait for a response.
 			StartTimeUnixNano: uint64(published.UnixNano()), EndTimeUnixNano: uint64(published.UnixNano()),
 			Attributes: []*commonpb.KeyValue{
@@ -68,7 +68,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	if d.sender.Count(otlp.Sent) == 0 {
 		return remedy.With(fmt.Errorf("demo: %s", *d.warning), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
-	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.trace)
+	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.traceID)
 	return nil
 }
 

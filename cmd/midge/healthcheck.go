@@ -75,7 +75,7 @@ clients. With --server it connects as a client and sends a PING.`,
 // If nothing listens on the monitoring port, checkLocalServer checks instead that the client port sends INFO. A healthy
 // server can be in that state, if the monitoring port was added to its configuration file after it started.
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
-	o, err := p.runningOptions(h.procDir)
+	o, err := p.runningServerOptions(h.procDir)
 	if err != nil {
 		o = &conf.Options{HTTPPort: h.port}
 		o.SetDefaults()
@@ -101,7 +101,7 @@ func (h *healthcheck) checkHealthz(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	client, err := h.client()
+	client, err := h.newHTTPClient()
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (h *healthcheck) healthzURL() (string, error) {
 	return u.String(), nil
 }
 
-func (h *healthcheck) client() (*http.Client, error) {
+func (h *healthcheck) newHTTPClient() (*http.Client, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: h.localServer}
 	if h.connect.tlsCA != "" {
 		roots, err := readCAFile(h.connect.tlsCA)

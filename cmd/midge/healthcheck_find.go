@@ -17,13 +17,13 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// runningOptions reconstructs the options of the midge server that runs on this host; there must be exactly one. It
+// runningServerOptions reconstructs the options of the midge server that runs on this host; there must be exactly one. It
 // uses the server's command line and configuration file, and the environment of this process, which in a container is
 // the same as the server's. proc is the path of /proc.
 //
 // The health check needs the options to find the server's ports. Without them it would report a healthy server as
 // unhealthy if monitoring is disabled or on a non-default port.
-func (p *program) runningOptions(proc string) (*conf.Options, error) {
+func (p *program) runningServerOptions(proc string) (*conf.Options, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("own executable: %w", err)

@@ -40,7 +40,7 @@ func (p *program) manCommand() *cobra.Command {
 func addManPages(pages map[string]string, c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() && sub.Name() != "help" {
-			pages[manName(sub)+".1"] = manCommandPage(sub)
+			pages[manName(sub)+".1"] = subcommandManPage(sub)
 			addManPages(pages, sub)
 		}
 	}
@@ -77,7 +77,7 @@ func (p *program) manServerPage(root *cobra.Command) string {
 	return b.String()
 }
 
-func manCommandPage(c *cobra.Command) string {
+func subcommandManPage(c *cobra.Command) string {
 	var b strings.Builder
 	writeManHeader(&b, manName(c), c.Short)
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", escapeRoff(c.UseLine()))

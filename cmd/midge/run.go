@@ -18,7 +18,7 @@ import (
 func (p *program) runServer(args []string) int {
 	values, words, err := parseServerArgs(args)
 	if err != nil {
-		return p.badUsage(args, err)
+		return p.reportBadUsage(args, err)
 	}
 	switch {
 	case values.isTrue("version"):
@@ -51,12 +51,12 @@ func (p *program) runServer(args []string) int {
 	return p.serve(values)
 }
 
-// badUsage reports an invalid flag and returns the exit status. The status is 0 despite the error, because nats-server
+// reportBadUsage reports an invalid flag and returns the exit status. The status is 0 despite the error, because nats-server
 // exits with 0 and scripts that probe for supported flags rely on that. [C-11]
 //
-// If the command line has --ready-json, badUsage instead returns 1 and writes nothing to standard output, so that a
+// If the command line has --ready-json, reportBadUsage instead returns 1 and writes nothing to standard output, so that a
 // parent process that waits for the JSON line notices the failure.
-func (p *program) badUsage(args []string, err error) int {
+func (p *program) reportBadUsage(args []string, err error) int {
 	fmt.Fprintln(p.stderr, err)
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
 		if near := suggestFlag(name); near != "" {

@@ -42,7 +42,7 @@ func (p *program) testConfig(values flagValues) int {
 		err = nil
 	}
 	if err != nil {
-		return p.failConfig(err)
+		return p.reportConfigError(err)
 	}
 	// Options that midge ignores are printed but do not fail -t, because nats-server's -t accepts them. midge check, in
 	// contrast, fails on them.
@@ -68,7 +68,7 @@ func (p *program) testReload(oldOpts *conf.Options, file string, values flagValu
 		err = validateStartup(next, values)
 	}
 	if err != nil {
-		return p.failConfig(err)
+		return p.reportConfigError(err)
 	}
 	if _, err := conf.Diff(oldOpts, next); err != nil {
 		p.fail(remedy.With(err, "restart the server to apply it"))
@@ -88,9 +88,9 @@ func validateStartup(opts *conf.Options, values flagValues) error {
 	return err
 }
 
-// failConfig prints a configuration error and returns the exit status. A list of errors is followed by an empty line,
+// reportConfigError prints a configuration error and returns the exit status. A list of errors is followed by an empty line,
 // as in nats-server. [C-5]
-func (p *program) failConfig(err error) int {
+func (p *program) reportConfigError(err error) int {
 	status := p.fail(err)
 	var list *conf.Errors
 	if errors.As(err, &list) {
@@ -136,11 +136,11 @@ func (v flagValues) overrideAll(o *conf.Options) error {
 func (p *program) serve(values flagValues) int {
 	opts, err := p.options(values)
 	if err != nil {
-		return p.failConfig(err)
+		return p.reportConfigError(err)
 	}
 	srv, err := server.NewServer(opts)
 	if err != nil {
-		return p.failConfig(err)
+		return p.reportConfigError(err)
 	}
 	if opts.JetStream {
 		slack.Widen()

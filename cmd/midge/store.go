@@ -100,7 +100,7 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && metafile.HasSegments(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isNATSServerDir(path)) {
+		if d.IsDir() && metafile.HasSegments(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isNATSServerMsgsDir(path)) {
 			dirs = append(dirs, path)
 			return filepath.SkipDir
 		}
@@ -149,8 +149,8 @@ func (p *program) progressWriter() io.Writer {
 	return io.Discard
 }
 
-// storeProgress returns a function that shows the progress of one stream in percent.
-func (p *program) storeProgress(what string) file.Progress {
+// newPercentProgress returns a function that shows the progress of one stream in percent.
+func (p *program) newPercentProgress(what string) file.Progress {
 	w, last := p.progressWriter(), int64(-1)
 	return func(done, total int64) {
 		if total <= 0 {
@@ -179,7 +179,7 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	for _, m := range meta {
 		fmt.Fprintf(p.stdout, "  %s\n", m)
 	}
-	r, err := file.Check(o, p.storeProgress("checking"))
+	r, err := file.Check(o, p.newPercentProgress("checking"))
 	if err != nil {
 		return err
 	}
@@ -242,7 +242,7 @@ func (p *program) repairStore(dir string, o file.Options) error {
 		return nil
 	}
 	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
-	r, err := file.Repair(o, p.storeProgress("repairing"))
+	r, err := file.Repair(o, p.newPercentProgress("repairing"))
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ of "nats stream info --json", or the backup.json of a backup. It may be repeated
 }
 
 func (p *program) importStore(dir string, f *storeFlags, configs []string, importOpts jetstream.ImportOptions) error {
-	importOpts.Configs, importOpts.Progress = map[string][]byte{}, p.importProgress()
+	importOpts.Configs, importOpts.Progress = map[string][]byte{}, p.newImportProgress()
 	flags := *f
 	for _, name := range configs {
 		server, err := readConfig(name, &flags, importOpts.Configs)
@@ -138,8 +138,8 @@ func freeBytes(dir string) int64 {
 	return math.MaxInt64
 }
 
-// importProgress returns a function that shows the progress of the import.
-func (p *program) importProgress() func(string) {
+// newImportProgress returns a function that shows the progress of the import.
+func (p *program) newImportProgress() func(string) {
 	w := p.progressWriter()
 	return func(text string) { fmt.Fprintf(w, "\r\033[K%s", text) }
 }
@@ -256,7 +256,7 @@ func locateNATSServerStream(msgs string) (root string, ref natsstore.Ref, ok boo
 	return filepath.Dir(account), ref, err == nil && filepath.Base(streams) == "streams"
 }
 
-func isNATSServerDir(msgs string) bool {
+func isNATSServerMsgsDir(msgs string) bool {
 	_, _, ok := locateNATSServerStream(msgs)
 	return ok
 }
@@ -268,7 +268,7 @@ func (p *program) checkNATSServerStream(root string, ref natsstore.Ref, o file.O
 	if err != nil {
 		return err
 	}
-	progress := p.storeProgress("checking")
+	progress := p.newPercentProgress("checking")
 	t, err := s.Count(func(done, total int) error { progress(int64(done), int64(total)); return nil })
 	if err != nil {
 		return err

@@ -35,15 +35,15 @@ traced, so nobody receives it.`,
   midge trace expect orders.json --server nats://10.0.0.5:4222
   midge trace -- expect                           # traces a message to the subject "expect"`,
 		Args: requireOneArgument,
-		RunE: func(_ *cobra.Command, args []string) error { return p.expectTrace(f, args[0], servers) },
+		RunE: func(_ *cobra.Command, args []string) error { return p.compareWithRecording(f, args[0], servers) },
 	}
 	f.register(c.Flags(), p.getenv)
 	c.Flags().BoolVar(&servers, "servers", false, "also compare the servers of clients and accounts, not only their clusters")
 	return c
 }
 
-// expectTrace traces a new message on the subject of a recorded trace, and compares its path with the recorded one.
-func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
+// compareWithRecording traces a new message on the subject of a recorded trace, and compares its path with the recorded one.
+func (p *program) compareWithRecording(f *traceFlags, file string, servers bool) error {
 	topic, recorded, err := readRecording(file)
 	if err != nil {
 		return remedy.With(fmt.Errorf("recorded trace %q: %w", file, err), "record one with midge trace SUBJECT --json >%s", file)
@@ -63,7 +63,7 @@ func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
 	if err != nil {
 		return err
 	}
-	want, got := stableSteps(recorded, servers), stableSteps(result.Collector.Root(), servers)
+	want, got := comparableSteps(recorded, servers), comparableSteps(result.Collector.Root(), servers)
 	gone, added := subtractLines(want, got), subtractLines(got, want)
 	if len(gone)+len(added) == 0 {
 		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, formatCount(len(want), "step"))
@@ -116,10 +116,10 @@ func readRecording(file string) (string, *link.Node, error) {
 	return recording.Subject, root, nil
 }
 
-// stableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
+// comparableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
 // path, such as which queue group member was chosen. If the servers argument is true, the steps name the server of each
 // event; otherwise they name only its cluster.
-func stableSteps(root *link.Node, servers bool) (list []string) {
+func comparableSteps(root *link.Node, servers bool) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {
 		area, place := clusterOrServerName(n), clusterOrServerName(n)

@@ -22,10 +22,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// usageStatus is the exit status for invalid flags. exportCloseTimeout is the timeout for sending the remaining spans at
+// badUsageExitStatus is the exit status for invalid flags. exportCloseTimeout is the timeout for sending the remaining spans at
 // shutdown. [O-33] [O-44]
 const (
-	usageStatus        = 2
+	badUsageExitStatus = 2
 	exportCloseTimeout = 5 * time.Second
 )
 
@@ -74,7 +74,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 		if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && e.GetFlag().Name == "headers" {
 			err = errors.New("--headers takes key=value pairs with commas between them")
 		}
-		return withStatus(remedy.With(err, "midge trace export --help shows all flags"), usageStatus)
+		return withStatus(remedy.With(err, "midge trace export --help shows all flags"), badUsageExitStatus)
 	})
 	f.connect.register(c.Flags(), p.getenv)
 	f.register(c.Flags())
@@ -110,11 +110,11 @@ func (f *exportFlags) register(flags *pflag.FlagSet) {
 func (f *exportFlags) checkArgs(args []string) error {
 	if len(args) == 0 && f.stream == "" {
 		return withStatus(remedy.With(errors.New("the subject of the trace messages is missing"),
-			"it is the account's msg_trace, for example: midge trace export trace.app"), usageStatus)
+			"it is the account's msg_trace, for example: midge trace export trace.app"), badUsageExitStatus)
 	}
 	for _, s := range args {
 		if !subject.Valid(s) {
-			return withStatus(remedy.With(fmt.Errorf("%q is not a subject to subscribe to", s), "such as trace.app or trace.>"), usageStatus)
+			return withStatus(remedy.With(fmt.Errorf("%q is not a subject to subscribe to", s), "such as trace.app or trace.>"), badUsageExitStatus)
 		}
 	}
 	return nil
@@ -171,7 +171,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 		log.Warnf("%s", w)
 	}
 	if err != nil {
-		return withStatus(err, usageStatus)
+		return withStatus(err, badUsageExitStatus)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -21,8 +21,8 @@ const (
 
 // labels and colours hold the label and the terminal colour code of each level. They match nats-server's.
 var (
-	labels  = [...]string{"INF", "DBG", "WRN", "ERR", "FTL", "TRC"}
-	colours = [...]string{"32", "36", "0;93", "31", "31", "33"}
+	levelLabels  = [...]string{"INF", "DBG", "WRN", "ERR", "FTL", "TRC"}
+	levelColours = [...]string{"32", "36", "0;93", "31", "31", "33"}
 )
 
 // timeLayout is the layout of the timestamp in text lines. It always has six digits of microseconds. [C-14]
@@ -63,10 +63,10 @@ func (f *Format) appendLine(b []byte, now time.Time, lv level, format string, v 
 	b = append(b, '[')
 	if f.Colour {
 		b = append(b, "\x1b["...)
-		b = append(b, colours[lv]...)
+		b = append(b, levelColours[lv]...)
 		b = append(b, 'm')
 	}
-	b = append(b, labels[lv]...)
+	b = append(b, levelLabels[lv]...)
 	if f.Colour {
 		b = append(b, "\x1b[0m"...)
 	}
@@ -93,7 +93,7 @@ func (f *Format) appendJSON(b []byte, now time.Time, lv level, format string, v 
 		b = append(b, `",`...)
 	}
 	b = append(b, `"level":"`...)
-	b = append(b, labels[lv]...)
+	b = append(b, levelLabels[lv]...)
 	b = append(b, '"')
 	if f.PID != 0 {
 		b = append(b, `,"pid":`...)

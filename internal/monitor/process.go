@@ -27,7 +27,7 @@ func residentBytes() int64 {
 // cpuMeter measures the CPU usage of the process between two readings, in percent of one CPU.
 type cpuMeter struct {
 	mu          sync.Mutex
-	lastReading time.Time
+	lastReadAt  time.Time
 	lastCPUTime time.Duration
 	lastPercent float64
 }
@@ -40,11 +40,11 @@ func (c *cpuMeter) percent(now time.Time) float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	used := processorTime()
-	if passed := now.Sub(c.lastReading); passed >= minCPUInterval {
-		if !c.lastReading.IsZero() {
+	if passed := now.Sub(c.lastReadAt); passed >= minCPUInterval {
+		if !c.lastReadAt.IsZero() {
 			c.lastPercent = float64((used-c.lastCPUTime)*1000/passed) / 10
 		}
-		c.lastReading, c.lastCPUTime = now, used
+		c.lastReadAt, c.lastCPUTime = now, used
 	}
 	return c.lastPercent
 }

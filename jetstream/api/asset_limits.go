@@ -22,11 +22,11 @@ type AssetLimits struct {
 
 // Default values for AssetLimits. [J-125]
 const (
-	defaultMaxConsumers   = 1000
-	defaultBatchPerStream = 50
-	defaultBatchTotal     = 1000
-	defaultBatchMsgs      = 1000
-	defaultBatchTimeout   = 10 * time.Second
+	defaultMaxConsumers        = 1000
+	defaultMaxBatchesPerStream = 50
+	defaultMaxBatchesTotal     = 1000
+	defaultMaxMsgsPerBatch     = 1000
+	defaultBatchTimeout        = 10 * time.Second
 )
 
 // Complete fills in the default for each unset limit that has one.
@@ -35,8 +35,8 @@ func (l *AssetLimits) Complete() {
 		v *int
 		d int
 	}{
-		{&l.DefaultMaxConsumers, defaultMaxConsumers}, {&l.MaxBatchInflightPerStream, defaultBatchPerStream},
-		{&l.MaxBatchInflightTotal, defaultBatchTotal}, {&l.MaxBatchSize, defaultBatchMsgs},
+		{&l.DefaultMaxConsumers, defaultMaxConsumers}, {&l.MaxBatchInflightPerStream, defaultMaxBatchesPerStream},
+		{&l.MaxBatchInflightTotal, defaultMaxBatchesTotal}, {&l.MaxBatchSize, defaultMaxMsgsPerBatch},
 	} {
 		*x.v = cmp.Or(max(*x.v, 0), x.d)
 	}

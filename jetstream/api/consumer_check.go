@@ -34,7 +34,7 @@ const (
 )
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
-	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaits, checkFlowControlAckPolicy,
+	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaitAndBackOff, checkFlowControlAckPolicy,
 	checkBackOffAndDescription, checkPush, checkPull, checkConsumerLimits, checkDirect, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriority,
 }
 
@@ -192,7 +192,7 @@ func checkConsumerReplicas(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
-func checkAckWaits(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+func checkAckWaitAndBackOff(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	for _, d := range c.BackOff {
 		if d < 0 {
 			return ErrConsumerBackOffNegative

@@ -111,7 +111,7 @@ type tarReader struct {
 
 	// currentConsumer is the consumer whose files are being read.
 	currentConsumer *Consumer
-	state           []byte // content of currentConsumer's state file; nil until that file is read
+	stateFileData   []byte // content of currentConsumer's state file; nil until that file is read
 }
 
 // readContent returns the content of the current file. It returns an error if the file does not begin with firstByte,
@@ -327,18 +327,18 @@ func (b *tarReader) readConsumerFile(name string) (err error) {
 	if path.Base(name) == metaFile {
 		b.currentConsumer.Config, err = b.readContent(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
 	} else {
-		b.state, err = b.readContent(name, setMagic, maxIndexOrStateBytes, b.v.Memory.Reserve)
+		b.stateFileData, err = b.readContent(name, commonMagic, maxIndexOrStateBytes, b.v.Memory.Reserve)
 	}
 	return err
 }
 
 // endConsumer decodes the consumer whose files were read last, if there is one, and passes it to the visitor.
 func (b *tarReader) endConsumer() error {
-	c, state := b.currentConsumer, b.state
+	c, state := b.currentConsumer, b.stateFileData
 	if c == nil {
 		return nil
 	}
-	b.currentConsumer, b.state = nil, nil
+	b.currentConsumer, b.stateFileData = nil, nil
 	var of struct{ Created time.Time }
 	err := json.Unmarshal(c.Config, &of)
 	if c.Created = of.Created; err == nil && state != nil {

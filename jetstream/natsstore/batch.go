@@ -124,7 +124,7 @@ func (s *Stream) scanBlock(number uint64, onMessage func(*store.Record), onRemov
 	v := recordVisitor{
 		message:   func(m *store.Record) error { onMessage(m); return nil },
 		tombstone: onRemoved,
-		skipped:   onRemoved,
+		erased:    onRemoved,
 		damage:    func(int, int) {},
 	}
 	return v.visit(s.Name, number, plain)

@@ -124,7 +124,7 @@ func decompressChunks(b []byte) (plain []byte, damaged bool) {
 type recordVisitor struct {
 	message   func(*store.Record) error
 	tombstone func(seq uint64, time int64)
-	skipped   func(seq uint64, time int64) // called for a record whose message was erased
+	erased    func(seq uint64, time int64) // called for a record whose message was erased
 	damage    func(offset, bytes int)      // called for each range that holds no valid record
 }
 
@@ -158,7 +158,7 @@ func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error 
 		seq := m.Seq &^ (erasedBit | tombstoneBit)
 		switch {
 		case m.Seq&erasedBit != 0:
-			v.skipped(seq, m.Time)
+			v.erased(seq, m.Time)
 			last = max(last, seq)
 		case m.Seq&tombstoneBit != 0:
 			v.tombstone(seq, m.Time)

@@ -30,7 +30,7 @@ const PendingBytes = 48
 // In version 1, written before nats-server 2.2, the delivered sequences are relative to the ack floor, and pending
 // messages have no consumer sequence.
 func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
-	if len(b) < 2 || b[0] != setMagic || b[1] < 1 || b[1] > 2 {
+	if len(b) < 2 || b[0] != commonMagic || b[1] < 1 || b[1] > 2 {
 		return nil, errMalformedState
 	}
 	old := b[1] == 1
@@ -129,7 +129,7 @@ func (s *Stream) readConsumer(name string) Consumer {
 	c := Consumer{Name: name}
 	subdir := path.Join(consumersDir, name)
 	var k *decrypter
-	key, err := readFile(s.dir, path.Join(subdir, metaKey), maxMetaBytes)
+	key, err := readFile(s.dir, path.Join(subdir, metaKeyFile), maxMetaBytes)
 	if err == nil {
 		k, c.Err = openKeyFile(key, s.keys, s.Account, s.Name+"."+name)
 	} else if !errors.Is(err, fs.ErrNotExist) {

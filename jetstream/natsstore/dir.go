@@ -104,7 +104,7 @@ func Fingerprint(root fs.FS, ref Ref) (string, error) {
 			fmt.Fprintln(sum, msgs, n, info.Size()) // a hash never fails
 		}
 	}
-	config, err := readFile(root, path.Join(dir, metaSum), maxMetaBytes)
+	config, err := readFile(root, path.Join(dir, metaSumFile), maxMetaBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}

@@ -38,7 +38,7 @@ type seqRange struct{ first, last uint64 }
 
 const (
 	indexMagic           = 11 // first byte of index.db
-	setMagic             = 22 // first byte of a sequence set, a block index or a consumer's state file
+	commonMagic          = 22 // first byte of a sequence set, a block index or a consumer's state file
 	indexVersion         = 4  // newest version that this package can read
 	maxIndexOrStateBytes = 1 << 30
 )
@@ -247,7 +247,7 @@ func (n *indexDecoder) readSeqSet(dst *seqSet) {
 	if head[1] == 1 {
 		words = 64
 	}
-	if n.err == nil && head[0] != setMagic {
+	if n.err == nil && head[0] != commonMagic {
 		n.err = errMalformedIndex
 	}
 	node := make([]byte, 8+8*words+2)
@@ -279,7 +279,7 @@ func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
 	n := &indexDecoder{Reader: bufio.NewReader(r), reserve: reserve}
 	var head [2]byte
 	n.readFull(head[:])
-	if n.err != nil || head[0] != setMagic || head[1] < 1 || head[1] > 2 {
+	if n.err != nil || head[0] != commonMagic || head[1] < 1 || head[1] > 2 {
 		return nil, errMalformedIndex
 	}
 	x := new(index)

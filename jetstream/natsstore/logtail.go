@@ -54,10 +54,10 @@ type Stored struct {
 }
 
 // maxLogTailBytes limits the total size in bytes of the changes in Log.Behind. Each change counts with an overhead of
-// changeBytes in addition to its data.
+// changeOverheadBytes in addition to its data.
 const (
-	maxLogTailBytes = 256 << 20
-	changeBytes     = 64
+	maxLogTailBytes     = 256 << 20
+	changeOverheadBytes = 64
 )
 
 var (
@@ -106,8 +106,8 @@ type logReader struct {
 	size int   // total bytes of the changes collected in the log field
 	err  error // the error after which no more changes were collected
 
-	// last is the stream's last sequence after the changes collected so far, assuming that none of them is rejected.
-	last uint64
+	// lastSeq is the stream's last sequence after the changes collected so far, assuming that none of them is rejected.
+	lastSeq uint64
 	// numRejected counts the messages so far that nats-server logged but then rejected. The log numbers all messages,
 	// so a message's stream sequence is its number in the log minus numRejected.
 	numRejected uint64
@@ -128,21 +128,21 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 		s = streamSnapshot{}
 	}
 	r.numRejected = s.Refused
-	r.lastRecords = slices.DeleteFunc(r.lastRecords, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
+	r.lastRecords = slices.DeleteFunc(r.lastRecords, func(end store.Record) bool { return end.Seq <= s.LastSeq || end.Seq > r.Last })
 	switch {
-	case s.Last <= r.last:
+	case s.LastSeq <= r.lastSeq:
 	case s.Messages == 0:
 		// The stream was empty at the snapshot, so the messages that the blocks lack had been removed. Skip their
 		// sequences without counting them as missing.
-		r.addSkip(s.Last - r.last)
+		r.addSkip(s.LastSeq - r.lastSeq)
 	default:
-		r.addMissing(s.Last - r.last)
+		r.addMissing(s.LastSeq - r.lastSeq)
 	}
 }
 
 // reset discards the changes collected so far, because the stream's blocks already include them.
 func (r *logReader) reset() {
-	r.log, r.size, r.err, r.last = Log{}, 0, nil, r.Last
+	r.log, r.size, r.err, r.lastSeq = Log{}, 0, nil, r.Last
 }
 
 // readEntry adds the change that one log entry describes. It ignores the kinds of entries that do not affect
@@ -163,8 +163,8 @@ func (r *logReader) readEntry(entry []byte) error {
 		if err := json.Unmarshal(entry[1:], &skip); err != nil {
 			return err
 		}
-		if end := skip.First + skip.Num - 1; skip.Num > 0 && end > r.last {
-			r.addSkip(end - r.last)
+		if end := skip.First + skip.Num - 1; skip.Num > 0 && end > r.lastSeq {
+			r.addSkip(end - r.lastSeq)
 		}
 	case deleteMessage:
 		var d struct{ Seq uint64 }
@@ -192,7 +192,7 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	if place == 1 {
 		r.dropBatch(&m)
 	}
-	if r.batchBytes += len(m.Subject) + len(m.Header) + len(m.Payload) + changeBytes; r.batchBytes > maxLogTailBytes {
+	if r.batchBytes += len(m.Subject) + len(m.Header) + len(m.Payload) + changeOverheadBytes; r.batchBytes > maxLogTailBytes {
 		return errLogTailTooLarge
 	}
 	r.batch = append(r.batch, m)
@@ -243,21 +243,21 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	}
 	seq, repeated := m.number-r.numRejected, r.isDuplicate(m)
 	switch {
-	case r.matchLastRecord(m), seq <= r.Last && r.last == r.Last:
+	case r.matchLastRecord(m), seq <= r.Last && r.lastSeq == r.Last:
 		r.reset()
 		return nil
-	case seq <= r.last:
+	case seq <= r.lastSeq:
 		return errLogOutOfOrder
-	case seq > r.last+1:
-		r.addMissing(seq - r.last - 1)
+	case seq > r.lastSeq+1:
+		r.addMissing(seq - r.lastSeq - 1)
 	}
 	switch {
 	case repeated:
-		r.last++
+		r.lastSeq++
 	case len(m.Subject) == 0:
 		r.addSkip(1)
 	default:
-		r.last++
+		r.lastSeq++
 		rec := &store.Record{Time: m.Time, Subject: slices.Clone(m.Subject), Header: slices.Clone(m.Header), Payload: slices.Clone(m.Payload)}
 		r.add(Change{Message: rec, Checked: m.checked}, len(m.Subject)+len(m.Header)+len(m.Payload))
 	}
@@ -286,7 +286,7 @@ func (r *logReader) addMissing(count uint64) {
 }
 
 func (r *logReader) addSkip(count uint64) {
-	r.last += count
+	r.lastSeq += count
 	if n := len(r.log.Behind); r.err == nil && n > 0 && r.log.Behind[n-1].Skip > 0 {
 		r.log.Behind[n-1].Skip += count
 		return
@@ -297,7 +297,7 @@ func (r *logReader) addSkip(count uint64) {
 // add appends c to log.Behind, unless an error has occurred or maxLogTailBytes would be exceeded. size is the number of
 // bytes of data in c.
 func (r *logReader) add(c Change, size int) {
-	if r.size += size + changeBytes; r.err == nil && r.size > maxLogTailBytes {
+	if r.size += size + changeOverheadBytes; r.err == nil && r.size > maxLogTailBytes {
 		r.err = errLogTailTooLarge
 	}
 	if r.err == nil {

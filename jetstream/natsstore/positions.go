@@ -57,7 +57,7 @@ func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
 	if x.State != nil {
 		p.ConsumerState = x.State
 	}
-	if saved, err := parseState(g.snapshot, limitedReserver(maxIndexOrStateBytes)); err == nil && isBehind(p.ConsumerState, saved) {
+	if saved, err := parseState(g.snapshot, limitedReserver(maxIndexOrStateBytes)); err == nil && isOlderState(p.ConsumerState, saved) {
 		p.ConsumerState, p.changed = saved, true
 	}
 	err = g.eachEntry(func(entry []byte) error { p.apply(entry); return nil })
@@ -68,8 +68,8 @@ func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
 	return err
 }
 
-// isBehind reports whether the consumer state s is older than the state o.
-func isBehind(s, o *store.ConsumerState) bool {
+// isOlderState reports whether the consumer state s is older than the state o.
+func isOlderState(s, o *store.ConsumerState) bool {
 	if s.Delivered.Consumer != o.Delivered.Consumer {
 		return s.Delivered.Consumer < o.Delivered.Consumer
 	}

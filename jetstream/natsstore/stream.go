@@ -16,8 +16,8 @@ import (
 // Names of the files and subdirectories in a stream's directory.
 const (
 	metaFile     = "meta.inf"
-	metaSum      = "meta.sum"
-	metaKey      = "meta.key"
+	metaSumFile  = "meta.sum"
+	metaKeyFile  = "meta.key"
 	msgsDir      = "msgs"
 	newMsgsDir   = "__new_msgs__" // left by an unfinished purge; replaces msgsDir if it contains a block
 	consumersDir = "obs"
@@ -96,7 +96,7 @@ func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 // openDir opens a directory that has the layout of a stream. Raft logs and staged atomic batches use that layout too.
 func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	s := &Stream{Ref: ref, dir: dir, blocksDir: msgsDir, keys: keys}
-	key, err := readFile(dir, metaKey, maxMetaBytes)
+	key, err := readFile(dir, metaKeyFile, maxMetaBytes)
 	if err == nil {
 		if s.decrypter, err = openKeyFile(key, keys, ref.Account, ref.Name); err != nil {
 			return nil, err
@@ -137,7 +137,7 @@ func readMeta(dir fs.FS, subdir string, s *decrypter, name string) (config []byt
 	if err != nil {
 		return nil, created, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	sum, err := readFile(dir, path.Join(subdir, metaSum), maxMetaBytes)
+	sum, err := readFile(dir, path.Join(subdir, metaSumFile), maxMetaBytes)
 	if err == nil && strings.TrimSpace(string(sum)) != checksumHex(name, b) {
 		return nil, created, fmt.Errorf("%w: %s does not match its checksum", ErrConfig, metaFile)
 	}

@@ -117,7 +117,7 @@ func parsePurge(b []byte) (store.Purge, error) {
 // streamSnapshot is a stream's state before the first entry of its log.
 type streamSnapshot struct {
 	Messages uint64 `json:"messages"`
-	Last     uint64 `json:"last_seq"`
+	LastSeq  uint64 `json:"last_seq"`
 	Refused  uint64 `json:"clfs"` // number of logged messages that were rejected and got no sequence
 }
 
@@ -137,7 +137,7 @@ func parseSnapshot(b []byte) (s streamSnapshot, err error) {
 		return s, err
 	}
 	v := store.Varints{Rest: b[2:]}
-	s.Messages, _, _, s.Last, s.Refused = v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
+	s.Messages, _, _, s.LastSeq, s.Refused = v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
 	if v.Bad {
 		return streamSnapshot{}, errMalformedEntry
 	}

@@ -140,7 +140,7 @@ func (s *Stream) visitRecords(number uint64, raw []byte, blockIdx *index, v *Vis
 				deleted = append(deleted, seq)
 			}
 		},
-		skipped: seen,
+		erased: seen,
 		damage: func(offset, bytes int) {
 			s.addNote("%s: %d bytes at %d are damaged or were never finished", s.blockFilePath(number, ".blk"), bytes, offset)
 			begun := uint64(0)

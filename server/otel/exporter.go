@@ -56,9 +56,9 @@ type activeConfig struct {
 type exportResult int
 
 const (
-	exported  exportResult = iota // the message's spans were queued for sending
-	overLimit                     // dropped because of the account's rate limit
-	queueFull                     // dropped because a queue was full
+	exported      exportResult = iota // the message's spans were queued for sending
+	overRateLimit                     // dropped because of the account's rate limit
+	queueFull                         // dropped because a queue was full
 	numResults
 )
 
@@ -134,7 +134,7 @@ func (x *Exporter) Admit(account string, announced bool) bool {
 		return false
 	}
 	if !x.withinLimit(s, account, announced) {
-		x.countDrop(overLimit)
+		x.countDrop(overRateLimit)
 		return false
 	}
 	return true

@@ -25,7 +25,7 @@ func (x *Exporter) Figures() []Figure {
 		{spans, "refused", s.Count(otlp.Refused)},
 		{spans, "expired", s.Count(otlp.Expired)},
 		{messages, "exported", x.messageCounts[exported].Load()},
-		{messages, "over_limit", x.messageCounts[overLimit].Load()},
+		{messages, "over_limit", x.messageCounts[overRateLimit].Load()},
 		{messages, "queue_full", x.messageCounts[queueFull].Load()},
 		{"midge_otlp_queue_spans", "", int64(s.QueueLen())},
 	}

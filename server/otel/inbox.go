@@ -13,11 +13,11 @@ const (
 	maxInboxBytes = 8 << 20
 )
 
-// A batch is full when it reaches batchSize items or batchBytes bytes, and the run goroutine is then woken at once.
+// A batch is full when it reaches batchItems items or batchBytes bytes, and the run goroutine is then woken at once.
 // Otherwise the goroutine waits for half of the export interval, because waking it for each message would cost more
 // than building the message's spans.
 const (
-	batchSize  = 256
+	batchItems = 256
 	batchBytes = 1 << 20
 )
 
@@ -77,7 +77,7 @@ func (b *inbox) add(w inboxItem) bool {
 	b.list, b.used[account], b.free = append(b.list, w), own.Plus(more), b.free.Minus(more)
 	all := inboxCapacity.Minus(b.free)
 	b.mu.Unlock()
-	if all.Count == 1 || all.Count == batchSize || all.Bytes >= batchBytes {
+	if all.Count == 1 || all.Count == batchItems || all.Bytes >= batchBytes {
 		select {
 		case b.signal <- struct{}{}:
 		default:

@@ -69,7 +69,7 @@ func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l
 	// The rate limit also applies to lifecycle events, because a new consumer on an existing stream may cause an
 	// event for every stored message. [O-36]
 	if !x.withinLimit(s, l.Account, false) {
-		x.countDrop(overLimit)
+		x.countDrop(overRateLimit)
 		return
 	}
 	if l.Acknowledged && (l.Type == trace.LifeDeliver || l.Type == trace.LifeRedeliver) {

@@ -26,7 +26,7 @@ func (t *dropPeriod) begin(x *Exporter) {
 		return
 	}
 	now := x.loadMessageCounts()
-	if now[overLimit] > t.lastCounts[overLimit] {
+	if now[overRateLimit] > t.lastCounts[overRateLimit] {
 		x.log.Warnf(`Some traced messages are not exported: an account has more of them in a second than "limit" in "otlp" allows`)
 	} else {
 		x.log.Warnf("Some traced messages are not exported: too many spans wait for the collector")
@@ -39,7 +39,7 @@ func (t *dropPeriod) begin(x *Exporter) {
 // check.
 func (t *dropPeriod) endIfQuiet(x *Exporter) {
 	now := x.loadMessageCounts()
-	quiet := now[overLimit] == t.lastCounts[overLimit] && now[queueFull] == t.lastCounts[queueFull]
+	quiet := now[overRateLimit] == t.lastCounts[overRateLimit] && now[queueFull] == t.lastCounts[queueFull]
 	t.lastCounts = now
 	if !quiet {
 		t.nextCheck = time.After(quietPeriod)
@@ -47,5 +47,5 @@ func (t *dropPeriod) endIfQuiet(x *Exporter) {
 	}
 	t.nextCheck = nil
 	x.log.Noticef("All traced messages are exported again; left out: %d over the limit, %d because the queue was full",
-		now[overLimit]-t.startCounts[overLimit], now[queueFull]-t.startCounts[queueFull])
+		now[overRateLimit]-t.startCounts[overRateLimit], now[queueFull]-t.startCounts[queueFull])
 }

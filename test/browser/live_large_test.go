@@ -57,7 +57,7 @@ func lookAtManyServers(t *testing.T, b *browser) {
 	}{{3, 3, 9, ""}, {3, 3, 9, `<script>document.title="taken"</script>`}, {3, 3, 9, "القاهرة الجديدة "}, {4, 10, 40, ""}, {4, 50, 0, ""}} {
 		mux := http.NewServeMux()
 		for path, h := range livepage.Handlers("", livepage.System{
-			Source: func(receive func(string, []byte)) (livepage.Survey, error) {
+			StartSurvey: func(receive func(string, []byte)) (livepage.Survey, error) {
 				return generated{c.clusters, c.servers, c.name, receive}, nil
 			},
 			Watch: func(func(string, []byte, string)) (func(), error) { return func() {}, nil },

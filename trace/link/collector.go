@@ -78,19 +78,19 @@ func (c *Collector) Unlinked() []*trace.Message { return c.unlinked }
 // to, and one for each egress with a hop id. Failed egresses are exempt, because they produce no trace message.
 // [trace.md 15]
 func (c *Collector) Complete() bool {
-	return c.root != nil && c.complete(c.root, "")
+	return c.root != nil && c.subtreeComplete(c.root, "")
 }
 
-// complete reports whether the trace messages of all servers downstream of m have arrived. The hop argument is the hop
+// subtreeComplete reports whether the trace messages of all servers downstream of m have arrived. The hop argument is the hop
 // id of the server that published m.
-func (c *Collector) complete(m *trace.Message, hop string) bool {
+func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 	for i := range m.Events {
 		e := &m.Events[i]
 		if !leadsToChild(e, hop) {
 			continue
 		}
 		child := c.byHop[e.Hop]
-		if child == nil && e.Error == "" || child != nil && !c.complete(child, e.Hop) {
+		if child == nil && e.Error == "" || child != nil && !c.subtreeComplete(child, e.Hop) {
 			return false
 		}
 	}

@@ -37,13 +37,13 @@ func Mermaid(w io.Writer, root *link.Node) error {
 // chart accumulates the text of a Mermaid diagram. It counts the shapes to give each a unique name.
 type chart struct {
 	strings.Builder
-	shapes int // number of shapes written so far
+	shapeCount int // number of shapes written so far
 }
 
 // writeShape writes a flowchart node with the given shape format and label, and returns the node's generated name.
 func (c *chart) writeShape(format, label string) string {
-	name := fmt.Sprintf("n%d", c.shapes)
-	c.shapes++
+	name := fmt.Sprintf("n%d", c.shapeCount)
+	c.shapeCount++
 	fmt.Fprintf(c, "    %s"+format+"\n", name, `"`+label+`"`)
 	return name
 }

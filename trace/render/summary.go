@@ -14,7 +14,7 @@ import (
 type treeTotals struct {
 	egress        map[trace.Kind]int // number of successful egresses, by kind of connection
 	otherEgresses int                // egresses to connections of an unexpected kind
-	errors        int                // number of failed egresses and JetStream events
+	errorCount    int                // number of failed egresses and JetStream events
 	streams       []string           // streams that received the message, each as "<stream>" on "<server>"
 	missing       []string           // names of the servers whose trace message did not arrive
 	truncations   []string           // notes on events and headers omitted from truncated trace messages
@@ -61,7 +61,7 @@ func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 	switch {
 	case e.Type != trace.EgressType && e.Type != trace.JetStreamType:
 	case e.Error != "" && !trace.IsWarning(e.Error):
-		t.errors++
+		t.errorCount++
 	case e.Type == trace.JetStreamType:
 		t.streams = append(t.streams, strconv.Quote(e.Stream)+" on "+server)
 	case kindStyles[e.Kind].label == "":
@@ -143,8 +143,8 @@ func (t *treeTotals) formatEgressCounts() string {
 	if n := len(t.streams); n > 0 {
 		list = append(list, plural(n, "stream", "streams"))
 	}
-	if t.errors > 0 {
-		list = append(list, plural(t.errors, "error", "errors"))
+	if t.errorCount > 0 {
+		list = append(list, plural(t.errorCount, "error", "errors"))
 	}
 	if list == nil {
 		return "none"

@@ -33,11 +33,11 @@ type Config struct {
 // Requester sends requests to authorization services. It is safe for concurrent use.
 type Requester struct {
 	Config
-	loadSigner  func() (*signer, error)
-	xkey        string // the public half of Config.CurveKey
-	inboxPrefix string // prefix of reply subjects
-	context     context.Context
-	cancel      context.CancelFunc
+	loadSigner     func() (*signer, error)
+	publicCurveKey string // the public half of Config.CurveKey
+	inboxPrefix    string // prefix of reply subjects
+	context        context.Context
+	cancel         context.CancelFunc
 
 	mu              sync.Mutex // guards the fields below
 	inboxSubs       map[*core.Account]*core.Subscription
@@ -57,7 +57,7 @@ func NewRequester(c Config) (*Requester, error) {
 		inboxSubs: make(map[*core.Account]*core.Subscription), pendingRequests: make(map[string]chan []byte),
 	}
 	var err error
-	if k.xkey, err = c.CurveKey.PublicKey(); err != nil {
+	if k.publicCurveKey, err = c.CurveKey.PublicKey(); err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
 	k.loadSigner = sync.OnceValues(func() (*signer, error) {
@@ -155,7 +155,7 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 	claims.Expires = time.Now().Add(k.Timeout()).Unix()
 	claims.UserNkey = userKey
 	claims.Server = k.Server()
-	claims.Server.ID, claims.Server.XKey = server.id, k.xkey
+	claims.Server.ID, claims.Server.XKey = server.id, k.publicCurveKey
 	describeClient(&claims.AuthorizationRequest, c, req)
 	if t.UserClaims != nil {
 		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.UserClaims.Name, t.UserClaims.Tags
@@ -171,7 +171,7 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 	if err != nil {
 		return nil, nil, err
 	}
-	return protocol.AppendWithHeader(nil, nil, xkeyHeader, k.xkey), sealed, nil
+	return protocol.AppendWithHeader(nil, nil, xkeyHeader, k.publicCurveKey), sealed, nil
 }
 
 // exchange publishes a request and waits for the response.

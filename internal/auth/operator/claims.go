@@ -16,10 +16,10 @@ import (
 
 // The response texts of the claims API. [accounts.md 10]
 const (
-	textUpdated   = "jwt updated"
-	textError     = "jwt update resulted in error"
-	textInvalid   = "jwt validation failed"
-	textNoAccount = "n/a" // stands in for the account when it is not known
+	textUpdated      = "jwt updated"
+	textUpdateFailed = "jwt update resulted in error"
+	textInvalid      = "jwt validation failed"
+	textNoAccount    = "n/a" // stands in for the account when it is not known
 )
 
 // errPushNotPersisted is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows
@@ -46,14 +46,14 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 	id := r.account
 	c, err := resolver.Decode(token)
 	if err != nil {
-		s.replyError(p, r, textNoAccount, textError, err)
+		s.replyError(p, r, textNoAccount, textUpdateFailed, err)
 		return
 	}
 	if id == "" {
 		id = c.Subject
 	}
 	if s.refusesPushes {
-		s.replyError(p, r, id, textError, errPushNotPersisted)
+		s.replyError(p, r, id, textUpdateFailed, errPushNotPersisted)
 		return
 	}
 	err = s.manager.UpdateAccount(id, token)
@@ -62,7 +62,7 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 		return
 	}
 	if err != nil {
-		s.replyError(p, r, id, textError, err)
+		s.replyError(p, r, id, textUpdateFailed, err)
 		return
 	}
 	s.broker.Log().Debugf("%s - %s", textUpdated, id)

@@ -76,18 +76,18 @@ type claimsRequest struct {
 
 // The prefixes of the subjects that name an account.
 const (
-	accountPrefix       = "$SYS.REQ.ACCOUNT."
-	legacyAccountPrefix = "$SYS.ACCOUNT."
+	accountSubjectPrefix       = "$SYS.REQ.ACCOUNT."
+	legacyAccountSubjectPrefix = "$SYS.ACCOUNT."
 )
 
 // Start subscribes to the subjects of the service.
 func (s *Service) Start() error {
-	for _, subject := range []string{accountPrefix + "*.CLAIMS.UPDATE", legacyAccountPrefix + "*.CLAIMS.UPDATE", "$SYS.REQ.CLAIMS.UPDATE"} {
+	for _, subject := range []string{accountSubjectPrefix + "*.CLAIMS.UPDATE", legacyAccountSubjectPrefix + "*.CLAIMS.UPDATE", "$SYS.REQ.CLAIMS.UPDATE"} {
 		if err := s.subscribe(subject, "", s.handleUpdate); err != nil {
 			return err
 		}
 	}
-	if err := s.subscribe(accountPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
+	if err := s.subscribe(accountSubjectPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
 		return err
 	}
 	if s.dir != nil {
@@ -99,7 +99,7 @@ func (s *Service) Start() error {
 	if err != nil {
 		return fmt.Errorf("replies of claims: %w", err)
 	}
-	s.keepSubscription(sub)
+	s.trackSubscription(sub)
 	s.started.Store(true)
 	s.broker.Go("claims", s.loop)
 	return nil
@@ -147,14 +147,14 @@ func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher
 	if err != nil {
 		return fmt.Errorf("claims service %q: %w", subject, err)
 	}
-	s.keepSubscription(sub)
+	s.trackSubscription(sub)
 	return nil
 }
 
 // accountFromSubject returns the token of a request subject that identifies an account, or "" if the subject has no
 // such token.
 func accountFromSubject(subject string) string {
-	for _, prefix := range []string{accountPrefix, legacyAccountPrefix} {
+	for _, prefix := range []string{accountSubjectPrefix, legacyAccountSubjectPrefix} {
 		if rest, ok := strings.CutPrefix(subject, prefix); ok {
 			id, _, _ := strings.Cut(rest, ".")
 			return id
@@ -163,7 +163,7 @@ func accountFromSubject(subject string) string {
 	return ""
 }
 
-func (s *Service) keepSubscription(sub *core.Subscription) {
+func (s *Service) trackSubscription(sub *core.Subscription) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subs = append(s.subs, sub)
@@ -261,7 +261,7 @@ func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 		delete(s.pendingLookups, reply)
 	}()
 	p := s.broker.NewPublisher(core.KindSystem)
-	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountSubjectPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
 	p.EndBatch()
 	select {
 	case token := <-ch:

@@ -65,7 +65,7 @@ const jwtPrefix = "eyJ"
 func readOperator(text string) (c *jwt.OperatorClaims, err error) {
 	defer resolver.RecoverPanic(&err)
 	if !strings.HasPrefix(text, jwtPrefix) {
-		b, err := textfile.ReadArmored(text)
+		b, err := textfile.ReadKeyMaterial(text)
 		if err != nil {
 			return nil, fmt.Errorf("error parsing operator JWT: %w", err)
 		}

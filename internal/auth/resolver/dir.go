@@ -166,7 +166,7 @@ func (d *Dir) path(id string) string { return filepath.Join(d.settings.Dir, id+j
 // read returns the token in an account's file. The file may have been put there by hand, so read also accepts a token
 // between BEGIN and END lines, as tools save it.
 func (d *Dir) read(id string) (string, error) {
-	b, err := textfile.ReadArmored(d.path(id))
+	b, err := textfile.ReadKeyMaterial(d.path(id))
 	if err != nil {
 		return "", err
 	}

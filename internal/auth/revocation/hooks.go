@@ -109,9 +109,9 @@ func (h *hooks) withStaples(certs []tls.Certificate) []tls.Certificate {
 	return certs
 }
 
-// DialTimeout returns the time limit for a TLS handshake that this server starts. The limit is the TLS timeout, plus
+// DialHandshakeTimeout returns the time limit for a TLS handshake that this server starts. The limit is the TLS timeout, plus
 // the time allowed for OCSP responders if the tls block has ocsp_peer.
-func DialTimeout(block *conf.TLS, timeout time.Duration) time.Duration {
+func DialHandshakeTimeout(block *conf.TLS, timeout time.Duration) time.Duration {
 	p := newPeerPolicy(block)
 	if p == nil {
 		return timeout

@@ -70,7 +70,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 // Start loads the caches and fetches the initial staples. It must have returned before the server opens a listener.
 func (m *Manager) Start() error {
 	p := m.plan.Load()
-	m.stapleCache.configure(p.stapleCache)
+	m.stapleCache.configure(p.stapleCacheSettings)
 	if err := m.fetchStaples(p, new(Plan)); err != nil {
 		return err
 	}
@@ -108,19 +108,19 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 // Apply puts the OCSP settings and staples of p into effect, replacing the current plan.
 func (m *Manager) Apply(p *Plan) {
 	m.plan.Store(p)
-	m.peerCache.configure(p.peerCache)
-	m.stapleCache.configure(p.stapleCache)
+	m.peerCache.configure(p.peerCacheSettings)
+	m.stapleCache.configure(p.stapleCacheSettings)
 	for _, w := range p.warnings {
 		m.deps.Log.Warnf("%v", w)
 	}
-	for _, kind := range []string{Client, Router, Gateway, Leafnode} {
+	for _, kind := range []string{KindClient, KindRouter, KindGateway, KindLeafnode} {
 		if p.staplingKinds[kind] {
 			m.deps.Log.Noticef("OCSP Stapling enabled for %s connections", kind)
 		}
 	}
 	if p.checksPeers {
 		cacheType := conf.OCSPCacheLocal
-		if p.peerCache.disabled {
+		if p.peerCacheSettings.disabled {
 			cacheType = conf.OCSPCacheNone
 		}
 		m.deps.Log.Noticef("OCSP peer cache online, type [%s]", cacheType)
@@ -189,7 +189,7 @@ type CacheStats struct {
 
 // CacheStats returns the counters of the peer cache, and reports whether that cache is in use.
 func (m *Manager) CacheStats() (CacheStats, bool) {
-	if p := m.plan.Load(); !p.checksPeers || p.peerCache.disabled {
+	if p := m.plan.Load(); !p.checksPeers || p.peerCacheSettings.disabled {
 		return CacheStats{}, false
 	}
 	n := m.peerCache.countByStatus()

@@ -21,10 +21,10 @@ var (
 
 // The reasons that are reported in events about invalid certificates. The texts match those of nats-server.
 const (
-	reasonFetchFailed = "Failed OCSP response fetch"
-	reasonParseFailed = "Failed OCSP response parse"
-	reasonNotCurrent  = "OCSP response not in effectivity window"
-	reasonStatus      = "Invalid OCSP response status: "
+	reasonFetchFailed     = "Failed OCSP response fetch"
+	reasonParseFailed     = "Failed OCSP response parse"
+	reasonNotCurrent      = "OCSP response not in effectivity window"
+	reasonBadStatusPrefix = "Invalid OCSP response status: "
 )
 
 // peerPolicy is the ocsp_peer option of one tls block. [V-1]
@@ -132,5 +132,5 @@ func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
 		return ""
 	}
 	log.Warnf("OCSP verify fail for [%s] with CA status [%s]", name, statusName(r.status))
-	return reasonStatus + statusName(r.status)
+	return reasonBadStatusPrefix + statusName(r.status)
 }

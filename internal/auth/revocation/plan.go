@@ -15,10 +15,10 @@ import (
 
 // The kinds of connection, spelled as they appear in events and errors.
 const (
-	Client   = "Client"
-	Leafnode = "Leafnode"
-	Router   = "Router"
-	Gateway  = "Gateway"
+	KindClient   = "Client"
+	KindLeafnode = "Leafnode"
+	KindRouter   = "Router"
+	KindGateway  = "Gateway"
 )
 
 // Plan holds the OCSP settings and staples derived from one set of server options. It is immutable once Prepare has
@@ -31,26 +31,26 @@ type Plan struct {
 	staplingKinds  map[string]bool    // the kinds of connection that use stapling
 	warnings       []error            // logged when the plan is applied
 
-	checksPeers  bool // at least one tls block has ocsp_peer
-	peerCache    cacheSettings
-	stapleCache  cacheSettings
-	saveInterval time.Duration // how often the peer cache is written to its file
+	checksPeers         bool // at least one tls block has ocsp_peer
+	peerCacheSettings   cacheSettings
+	stapleCacheSettings cacheSettings
+	saveInterval        time.Duration // how often the peer cache is written to its file
 
 	originalConfigs map[*tls.Config]*tls.Config // maps a configuration with OCSP callbacks to its original
 }
 
 // endpoint describes one tls block of the options: a listener, a remote gateway or a leafnode remote.
 type endpoint struct {
-	name         string       // names the block in error messages
-	kind         string       // the kind of connection: "Client", "Leafnode", "Router" or "Gateway"
-	config       **tls.Config // points to the field in the options, so that Prepare can replace it
-	block        *conf.TLS    // the parsed tls block
-	timeout      float64      // TLS handshake timeout, in seconds
-	usesStapling bool         // false for leafnode remotes and for listeners that are not in use
+	name      string       // names the block in error messages
+	kind      string       // the kind of connection: "Client", "Leafnode", "Router" or "Gateway"
+	config    **tls.Config // points to the field in the options, so that Prepare can replace it
+	block     *conf.TLS    // the parsed tls block
+	timeout   float64      // TLS handshake timeout, in seconds
+	canStaple bool         // false for leafnode remotes and for listeners that are not in use
 }
 
-// isLink reports whether the endpoint is for routes or gateways, where both sides of a connection staple.
-func (e endpoint) isLink() bool { return e.kind == Router || e.kind == Gateway }
+// isRouteOrGateway reports whether the endpoint is for routes or gateways, where both sides of a connection staple.
+func (e endpoint) isRouteOrGateway() bool { return e.kind == KindRouter || e.kind == KindGateway }
 
 // endpoints returns the tls blocks of o that are in use. The result points into o, so that Prepare can replace the TLS
 // configurations. o may share its remote gateways and leafnode remotes with other options, so endpoints clones those
@@ -58,21 +58,21 @@ func (e endpoint) isLink() bool { return e.kind == Router || e.kind == Gateway }
 func endpoints(o *conf.Options) []endpoint {
 	c, g, l, w := &o.Cluster, &o.Gateway, &o.LeafNode, &o.Websocket
 	list := []endpoint{
-		{"tls", Client, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // the HTTPS monitoring port uses this block too
-		{"websocket", Client, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
-		{"cluster", Router, &c.TLSConfig, c.TLSBlock, c.TLSTimeout, c.Port != 0},
-		{"gateway", Gateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
-		{"leafnodes", Leafnode, &l.TLSConfig, l.TLSBlock, l.TLSTimeout, l.Port != 0},
+		{"tls", KindClient, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // the HTTPS monitoring port uses this block too
+		{"websocket", KindClient, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
+		{"cluster", KindRouter, &c.TLSConfig, c.TLSBlock, c.TLSTimeout, c.Port != 0},
+		{"gateway", KindGateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
+		{"leafnodes", KindLeafnode, &l.TLSConfig, l.TLSBlock, l.TLSTimeout, l.Port != 0},
 	}
 	g.Gateways, l.Remotes = cloneAll(g.Gateways), cloneAll(l.Remotes)
 	for _, r := range g.Gateways {
 		// Skip the entry for this cluster itself, which is present if all clusters share one list of gateways.
 		if r.Name != g.Name {
-			list = append(list, endpoint{"gateway " + r.Name, Gateway, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, true})
+			list = append(list, endpoint{"gateway " + r.Name, KindGateway, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, true})
 		}
 	}
 	for _, r := range l.Remotes {
-		list = append(list, endpoint{"leafnode remote", Leafnode, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, false})
+		list = append(list, endpoint{"leafnode remote", KindLeafnode, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, false})
 	}
 	return slices.DeleteFunc(list, func(e endpoint) bool { return *e.config == nil })
 }
@@ -108,10 +108,10 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	for _, e := range list {
 		h := &hooks{
 			manager: m, plan: p, original: *e.config, kind: e.kind, peerPolicy: newPeerPolicy(e.block),
-			handshakeTimeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isLink() && p.staplingKinds[e.kind],
+			handshakeTimeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isRouteOrGateway() && p.staplingKinds[e.kind],
 		}
 		p.checksPeers = p.checksPeers || h.peerPolicy != nil
-		if h.peerPolicy != nil || e.usesStapling && p.staplingKinds[e.kind] {
+		if h.peerPolicy != nil || e.canStaple && p.staplingKinds[e.kind] {
 			*e.config = h.config()
 			p.originalConfigs[*e.config] = h.original
 		}
@@ -129,7 +129,7 @@ func (m *Manager) OriginalConfig(cfg *tls.Config) *tls.Config {
 // addStaples adds a staple to the plan for each certificate of a tls block that needs one. [V-10]
 func (p *Plan) addStaples(e endpoint, old *Plan) error {
 	cfg := *e.config
-	if !e.usesStapling || p.mode == conf.OCSPModeNever {
+	if !e.canStaple || p.mode == conf.OCSPModeNever {
 		return nil
 	}
 	if p.mode == conf.OCSPModeAlways && (cfg.GetCertificate != nil || cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0) {
@@ -192,9 +192,9 @@ func (p *Plan) stopsOnRevocation() bool {
 // checked, and the staple cache only if there are staples. [V-5]
 func (p *Plan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
-	p.peerCache = cacheSettings{disabled: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
-	if p.checksPeers && !p.peerCache.disabled {
-		p.peerCache.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
+	p.peerCacheSettings = cacheSettings{disabled: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
+	if p.checksPeers && !p.peerCacheSettings.disabled {
+		p.peerCacheSettings.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
 	}
 	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)
 	if dir := filepath.Clean(o.StoreDir); o.StoreDir != "" && len(p.staples) > 0 {
@@ -202,6 +202,6 @@ func (p *Plan) planCaches(o *conf.Options) {
 		if filepath.Base(dir) == "jetstream" {
 			dir = filepath.Dir(dir)
 		}
-		p.stapleCache.dir = filepath.Join(dir, "ocsp")
+		p.stapleCacheSettings.dir = filepath.Join(dir, "ocsp")
 	}
 }

@@ -12,7 +12,7 @@ const (
 	Small  = 512
 	Medium = 4 << 10
 	Large  = 64 << 10
-	Full   = 160 << 10
+	Huge   = 160 << 10
 )
 
 // The pools hold pointers to arrays, because putting a slice into a sync.Pool would allocate each time.
@@ -20,7 +20,7 @@ var (
 	small  = sync.Pool{New: func() any { return new([Small]byte) }}
 	medium = sync.Pool{New: func() any { return new([Medium]byte) }}
 	large  = sync.Pool{New: func() any { return new([Large]byte) }}
-	full   = sync.Pool{New: func() any { return new([Full]byte) }}
+	huge   = sync.Pool{New: func() any { return new([Huge]byte) }}
 )
 
 // Get returns a block of length size. Its capacity is the smallest pooled size that fits, or exactly size if size
@@ -33,8 +33,8 @@ func Get(size int) []byte {
 		return medium.Get().(*[Medium]byte)[:size]
 	case size <= Large:
 		return large.Get().(*[Large]byte)[:size]
-	case size <= Full:
-		return full.Get().(*[Full]byte)[:size]
+	case size <= Huge:
+		return huge.Get().(*[Huge]byte)[:size]
 	default:
 		return make([]byte, size)
 	}
@@ -50,7 +50,7 @@ func Put(b []byte) {
 		medium.Put((*[Medium]byte)(b[:Medium]))
 	case Large:
 		large.Put((*[Large]byte)(b[:Large]))
-	case Full:
-		full.Put((*[Full]byte)(b[:Full]))
+	case Huge:
+		huge.Put((*[Huge]byte)(b[:Huge]))
 	}
 }

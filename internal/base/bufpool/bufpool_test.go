@@ -7,8 +7,8 @@ func TestGetGivesTheClass(t *testing.T) {
 		{0, Small}, {1, Small}, {Small, Small},
 		{Small + 1, Medium}, {Medium, Medium},
 		{Medium + 1, Large}, {Large, Large},
-		{Large + 1, Full}, {Full, Full},
-		{Full + 1, Full + 1}, {1 << 20, 1 << 20},
+		{Large + 1, Huge}, {Huge, Huge},
+		{Huge + 1, Huge + 1}, {1 << 20, 1 << 20},
 	} {
 		b := Get(c.size)
 		if len(b) != c.size || cap(b) != c.capacity {
@@ -41,7 +41,7 @@ func TestAllocs(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector makes sync.Pool drop blocks at random")
 	}
-	for _, size := range []int{Small, Medium, Large, Full} {
+	for _, size := range []int{Small, Medium, Large, Huge} {
 		Put(Get(size))
 		if n := testing.AllocsPerRun(100, func() { Put(Get(size)) }); n != 0 {
 			t.Errorf("%d bytes: %v allocations, want 0", size, n)

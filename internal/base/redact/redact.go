@@ -29,7 +29,7 @@ var (
 	userinfoPattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(://(?:[^\s":@]*:)?|[\s"'][^\s"':@/]+:)[^\s"]+@`)
 	})
-	headerPattern = sync.OnceValue(func() *regexp.Regexp {
+	credentialHeaderPattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?im)^((?:(?:proxy-)?authorization|(?:set-)?cookie|(?:x-)?api-key)[ \t]*:[ \t]*)[^\r\n]+`)
 	})
 )
@@ -71,7 +71,9 @@ func replaceSecret(p *regexp.Regexp, text string, with func(secret string) strin
 
 // Headers returns a header block with the values of HTTP credential headers, such as Authorization and Cookie,
 // hidden.
-func Headers(block string) string { return headerPattern().ReplaceAllString(block, "${1}"+Placeholder) }
+func Headers(block string) string {
+	return credentialHeaderPattern().ReplaceAllString(block, "${1}"+Placeholder)
+}
 
 // URL hides the password and the query string of a URL, even if the URL cannot be parsed. A user name without a
 // password is an authentication token, so it is hidden too.

@@ -43,15 +43,15 @@ var (
 	bomUTF32BE = []byte{0, 0, 0xFE, 0xFF}
 )
 
-// maxArmoredBytes is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
+// maxKeyMaterialBytes is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
 // all certificate authorities that browsers trust takes 300 kB.
-const maxArmoredBytes = 64 << 20
+const maxKeyMaterialBytes = 64 << 20
 
-// ReadArmored reads a file of certificates, keys or tokens, and returns its content for a PEM or credentials decoder.
+// ReadKeyMaterial reads a file of certificates, keys or tokens, and returns its content for a PEM or credentials decoder.
 // Unlike Read, it accepts invalid UTF-8: decoders read only the ASCII between the BEGIN and END lines, so comments
 // outside those lines may be in any encoding.
-func ReadArmored(name string) ([]byte, error) {
-	raw, err := readAll(name, maxArmoredBytes)
+func ReadKeyMaterial(name string) ([]byte, error) {
+	raw, err := readAll(name, maxKeyMaterialBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -68,11 +68,11 @@ func ReadArmored(name string) ([]byte, error) {
 
 // LoadKeyPair reads a certificate and its key as [tls.LoadX509KeyPair] does.
 func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := ReadArmored(certFile)
+	cert, err := ReadKeyMaterial(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := ReadArmored(keyFile)
+	key, err := ReadKeyMaterial(keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}

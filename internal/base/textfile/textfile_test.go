@@ -72,7 +72,7 @@ func TestReadArmored(t *testing.T) {
 			if err := os.WriteFile(file, []byte(row.raw), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if text, err := textfile.ReadArmored(file); err != nil || string(text) != row.want {
+			if text, err := textfile.ReadKeyMaterial(file); err != nil || string(text) != row.want {
 				t.Errorf("%q, %v; want %q", text, err, row.want)
 			}
 		})

@@ -19,7 +19,7 @@ import (
 	"strings"
 )
 
-const module = "github.com/midge-nats/midge/"
+const modulePrefix = "github.com/midge-nats/midge/"
 
 // deferredSkipText identifies a test that "make test" skipped because it needs an external program. Package
 // test/harness puts this text in the skip message.
@@ -145,11 +145,11 @@ func (s *summary) handleLine(line []byte) {
 		s.printf("%s\n", bytes.TrimRight(line, "\n")) // not JSON: a message from the go command itself
 		return
 	}
-	s.countEvent(e)
+	s.handleEvent(e)
 }
 
-func (s *summary) countEvent(e event) {
-	e.Package = strings.TrimPrefix(e.Package, module)
+func (s *summary) handleEvent(e event) {
+	e.Package = strings.TrimPrefix(e.Package, modulePrefix)
 	key := e.Package + " " + e.Test
 	switch e.Action {
 	case "build-output":

@@ -12,12 +12,12 @@ import (
 
 // deliveryWalk follows one message through mappings, permissions and imports, and records what happens to it.
 type deliveryWalk struct {
-	model            *Model
-	user             *user // the publisher; nil if only an account was named
-	result           *Answer
-	lostByMapping    *Step // set if a mapping discards 100% of the messages
-	publishDenial    *Step // set if the user may not publish to the mapped subject
-	publishPermitted bool  // publishing was permitted for at least one subject
+	model             *Model
+	user              *user // the publisher; nil if only an account was named
+	result            *Answer
+	discardingMapping *Step // set if a mapping discards 100% of the messages
+	publishDenial     *Step // set if the user may not publish to the mapped subject
+	publishPermitted  bool  // publishing was permitted for at least one subject
 
 	stream string // name of the stream that listens on the subject, if any
 }
@@ -158,7 +158,7 @@ func (k *deliveryWalk) enterAccount(acc *conf.Account, subj string, importChain 
 		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
 		k.result.Notes = append(k.result.Notes, s)
 		if rest == 100 {
-			k.lostByMapping = &s
+			k.discardingMapping = &s
 		}
 	default:
 		k.addStep(m.Pos, "account %s leaves %d %% of the messages on %q", acc.Name, rest, subj)
@@ -331,8 +331,8 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		a.Verdict = Delivered
 	case got:
 		a.Verdict = IfSubscribed
-	case k.lostByMapping != nil:
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.lostByMapping
+	case k.discardingMapping != nil:
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.discardingMapping
 	case len(a.Receivers) == 1:
 		r := &a.Receivers[0]
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}

@@ -100,7 +100,7 @@ func (s *System) requestConnCounts(p *core.Publisher, acc *core.Account) {
 }
 
 // connsInbox returns the reply subject for this server's requests for connection counts.
-func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ShortName() + ".CONNS" }
+func (s *System) connsInbox() string { return "$SYS._INBOX." + s.NameHash() + ".CONNS" }
 
 // handleConnCounts handles a message in which another server reports its connection counts for an account.
 func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {

@@ -11,9 +11,9 @@ import (
 
 // The types of events.
 const (
-	typeConnect    = "io.nats.server.advisory.v1.client_connect"
-	typeDisconnect = "io.nats.server.advisory.v1.client_disconnect"
-	typeConns      = "io.nats.server.advisory.v1.account_connections"
+	typeConnect      = "io.nats.server.advisory.v1.client_connect"
+	typeDisconnect   = "io.nats.server.advisory.v1.client_disconnect"
+	typeAccountConns = "io.nats.server.advisory.v1.account_connections"
 )
 
 // ClientInfo describes a client in events.
@@ -148,7 +148,7 @@ func (s *System) publishConnCounts(acc *core.Account) {
 
 // connsEvent returns the event that reports an account's connection count and traffic.
 func (s *System) connsEvent(st *monitor.AccountStat) any {
-	e := s.newEvent(typeConns)
+	e := s.newEvent(typeAccountConns)
 	e["acc"], e["name"], e["conns"], e["leafnodes"] = st.Account, st.Name, st.Conns, st.Leafs
 	e["total_conns"], e["num_subscriptions"] = st.TotalConns, st.NumSubs
 	e["sent"], e["received"], e["slow_consumers"] = st.Sent, st.Received, st.SlowConsumers

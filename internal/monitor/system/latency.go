@@ -39,12 +39,12 @@ var latencyStatusTexts = map[core.LatencyStatus]string{
 	core.LatencyServiceTimeout: "Service Timeout",
 }
 
-// ShortName returns an 8-character hash of the server's name. The hash identifies this server in the subjects on which
+// NameHash returns an 8-character hash of the server's name. The hash identifies this server in the subjects on which
 // other servers send it responses and latency reports.
-func (s *System) ShortName() string { return token.HashName(s.broker.Server().Name, 8) }
+func (s *System) NameHash() string { return token.HashName(s.broker.Server().Name, 8) }
 
 // remoteLatencyPrefix begins the subject on which the responder's server sends its half of a latency measurement to the
-// server that measures the request. The rest of the subject is the measuring server's ShortName.
+// server that measures the request. The rest of the subject is the measuring server's NameHash.
 const remoteLatencyPrefix = "$SYS.LATENCY.M2."
 
 // latencyHalfTimeout is how long one half of a latency measurement waits for the other half. A measurement has two
@@ -62,7 +62,7 @@ type remoteLatency struct {
 // another server, publishing is delayed until that server's half of the measurement arrives or a short timeout
 // expires.
 func (s *System) RequestMeasured(m *core.Measurement) {
-	if m.RemoteRequest == "" {
+	if m.RemoteReplySubject == "" {
 		s.publishLatency(m, nil)
 		return
 	}
@@ -71,7 +71,7 @@ func (s *System) RequestMeasured(m *core.Measurement) {
 		return
 	}
 	time.AfterFunc(latencyHalfTimeout, func() {
-		if s.latencyHalves.remove(m.RemoteRequest) {
+		if s.latencyHalves.remove(m.RemoteReplySubject) {
 			s.publishLatency(m, nil)
 		}
 	})
@@ -81,7 +81,7 @@ func (s *System) RequestMeasured(m *core.Measurement) {
 func (s *System) ResponseTimed(a *core.TimedResponse) {
 	subject := remoteLatencyPrefix + a.MeasuringServer
 	s.publish(subject, func() any {
-		return &remoteLatency{a.Account.Name(), a.Request, ServiceLatency{
+		return &remoteLatency{a.Account.Name(), a.ReplySubject, ServiceLatency{
 			Status: int(core.LatencyOK), Responder: s.RequestInfo(a.Responder, ""), Start: a.Start.UTC(),
 			Service: max(0, a.Total-a.Responder.RTT()), Total: a.Total,
 		}}
@@ -91,7 +91,7 @@ func (s *System) ResponseTimed(a *core.TimedResponse) {
 // subscribeRemoteLatency subscribes to the halves of latency measurements that the responders' servers send to this
 // server.
 func (s *System) subscribeRemoteLatency() error {
-	sub, err := s.account.Handle(remoteLatencyPrefix+s.ShortName(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := s.account.Handle(remoteLatencyPrefix+s.NameHash(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		var a remoteLatency
 		if err := json.Unmarshal(m.Payload(), &a); err != nil || a.Request == "" {
 			return true
@@ -128,7 +128,7 @@ type latencyHalf struct {
 // addLocal returns the remote half that matches m. If the remote half has not arrived yet, addLocal stores m and
 // returns nil.
 func (h *latencyHalves) addLocal(m *core.Measurement) *ServiceLatency {
-	return h.matchHalf(m.RemoteRequest, latencyHalf{local: m}).remote
+	return h.matchHalf(m.RemoteReplySubject, latencyHalf{local: m}).remote
 }
 
 // addRemote returns the local half that matches a remote half. If there is no local half yet, addRemote stores the
@@ -173,7 +173,7 @@ func (s *System) publishLatency(m *core.Measurement, remote *ServiceLatency) {
 		if remote != nil {
 			mergeRemote(l, m, remote)
 		}
-		s.send(p, m.Exporter, m.Export.Latency.Subject, "", nil, l)
+		s.send(p, m.ExportingAccount, m.Export.Latency.Subject, "", nil, l)
 	})
 }
 

@@ -19,8 +19,8 @@ func TestServiceLatency(t *testing.T) {
 	measured := func(status core.LatencyStatus, responder *core.Conn, total, service time.Duration) map[string]any {
 		t.Helper()
 		b.system.RequestMeasured(&core.Measurement{
-			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
-			Header: []core.SampledHeader{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
+			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
+			Header: []core.HeaderField{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
 			Total: total, ServiceTime: service,
 		})
 		return b.next().object(t)
@@ -64,12 +64,12 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 		halves := []func(){
 			func() {
 				b.system.RequestMeasured(&core.Measurement{
-					Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP"}`, RequesterRTT: 300,
-					Start: time.Now(), Status: core.LatencyOK, RemoteRequest: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
+					Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`, RequesterRTT: 300,
+					Start: time.Now(), Status: core.LatencyOK, RemoteReplySubject: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 				})
 			},
 			func() {
-				subject := []byte("$SYS.LATENCY.M2." + b.system.ShortName())
+				subject := []byte("$SYS.LATENCY.M2." + b.system.NameHash())
 				b.asker.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte("no JSON"))
 				b.asker.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte(farHalf))
 			},
@@ -94,8 +94,8 @@ func TestLatencyOfSilentServer(t *testing.T) {
 		exp := b.broker.Account("EXP")
 		b.listen(exp, "lat")
 		b.system.RequestMeasured(&core.Measurement{
-			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP"}`,
-			Start: time.Now(), Status: core.LatencyOK, RemoteRequest: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
+			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`,
+			Start: time.Now(), Status: core.LatencyOK, RemoteReplySubject: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 		})
 		if m := b.next().object(t); m["responder"] != nil || m["service"] != 6000.0 || m["status"] != 200.0 {
 			t.Errorf("%v", m)

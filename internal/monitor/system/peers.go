@@ -12,9 +12,9 @@ import (
 
 // Servers publish their statistics on $SYS.SERVER.<id>.STATSZ, and their shutdown on $SYS.SERVER.<id>.SHUTDOWN.
 const (
-	statszPrefix   = "$SYS.SERVER."
-	statszSuffix   = ".STATSZ"
-	shutdownSuffix = ".SHUTDOWN"
+	serverEventPrefix = "$SYS.SERVER."
+	statszSuffix      = ".STATSZ"
+	shutdownSuffix    = ".SHUTDOWN"
 )
 
 // peerTimeout is how long this server waits for statistics from a peer before it forgets that peer. It allows for three
@@ -114,8 +114,8 @@ func (s *System) WatchServers() error {
 		return nil
 	}
 	for _, suffix := range []string{statszSuffix, shutdownSuffix} {
-		sub, err := s.account.Handle(statszPrefix+"*"+suffix, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			id := strings.TrimSuffix(strings.TrimPrefix(string(m.Subject), statszPrefix), suffix)
+		sub, err := s.account.Handle(serverEventPrefix+"*"+suffix, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			id := strings.TrimSuffix(strings.TrimPrefix(string(m.Subject), serverEventPrefix), suffix)
 			if id == s.id {
 				return true
 			}
@@ -194,7 +194,7 @@ func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	if sub.Account() != s.account || !s.watchingServers.Load() || by <= 0 || sub.Conn() == nil || !sub.Conn().Kind().IsLink() {
 		return
 	}
-	if subj := sub.Subject(); strings.HasPrefix(subj, statszPrefix) && strings.HasSuffix(subj, statszSuffix) {
+	if subj := sub.Subject(); strings.HasPrefix(subj, serverEventPrefix) && strings.HasSuffix(subj, statszSuffix) {
 		s.PublishStatsz()
 	}
 }

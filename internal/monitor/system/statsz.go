@@ -127,7 +127,7 @@ func (s *System) statszMsg() envelope {
 // sendStatsz publishes this server's statistics. If the server has links to other servers, the message includes its
 // JetStream claim, which tells them that it serves streams.
 func (s *System) sendStatsz(p *core.Publisher) {
-	subject := statszPrefix + s.id + statszSuffix
+	subject := serverEventPrefix + s.id + statszSuffix
 	if !s.hasInterest(subject) {
 		return
 	}

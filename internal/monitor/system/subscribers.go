@@ -46,7 +46,7 @@ type pendingCount struct {
 // serveSubscriberCounts starts the service that counts the subscribers of a subject across this server and all other
 // servers.
 func (s *System) serveSubscriberCounts() error {
-	inbox := "$SYS._INBOX." + s.ShortName() + ".NSUBS."
+	inbox := "$SYS._INBOX." + s.NameHash() + ".NSUBS."
 	onRequest := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
@@ -71,14 +71,14 @@ func (s *System) serveSubscriberCounts() error {
 		if reply == "" || strings.HasPrefix(reply, inbox) || json.Unmarshal(m.Payload(), &i) != nil {
 			return true
 		}
-		return s.jobs.Push(func(p *core.Publisher) { s.sendCount(p, reply, s.countLocalSubscribers(&i)) })
+		return s.jobs.Push(func(p *core.Publisher) { s.sendSubscriberCount(p, reply, s.countLocalSubscribers(&i)) })
 	}
 	onResponse := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		which := string(m.Subject)
 		n, err := strconv.Atoi(string(m.Payload()))
 		return err != nil || s.jobs.Push(func(p *core.Publisher) {
 			if c := s.subscriberCounts.addResponse(which, n); c != nil {
-				s.sendCount(p, c.reply, c.subscribers)
+				s.sendSubscriberCount(p, c.reply, c.subscribers)
 			}
 		})
 	}
@@ -98,7 +98,7 @@ func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbo
 	c := &pendingCount{reply: reply, subscribers: s.countLocalSubscribers(i), pendingServers: s.peers.count()}
 	payload, err := json.Marshal(i)
 	if c.pendingServers == 0 || err != nil {
-		s.sendCount(p, reply, c.subscribers)
+		s.sendSubscriberCount(p, reply, c.subscribers)
 		return
 	}
 	which := s.subscriberCounts.register(inbox, c)
@@ -106,7 +106,7 @@ func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbo
 	time.AfterFunc(subscriberCountTimeout, func() {
 		s.jobs.Push(func(p *core.Publisher) {
 			if c := s.subscriberCounts.remove(which); c != nil {
-				s.sendCount(p, c.reply, c.subscribers)
+				s.sendSubscriberCount(p, c.reply, c.subscribers)
 			}
 		})
 	})
@@ -151,7 +151,7 @@ func (l *pendingCounts) remove(reply string) *pendingCount {
 	return c
 }
 
-func (s *System) sendCount(p *core.Publisher, reply string, n int) {
+func (s *System) sendSubscriberCount(p *core.Publisher, reply string, n int) {
 	p.PublishInternal(s.account, []byte(reply), nil, nil, strconv.AppendInt(nil, int64(n), 10))
 }
 

@@ -11,9 +11,9 @@ import (
 // Limits on the work and memory that traced messages can cost the exporter. They apply in addition to the configured
 // rate limit. [O-41]
 const (
-	// maxServersPerMessage limits the trace messages from servers after the first on a message's path. Each second, the
+	// downstreamRateFactor limits the trace messages from servers after the first on a message's path. Each second, the
 	// exporter accepts this many of them for every published message that the rate limit allows.
-	maxServersPerMessage = 100
+	downstreamRateFactor = 100
 
 	// maxDecisions limits how many decisions to export or skip a message are kept in one map. When that map is full, it
 	// becomes the older generation, and the previous older generation is dropped as a whole.
@@ -35,28 +35,28 @@ type admission struct {
 	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
-	originRate                otlp.RateLimiter   // limits trace messages from the first server on a path
-	downstreamRate            otlp.RateLimiter   // limits trace messages from the later servers
-	decisions, olderDecisions map[messageID]bool // whether each message is exported: recent and older decisions
-	generationStart           time.Time          // when the decisions map was started
+	originRate                otlp.RateLimiter          // limits trace messages from the first server on a path
+	downstreamRate            otlp.RateLimiter          // limits trace messages from the later servers
+	decisions, olderDecisions map[tracedMessageKey]bool // whether each message is exported: recent and older decisions
+	generationStart           time.Time                 // when the decisions map was started
 
 	numRefused  int       // messages refused since the overload began
 	lastRefused time.Time // zero if there is no overload
 }
 
-// messageID identifies one published message, and is the same in the trace messages of the servers that it passes
+// tracedMessageKey identifies one published message, and is the same in the trace messages of the servers that it passes
 // through. Identical messages published under the same parent span cannot be told apart.
-type messageID struct {
-	trace  trace.TraceID
-	anchor trace.SpanID // the ancestor span that the message's headers name
-	key    string       // distinguishes the messages under that span
+type tracedMessageKey struct {
+	trace        trace.TraceID
+	ancestorSpan trace.SpanID // the ancestor span that the message's headers name
+	contentHash  string       // distinguishes the messages under that span
 }
 
 // admit reports whether a trace message should be converted to spans. p identifies the traced message and the server.
 // hasSpace says whether the send queue has space for the spans of a newly published message.
 func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 	a.rotateGenerations(now)
-	id := messageID{p.Trace, p.Anchor, p.MessageKey}
+	id := tracedMessageKey{p.Trace, p.HeaderSpan, p.MessageKey}
 	admitted, known := a.decisions[id]
 	if !known {
 		admitted, known = a.olderDecisions[id]
@@ -65,7 +65,7 @@ func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 		admitted = hasSpace && a.originRate.Allow(a.limit, now)
 		a.decisions[id] = admitted
 	} else if admitted {
-		admitted = a.downstreamRate.Allow(a.limit*maxServersPerMessage, now)
+		admitted = a.downstreamRate.Allow(a.limit*downstreamRateFactor, now)
 	}
 	if !admitted {
 		a.countRefusal(now)
@@ -90,6 +90,6 @@ func (a *admission) rotateGenerations(now time.Time) {
 		a.numRefused, a.lastRefused = 0, time.Time{}
 	}
 	if a.decisions == nil || len(a.decisions) >= maxDecisions || now.Sub(a.generationStart) >= decisionRetention {
-		a.olderDecisions, a.decisions, a.generationStart = a.decisions, make(map[messageID]bool), now
+		a.olderDecisions, a.decisions, a.generationStart = a.decisions, make(map[tracedMessageKey]bool), now
 	}
 }

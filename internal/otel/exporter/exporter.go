@@ -221,7 +221,7 @@ func (x *Exporter) export(list []bufferedMessage) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
-		ids, ok := x.registry.AssignIDsAt(h.message, &h.place, h.arrivedAt)
+		ids, ok := x.registry.AssignIDsWithPlace(h.message, &h.place, h.arrivedAt)
 		if !ok {
 			x.skipMessage(h.message, h.done, "it came twice")
 			continue

@@ -141,16 +141,16 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 			n++
 		}
 		batch, bytes = append(batch, l.entries[:n]...), bytes+size
-		if q.rotateLocked(Load{n, size}); alone {
+		if q.endTurnLocked(Load{n, size}); alone {
 			break
 		}
 	}
 	return batch, 0
 }
 
-// rotateLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
+// endTurnLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
 // from that account for a batch, and moves the account to the end if it has more spans.
-func (q *queue) rotateLocked(taken Load) {
+func (q *queue) endTurnLocked(taken Load) {
 	l := q.accounts[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
 	q.accounts[0], q.accounts = nil, q.accounts[1:]

@@ -201,7 +201,7 @@ func (s *Sender) sendBatch(batch []queuedSpan) {
 			return
 		}
 		s.retry.postpone(a, time.Now())
-		s.outage.begin(s.opts.Log, s.currentTarget, a)
+		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
 		if s.closeDeadline.Load() != nil || !s.opts.RetryForever && s.retry.notBefore.Sub(first) > retryTimeout {
 			s.recordOutcome(batch, Expired, 0)
 			return
@@ -240,14 +240,14 @@ func (s *Sender) finishBatch(batch []queuedSpan, a response) {
 		if a.status == http.StatusRequestEntityTooLarge {
 			s.batchSize.shrink(len(batch), time.Now())
 		}
-		s.outage.begin(s.opts.Log, s.currentTarget, a)
+		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
 		s.recordOutcome(batch, Refused, 0)
 		return
 	}
 	s.retry = retryState{}
 	rejected := min(a.rejectedSpans, len(batch))
 	if rejected > 0 {
-		s.outage.begin(s.opts.Log, s.currentTarget, a)
+		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
 	}
 	s.recordOutcome(batch, Sent, rejected)
 	if rejected == 0 {

@@ -95,7 +95,7 @@ func loadTLS(o *conf.OTLP) (*tls.Config, error) {
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if o.CAFile != "" {
-		pem, err := textfile.ReadArmored(o.CAFile)
+		pem, err := textfile.ReadKeyMaterial(o.CAFile)
 		if err != nil {
 			return nil, err
 		}

@@ -15,9 +15,9 @@ type outage struct {
 	lostSpans int    // number of spans lost during the failure
 }
 
-// begin records a failed request. It logs the failure unless it repeats the previous one, with the same kind of
+// recordFailure records a failed request. It logs the failure unless it repeats the previous one, with the same kind of
 // response from the same collector address.
-func (t *outage) begin(log Log, to *target, a response) {
+func (t *outage) recordFailure(log Log, to *target, a response) {
 	kind := fmt.Sprint(a.status, a.isHTML, to.settings.Address())
 	if t.kind == kind {
 		return

@@ -51,9 +51,9 @@ const (
 	parentIsRemote = 0x300
 )
 
-// maxStreams limits the number of stream spans built from one trace message. The subjects of a server's streams do
+// maxStreamSpans limits the number of stream spans built from one trace message. The subjects of a server's streams do
 // not overlap, so a trace message with more than a few stream events is forged.
-const maxStreams = 128
+const maxStreamSpans = 128
 
 // Maker builds spans from trace messages. Its exported fields must be set before its first use. It is not safe for
 // concurrent use.
@@ -85,7 +85,7 @@ func (k *Maker) Spans(m *trace.Message, ids IDs) (*tracepb.ResourceSpans, error)
 	}
 	made := []*tracepb.Span{k.serverSpan(m, &ids)}
 	for i := range m.Events {
-		if m.Events[i].Type == trace.JetStreamType && len(made) <= maxStreams {
+		if m.Events[i].Type == trace.JetStreamType && len(made) <= maxStreamSpans {
 			made = append(made, k.streamSpan(m, i, &ids))
 		}
 	}
@@ -114,7 +114,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	in := m.Ingress()
 	s := k.newSpan(m, ids.Span, ids.Parent)
 	operation := "route"
-	if isProbe(m) {
+	if isTraceOnly(m) {
 		operation = "probe"
 	}
 	s.Name = operation
@@ -168,7 +168,7 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	context.SpanID = ids.Stream(event)
 	s := k.newSpan(m, context, ids.Span.SpanID)
 	operation := "store"
-	if isProbe(m) {
+	if isTraceOnly(m) {
 		operation = "probe"
 	}
 	s.Name = strings.TrimSpace(operation + " " + sanitizeText(e.Stream))
@@ -221,8 +221,8 @@ func (k *Maker) addFault(s *tracepb.Span, a *attributes, f fault) {
 	}
 }
 
-// isProbe reports whether the message is trace-only: its headers ask servers to trace it without delivering it. [O-7]
-func isProbe(m *trace.Message) bool {
+// isTraceOnly reports whether the message is trace-only: its headers ask servers to trace it without delivering it. [O-7]
+func isTraceOnly(m *trace.Message) bool {
 	only := m.Request.Header[trace.OnlyHeader]
 	return len(only) > 0 && trace.IsYes(only[0]) && len(m.Request.Header[trace.DestHeader]) > 0
 }

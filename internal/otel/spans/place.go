@@ -16,11 +16,11 @@ type Place struct {
 	Trace trace.TraceID
 	Flags byte // W3C trace flags
 
-	// Anchor is the id of the nearest ancestor span that the message's headers name. That span belongs to the last
+	// HeaderSpan is the id of the nearest ancestor span that the message's headers name. That span belongs to the last
 	// upstream server that exports its own spans or, if there is no such server, to the publisher.
-	Anchor trace.SpanID
-	// AnchorPosition is the hop id of the server whose span the headers name, or "" if they name the publisher's span.
-	AnchorPosition string
+	HeaderSpan trace.SpanID
+	// HeaderSpanPosition is the hop id of the server whose span the headers name, or "" if they name the publisher's span.
+	HeaderSpanPosition string
 
 	// MessageKey is a hash that tells apart the messages that a publisher sent under one span. It is "-" if the headers
 	// name a server's span instead, because a server's span covers only one message.
@@ -35,13 +35,13 @@ type Place struct {
 func FindPlace(m *trace.Message) (Place, bool) {
 	position := m.Position()
 	if a, ok := m.Announced(); ok {
-		return Place{Trace: a.TraceID, Flags: a.Flags, Anchor: a.SpanID, AnchorPosition: a.Position, MessageKey: "-", Position: position}, true
+		return Place{Trace: a.TraceID, Flags: a.Flags, HeaderSpan: a.SpanID, HeaderSpanPosition: a.Position, MessageKey: "-", Position: position}, true
 	}
 	c, ok := m.Request.Context()
 	if !ok {
 		return Place{}, false
 	}
-	return Place{Trace: c.TraceID, Flags: c.Flags, Anchor: c.SpanID, MessageKey: messageKey(&m.Request), Position: position}, true
+	return Place{Trace: c.TraceID, Flags: c.Flags, HeaderSpan: c.SpanID, MessageKey: messageKey(&m.Request), Position: position}, true
 }
 
 // ServerSpanID returns the id of the server's own span. The id is derived from p by hashing, so every exporter computes
@@ -51,15 +51,15 @@ func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 // ParentSpanID returns the id of the span that directly precedes this server's span: the span of the previous server,
 // or of the publisher. Unless the message's headers name that span, its id is derived by hashing. [O-19]
 func (p *Place) ParentSpanID() trace.SpanID {
-	if p.Position == trace.Origin || parentPosition(p.Position) == p.AnchorPosition {
-		return p.Anchor
+	if p.Position == trace.Origin || parentPosition(p.Position) == p.HeaderSpanPosition {
+		return p.HeaderSpan
 	}
 	return p.spanIDAt(parentPosition(p.Position))
 }
 
 // spanIDAt computes the span id for the server that has the given hop id on the same message's path.
 func (p *Place) spanIDAt(position string) trace.SpanID {
-	return deriveID("server", p.Trace.String(), p.Anchor.String(), p.MessageKey, position)
+	return deriveID("server", p.Trace.String(), p.HeaderSpan.String(), p.MessageKey, position)
 }
 
 // StreamSpanID derives the id of a stream's span from the id of the server's span and the index of the stream's event in
@@ -116,9 +116,9 @@ func parentPosition(position string) string {
 
 // ByPosition compares trace messages by the number of hops between their server and the server that the client
 // published to. It is meant for [slices.SortStableFunc].
-func ByPosition(a, b *trace.Message) int { return depth(a.Position()) - depth(b.Position()) }
+func ByPosition(a, b *trace.Message) int { return hopCount(a.Position()) - hopCount(b.Position()) }
 
-func depth(position string) int {
+func hopCount(position string) int {
 	if position == trace.Origin {
 		return 0
 	}

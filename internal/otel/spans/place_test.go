@@ -52,7 +52,7 @@ func TestIDsFollowTheVectors(t *testing.T) {
 			continue
 		}
 		got := want{
-			Trace: p.Trace.String(), Anchor: p.Anchor.String(), AnchorAt: p.AnchorPosition, Key: p.MessageKey, Position: p.Position, Flags: p.Flags,
+			Trace: p.Trace.String(), Anchor: p.HeaderSpan.String(), AnchorAt: p.HeaderSpanPosition, Key: p.MessageKey, Position: p.Position, Flags: p.Flags,
 			Server: p.ServerSpanID().String(), Parent: p.ParentSpanID().String(), Stream2: StreamSpanID(p.Trace, p.ServerSpanID(), 2).String(),
 		}
 		if got != *v.Want {

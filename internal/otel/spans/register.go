@@ -85,14 +85,14 @@ func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
 	if !ok {
 		return IDs{}, false
 	}
-	return r.AssignIDsAt(m, &p, now)
+	return r.AssignIDsWithPlace(m, &p, now)
 }
 
-// AssignIDsAt is like AssignIDs, but saves computing the Place of m again. p must be the result of FindPlace(m).
-func (r *Registry) AssignIDsAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
+// AssignIDsWithPlace is like AssignIDs, but saves computing the Place of m again. p must be the result of FindPlace(m).
+func (r *Registry) AssignIDsWithPlace(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()
-	parent, noted := r.takeForwarder(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
+	parent, noted := r.takeForwardingSpan(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
 	if !noted {
 		parent = r.nearestAncestor(p)
 	}
@@ -126,9 +126,9 @@ func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanI
 	}
 }
 
-// takeForwarder returns the span of the server that forwarded a message to the server identified by key, and removes
+// takeForwardingSpan returns the span of the server that forwarded a message to the server identified by key, and removes
 // that record. If several forwards match, it takes the oldest.
-func (r *Registry) takeForwarder(key forwardKey) (trace.SpanID, bool) {
+func (r *Registry) takeForwardingSpan(key forwardKey) (trace.SpanID, bool) {
 	for _, g := range []*generation{&r.older, &r.current} {
 		list := g.forwards[key]
 		switch len(list) {
@@ -154,14 +154,14 @@ func (r *Registry) nearestAncestor(p *Place) trace.SpanID {
 		return p.ParentSpanID()
 	}
 	for at := p.Position; at != trace.Origin; {
-		if at = parentPosition(at); at == p.AnchorPosition {
+		if at = parentPosition(at); at == p.HeaderSpanPosition {
 			break
 		}
 		if id := p.spanIDAt(at); r.isAssigned(spanKey{p.Trace, id}) {
 			return id
 		}
 	}
-	return p.Anchor
+	return p.HeaderSpan
 }
 
 func (r *Registry) isAssigned(key spanKey) bool {

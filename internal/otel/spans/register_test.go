@@ -73,7 +73,7 @@ func TestEachMessageTakesItsOwnWay(t *testing.T) {
 			at[ids.Span.SpanID] = m
 			p, _ := FindPlace(m)
 			if p.Position == trace.Origin {
-				if ids.Parent != p.Anchor {
+				if ids.Parent != p.HeaderSpan {
 					t.Errorf("trace %s: %s is not below the publisher", id, m.Server.Name)
 				}
 				continue
@@ -103,7 +103,7 @@ func TestServersBehindAnOldOne(t *testing.T) {
 			want := made["EAST-1"]
 			switch m.Server.Name {
 			case "EAST-1":
-				want = p.Anchor
+				want = p.HeaderSpan
 			case "WEST-1":
 				want = made["WEST-2"]
 			}
@@ -262,7 +262,7 @@ func play(t *testing.T, list []*trace.Message, given map[string]role, collector 
 			msg.Request.Size += len(trace.ParentHeader) + len(": ") + len(announcement) + len("\r\n")
 		}
 		p, _ := FindPlace(&msg)
-		n := node{id: deriveID("random", self.String()), parent: p.Anchor}
+		n := node{id: deriveID("random", self.String()), parent: p.HeaderSpan}
 		carried[self] = announcement
 		switch given[m.Server.Name] {
 		case silent:

@@ -28,9 +28,9 @@ const (
 // buffer.
 type Bytes interface{ ~string | ~[]byte }
 
-// isBlank reports whether b is a space, tab, CR or LF. These bytes delimit the arguments and lines of the protocol,
+// isProtocolSpace reports whether b is a space, tab, CR or LF. These bytes delimit the arguments and lines of the protocol,
 // so a subject cannot contain them. Vertical tab and form feed are not delimiters and are allowed in subjects.
-func isBlank(b byte) bool {
+func isProtocolSpace(b byte) bool {
 	return b == ' ' || b == '\t' || b == '\r' || b == '\n'
 }
 
@@ -68,7 +68,7 @@ func scan[S Bytes](s S) (valid, wild bool) {
 				}
 			}
 			start = i + 1
-		case isBlank(b):
+		case isProtocolSpace(b):
 			return false, false
 		}
 	}

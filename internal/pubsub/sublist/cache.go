@@ -21,8 +21,8 @@ const (
 	// maxCachedSubjectBytes is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
 	// cannot make a Cache hold more than 2 MiB of subjects.
 	maxCachedSubjectBytes = 256
-	// While most lookups miss, a Cache stores only one in sparseAdmissionRate new subjects.
-	sparseAdmissionRate = 32
+	// While most lookups miss, a Cache stores only one in sparseAdmissionOneIn new subjects.
+	sparseAdmissionOneIn = 32
 	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	matchesPerStatsFlush = 64
 )
@@ -125,7 +125,7 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
-		if c.sparseAdmission && rand.Uint32()%sparseAdmissionRate != 0 {
+		if c.sparseAdmission && rand.Uint32()%sparseAdmissionOneIn != 0 {
 			return r
 		}
 		if c.evictions++; c.evictions >= len(c.slots) {

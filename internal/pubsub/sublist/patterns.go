@@ -159,9 +159,9 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	token, rest, more := strings.Cut(rest, ".")
 	switch {
 	case token == ">":
-		return removeAt(&n.fullWildcard, queue, v)
+		return removeFromLeaf(&n.fullWildcard, queue, v)
 	case token == "*" && !more:
-		return removeAt(&n.star, queue, v)
+		return removeFromLeaf(&n.star, queue, v)
 	case n.children == nil:
 		return false
 	case token == "*":
@@ -179,7 +179,7 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 		if more {
 			removed = c.node.remove(rest, queue, v)
 		} else {
-			removed = removeAt(&c.leaf, queue, v)
+			removed = removeFromLeaf(&c.leaf, queue, v)
 		}
 		if !removed {
 			return false
@@ -194,9 +194,9 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	return true
 }
 
-// removeAt removes the subscription v from the leaf *at, and sets *at to nil if no subscription remains. It reports
+// removeFromLeaf removes the subscription v from the leaf *at, and sets *at to nil if no subscription remains. It reports
 // whether v was present.
-func removeAt[T comparable](at **leaf[T], queue string, v T) bool {
+func removeFromLeaf[T comparable](at **leaf[T], queue string, v T) bool {
 	if *at == nil {
 		return false
 	}

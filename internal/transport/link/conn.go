@@ -76,7 +76,7 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 	for done < len(p) {
 		if len(l.frames.unwritten) == 0 {
 			if level := l.Level(); level != Uncompressed {
-				if err := l.compress(p[done:], level); err != nil {
+				if err := l.writeCompressed(p[done:], level); err != nil {
 					// A partly written S2 stream cannot be resumed, so report no progress.
 					return 0, err
 				}
@@ -116,8 +116,8 @@ func (l *Conn) TryWrite(p []byte) (done int, err error) {
 	return done, nil
 }
 
-// compress sends p as one compressed stream.
-func (l *Conn) compress(p []byte, level string) error {
+// writeCompressed sends p as one compressed stream.
+func (l *Conn) writeCompressed(p []byte, level string) error {
 	if level != l.outLevel {
 		l.out, l.outLevel = newWriter(level), level
 	}

@@ -11,10 +11,10 @@ import (
 const (
 	// probeInterval is how often a connection is pinged while it sends data but receives none.
 	probeInterval = time.Second
-	// minSilence and maxSilence bound the time to wait for a PONG before trying other servers. The wait doubles each
+	// minPongWait and maxPongWait bound the time to wait for a PONG before trying other servers. The wait doubles each
 	// time that no replacement server is found.
-	minSilence = 2 * time.Second
-	maxSilence = 30 * time.Second
+	minPongWait = 2 * time.Second
+	maxPongWait = 30 * time.Second
 	// ProbeStepTimeout is the timeout of each step of probing a server's ID, such as dialing or reading the INFO.
 	ProbeStepTimeout = time.Second
 	// maxCandidates is the maximum number of addresses that are tried in one search for a replacement server.
@@ -36,8 +36,8 @@ type Failover struct {
 	// ProbeServerID connects to an address and returns the server ID from the INFO that it receives, or "" if it receives no
 	// INFO.
 	ProbeServerID func(address string) string
-	// Prefer is called with the address to connect to next, just before Conn is closed.
-	Prefer func(address string)
+	// SetNextAddress is called with the address to connect to next, just before Conn is closed.
+	SetNextAddress func(address string)
 }
 
 // Watch probes the connection whenever the connection has sent data but has not received any recently. Watch runs until
@@ -59,7 +59,7 @@ func (f *Failover) Watch(done <-chan struct{}) {
 // replacement server is found, probe closes the connection.
 func (f *Failover) probe() {
 	last, pong := f.Conn.LastRead(), f.Conn.Probe()
-	for wait := minSilence; f.Conn.LastRead().Equal(last); wait = min(2*wait, maxSilence) {
+	for wait := minPongWait; f.Conn.LastRead().Equal(last); wait = min(2*wait, maxPongWait) {
 		select {
 		case <-pong:
 			return
@@ -70,7 +70,7 @@ func (f *Failover) probe() {
 		}
 		if other := f.findReplacement(); other != "" && f.Conn.LastRead().Equal(last) {
 			f.Conn.Broker().Log().Warnf("%s - Server %q does not respond, connecting to %s instead", f.Conn, f.Conn.Name(), other)
-			f.Prefer(other)
+			f.SetNextAddress(other)
 			f.Conn.CloseStale()
 			return
 		}

@@ -26,7 +26,7 @@ const (
 	frameHeaderBytes = len(streamIdentifier) + 8
 	// maxBodyBytes is the maximum size of a chunk's body in bytes. It equals the size of the server's largest write to
 	// a connection. That is more than Snappy's limit of 64 KiB, but within S2's limit, [maxBlockBytes].
-	maxBodyBytes = bufpool.Full
+	maxBodyBytes = bufpool.Huge
 	// chunkUncompressed is the S2 chunk type for uncompressed data.
 	chunkUncompressed = 0x01
 )

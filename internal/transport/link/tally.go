@@ -19,11 +19,11 @@ func InterestOf(s *core.Subscription) Interest {
 // arguments are the old and the new number. For a queue group, every change is sent, because the other server uses the
 // number as the group's weight. Otherwise, only a change from or to zero is sent.
 func (i Interest) NeedsUpdate(before, now int32) bool {
-	return i.Queue != "" || BeganOrEnded(before, now)
+	return i.Queue != "" || ChangedFromOrToZero(before, now)
 }
 
-// BeganOrEnded reports whether a subscription count has changed from or to zero.
-func BeganOrEnded(before, now int32) bool { return (before == 0) != (now == 0) }
+// ChangedFromOrToZero reports whether a subscription count has changed from or to zero.
+func ChangedFromOrToZero(before, now int32) bool { return (before == 0) != (now == 0) }
 
 // Tally counts the subscriptions of one account for each Interest. It is guarded by that account's interest lock.
 type Tally map[Interest]int32

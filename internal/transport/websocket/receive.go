@@ -92,12 +92,12 @@ func (r *receiver) endMessage() {
 		r.inMessage = false
 		return
 	}
-	r.dropInflater()
+	r.releaseInflater()
 	r.skipPayload = true
 }
 
-// dropInflater returns the inflater to the pool.
-func (r *receiver) dropInflater() {
+// releaseInflater returns the inflater to the pool.
+func (r *receiver) releaseInflater() {
 	if r.inflater != nil {
 		r.inflater.release()
 		r.inflater = nil

@@ -17,9 +17,9 @@ const minDeflateSize = 64
 
 // sender builds outgoing frames. It is guarded by the connection's mutex.
 type sender struct {
-	block  []byte // pooled buffer with the current frame
-	header [ws.MaxHeaderSize]byte
-	closed bool // nothing can be sent any more
+	frameBuf []byte // pooled buffer with the current frame
+	header   [ws.MaxHeaderSize]byte
+	closed   bool // nothing can be sent any more
 }
 
 // buildFrame builds a frame for payload. The result is valid until release is called. Each frame is a complete message;
@@ -39,22 +39,22 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 	if mask {
 		h.Masked, h.Mask = true, ws.NewMask()
 	}
-	s.block = bufpool.Get(ws.HeaderSize(h) + len(payload))[:0]
+	s.frameBuf = bufpool.Get(ws.HeaderSize(h) + len(payload))[:0]
 	if err := ws.WriteHeaderBuffer((*appender)(s), h, s.header[:]); err != nil {
 		return nil, err
 	}
-	begin := len(s.block)
-	s.block = append(s.block, payload...)
+	begin := len(s.frameBuf)
+	s.frameBuf = append(s.frameBuf, payload...)
 	if mask {
-		ws.Cipher(s.block[begin:], h.Mask, 0)
+		ws.Cipher(s.frameBuf[begin:], h.Mask, 0)
 	}
-	return s.block, nil
+	return s.frameBuf, nil
 }
 
 // release returns the buffer of the current frame to the pool.
 func (s *sender) release() {
-	bufpool.Put(s.block)
-	s.block = nil
+	bufpool.Put(s.frameBuf)
+	s.frameBuf = nil
 }
 
 // appender is an io.Writer that appends to the frame that a sender is building.
@@ -64,6 +64,6 @@ var _ io.Writer = (*appender)(nil)
 
 // Write appends p to the frame. It never fails.
 func (a *appender) Write(p []byte) (int, error) {
-	a.block = append(a.block, p...)
+	a.frameBuf = append(a.frameBuf, p...)
 	return len(p), nil
 }

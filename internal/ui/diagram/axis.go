@@ -7,8 +7,8 @@ const (
 	titleHeight  = 20 // height of the title at the top of a frame
 
 	// The gaps between columns and between rows, through which links run. They depend on the drawing's direction.
-	rightColumnGap, rightRowGap = 44, 14
-	downColumnGap, downRowGap   = 12, 34
+	leftToRightColumnGap, leftToRightRowGap = 44, 14
+	topToBottomColumnGap, topToBottomRowGap = 12, 34
 )
 
 // axis holds the pixel positions of either the columns or the rows of the grid.
@@ -34,7 +34,7 @@ type frameEdges struct{ begins, ends map[int]bool }
 func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis) {
 	var width, height []int
 	for i, b := range boxes {
-		c := g.cells[i].oriented(down)
+		c := g.cells[i].toColumnAndRow(down)
 		width, height = padToLength(width, c.along+1), padToLength(height, c.across+1)
 		width[c.along] = boxWidth
 		height[c.across] = max(height[c.across], b.Height)
@@ -44,14 +44,14 @@ func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis
 		if gr.name == "" {
 			continue
 		}
-		from, to := gr.at.oriented(down), gr.lastCell().oriented(down)
+		from, to := gr.at.toColumnAndRow(down), gr.lastCell().toColumnAndRow(down)
 		x.begins[from.along], x.ends[to.along] = true, true
 		y.begins[from.across], y.ends[to.across] = true, true
 		width, height = padToLength(width, to.along+1), padToLength(height, to.across+1)
 	}
-	columnGap, rowGap := rightColumnGap, rightRowGap
+	columnGap, rowGap := leftToRightColumnGap, leftToRightRowGap
 	if down {
-		columnGap, rowGap = downColumnGap, downRowGap
+		columnGap, rowGap = topToBottomColumnGap, topToBottomRowGap
 	}
 	return newAxis(width, x, columnGap, framePadding), newAxis(height, y, rowGap, framePadding+titleHeight)
 }

@@ -6,9 +6,9 @@ import "slices"
 // top-to-bottom drawing it is the other way round, so "along" always counts in the direction of the links.
 type cell struct{ along, across int }
 
-// oriented returns c with the column in its "along" field and the row in its "across" field. The down argument says
+// toColumnAndRow returns c with the column in its "along" field and the row in its "across" field. The down argument says
 // that the drawing runs from top to bottom, in which case the two fields are swapped.
-func (c cell) oriented(down bool) cell {
+func (c cell) toColumnAndRow(down bool) cell {
 	if down {
 		return cell{c.across, c.along}
 	}

@@ -14,9 +14,9 @@ type Link struct {
 	Kind     int // any number that the caller chooses
 }
 
-// Space holds the layout options: the width of each box, and the area available to the drawing, in pixels. A
+// Options holds the layout options: the width of each box, and the area available to the drawing, in pixels. A
 // top-to-bottom drawing may exceed Height.
-type Space struct {
+type Options struct {
 	BoxWidth      int
 	Width, Height int
 
@@ -46,7 +46,7 @@ type Drawing struct {
 }
 
 // Place returns a drawing of boxes and links.
-func Place(boxes []Box, links []Link, s Space) *Drawing {
+func Place(boxes []Box, links []Link, s Options) *Drawing {
 	if len(boxes) == 0 {
 		return &Drawing{Width: 2 * margin, Height: 2 * margin}
 	}
@@ -54,7 +54,7 @@ func Place(boxes []Box, links []Link, s Space) *Drawing {
 	if d.Width <= s.Width && d.Height <= s.Height {
 		return d
 	}
-	for columns := max(1, s.Width/(s.BoxWidth+downColumnGap)); ; columns-- {
+	for columns := max(1, s.Width/(s.BoxWidth+topToBottomColumnGap)); ; columns-- {
 		if d = layOut(boxes, links, s, true, columns); d.Width <= s.Width || columns == 1 {
 			return d
 		}
@@ -63,19 +63,19 @@ func Place(boxes []Box, links []Link, s Space) *Drawing {
 
 // layOut computes the drawing for one direction: top to bottom if down is set, otherwise left to right. maxAcross
 // limits the number of boxes side by side.
-func layOut(boxes []Box, links []Link, s Space, down bool, maxAcross int) *Drawing {
+func layOut(boxes []Box, links []Link, s Options, down bool, maxAcross int) *Drawing {
 	g := arrange(boxes, links, maxAcross)
 	columns, rows := g.measure(boxes, s.BoxWidth, down)
 	d := &Drawing{Width: columns.length, Height: rows.length, TopToBottom: down}
 	for i, b := range boxes {
-		c := g.cells[i].oriented(down)
+		c := g.cells[i].toColumnAndRow(down)
 		d.Boxes = append(d.Boxes, Rect{columns.start[c.along], rows.start[c.across], s.BoxWidth, b.Height})
 	}
 	for _, gr := range g.groups {
 		if gr.name == "" {
 			continue
 		}
-		from, to := gr.at.oriented(down), gr.lastCell().oriented(down)
+		from, to := gr.at.toColumnAndRow(down), gr.lastCell().toColumnAndRow(down)
 		x, y := columns.start[from.along]-framePadding, rows.start[from.across]-framePadding-titleHeight
 		d.Frames = append(d.Frames, Frame{Rect{x, y, columns.end(to.along) + framePadding - x, rows.end(to.across) + framePadding - y}, gr.name})
 	}

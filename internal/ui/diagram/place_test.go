@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
-var space = Space{BoxWidth: 180, Width: 1000, Height: 800}
+var space = Options{BoxWidth: 180, Width: 1000, Height: 800}
 
 // apart reports whether two rectangles have nothing in common.
 func apart(a, b Rect) bool {
@@ -106,7 +106,7 @@ func TestPlaceSmallSystem(t *testing.T) {
 	if len(wide.Frames) != 2 {
 		t.Errorf("%d frames, want one for each cluster", len(wide.Frames))
 	}
-	narrow := Place(boxes, links, Space{BoxWidth: 150, Width: 370, Height: 1000})
+	narrow := Place(boxes, links, Options{BoxWidth: 150, Width: 370, Height: 1000})
 	if fault := check(boxes, links, narrow, false); fault != "" || !narrow.TopToBottom || narrow.Width > 370 {
 		t.Errorf("narrow: down is %v, %d wide, %s", narrow.TopToBottom, narrow.Width, fault)
 	}
@@ -150,7 +150,7 @@ func TestPlaceAnySystem(t *testing.T) {
 		for range rnd.IntN(5) { // several to one server, back, or to itself
 			links = append(links, Link{rnd.IntN(len(boxes)), rnd.IntN(len(boxes)), 0})
 		}
-		s := Space{BoxWidth: 150, Width: 200 + rnd.IntN(1500), Height: rnd.IntN(2000)}
+		s := Options{BoxWidth: 150, Width: 200 + rnd.IntN(1500), Height: rnd.IntN(2000)}
 		for _, s.Undirected = range []bool{false, true} {
 			if fault := check(boxes, links, Place(boxes, links, s), s.Undirected); fault != "" {
 				t.Fatalf("seed %d: %v %v in %+v: %s", seed, boxes, links, s, fault)

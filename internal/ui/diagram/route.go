@@ -2,9 +2,9 @@ package diagram
 
 import "slices"
 
-// firstPortOffset is the distance in pixels from the top of a box to the point where its first horizontal link
+// firstLinkOffset is the distance in pixels from the top of a box to the point where its first horizontal link
 // attaches. That point is level with the middle of the box's name.
-const firstPortOffset = 15
+const firstLinkOffset = 15
 
 // router finds the paths of links.
 type router struct {
@@ -70,7 +70,7 @@ func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	down := r.drawing.TopToBottom
 	if r.areNeighbours(l) {
 		if down {
-			return []Point{{a.X + a.Width, a.Y + firstPortOffset}, {b.X, b.Y + firstPortOffset}}
+			return []Point{{a.X + a.Width, a.Y + firstLinkOffset}, {b.X, b.Y + firstLinkOffset}}
 		}
 		return []Point{{a.X + a.Width/2, a.Y + a.Height}, {b.X + b.Width/2, b.Y}}
 	}
@@ -79,7 +79,7 @@ func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 		from, to := a.X+a.Width/2+o.exit, b.X+b.Width/2
 		return []Point{{from, a.Y + a.Height}, {from, lane}, {to, lane}, {to, b.Y + b.Height}}
 	}
-	from, to := a.Y+firstPortOffset+o.exit, b.Y+firstPortOffset
+	from, to := a.Y+firstLinkOffset+o.exit, b.Y+firstLinkOffset
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
@@ -116,7 +116,7 @@ func (r *router) entryPosition(box, nth, total int) int {
 	if r.drawing.TopToBottom {
 		return b.X + (nth+1)*b.Width/(total+1)
 	}
-	return b.Y + firstPortOffset + nth*min(firstPortOffset, max(0, b.Height-2*firstPortOffset)/max(1, total-1))
+	return b.Y + firstLinkOffset + nth*min(firstLinkOffset, max(0, b.Height-2*firstLinkOffset)/max(1, total-1))
 }
 
 // route returns the path of a link. The path leaves the source box into the gap after that box, crosses to the gap
@@ -124,7 +124,7 @@ func (r *router) entryPosition(box, nth, total int) int {
 func (r *router) route(l Link, port int, o trunkOffsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
-	begin, leave, end := out.X+out.Width, out.Y+firstPortOffset+o.exit, in.X
+	begin, leave, end := out.X+out.Width, out.Y+firstLinkOffset+o.exit, in.X
 	if r.drawing.TopToBottom {
 		begin, leave, end = out.Y+out.Height, out.X+out.Width/2+o.exit, in.Y
 	}

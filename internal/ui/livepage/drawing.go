@@ -19,8 +19,8 @@ const maxFullMeshServers = 4
 // text.
 const cardHeight = 64
 
-// drawingSpaces are the display sizes for which drawings are made: a desktop screen and a phone.
-var drawingSpaces = []diagram.Space{
+// drawingSizes are the display sizes for which drawings are made: a desktop screen and a phone.
+var drawingSizes = []diagram.Options{
 	{BoxWidth: 168, Width: 1060, Height: 900, Undirected: true},
 	{BoxWidth: 150, Width: 370, Undirected: true},
 }
@@ -52,7 +52,7 @@ func (v *View) draw() {
 		boxes[i] = diagram.Box{Group: s.Cluster, Height: cardHeight}
 	}
 	links, drawn := v.drawnLinks()
-	for _, space := range drawingSpaces {
+	for _, space := range drawingSizes {
 		d := diagram.Place(boxes, links, space)
 		out := &Drawing{
 			Width: d.Width, Height: d.Height, Lines: []Line{},
@@ -79,7 +79,7 @@ func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 	slices.SortFunc(order, func(i, j int) int { return v.Links[i].compare(&v.Links[j]) })
 	for _, i := range order {
 		l := v.Links[i]
-		clusters := v.clustersOf(l)
+		clusters := v.clustersAtEnds(l)
 		switch l.Kind {
 		case kindRoute:
 			if l.Pending == 0 && members[clusters[0]] > maxFullMeshServers {
@@ -92,14 +92,14 @@ func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 				continue
 			}
 			joined[clusters] = true
-			i = slices.IndexFunc(v.Links, func(o LinkView) bool { return o.Kind == kindGateway && v.clustersOf(o) == clusters })
+			i = slices.IndexFunc(v.Links, func(o LinkView) bool { return o.Kind == kindGateway && v.clustersAtEnds(o) == clusters })
 		}
 		links, drawn = append(links, diagram.Link{From: l.From, To: l.To, Kind: len(l.Kind)}), append(drawn, i)
 	}
 	return links, drawn
 }
 
-func (v *View) clustersOf(l LinkView) [2]string {
+func (v *View) clustersAtEnds(l LinkView) [2]string {
 	return [2]string{v.Servers[l.From].Cluster, v.Servers[l.To].Cluster}
 }
 

@@ -30,7 +30,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	switch {
-	case !g.isOwnHost(r.Host):
+	case !g.isSafeHost(r.Host):
 		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine.", http.StatusForbidden)
 	case !isOwnOrigin(r):
 		http.Error(w, "Other pages may not use this one.", http.StatusForbidden)
@@ -45,9 +45,9 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isOwnHost reports whether a Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
+// isSafeHost reports whether a Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
 // not in the public DNS, or a name of this machine.
-func (g *guard) isOwnHost(host string) bool {
+func (g *guard) isSafeHost(host string) bool {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {
 		name = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")

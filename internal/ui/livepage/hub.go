@@ -26,8 +26,8 @@ var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: 
 // hub shares one polling loop among all listeners, which are the browsers that have the page open. The loop runs only
 // while there is at least one listener.
 type hub struct {
-	source Source
-	watch  Watcher
+	startSurvey SurveyStarter
+	watch       Watcher
 
 	mu        sync.Mutex // guards the fields below
 	listeners int
@@ -59,7 +59,7 @@ func (h *hub) addListener() (*pollLoop, error) {
 	if h.loop == nil {
 		l := &pollLoop{stop: make(chan struct{}), viewChanged: make(chan struct{})}
 		var err error
-		if l.survey, err = h.source(l.receive); err != nil {
+		if l.survey, err = h.startSurvey(l.receive); err != nil {
 			return nil, err
 		}
 		if l.unwatch, err = h.watch(l.traces.receive); err != nil {

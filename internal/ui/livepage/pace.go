@@ -9,8 +9,8 @@ const maxResponseRate = 128 << 10
 // expensiveEndpointInterval is the polling interval for the endpoints that are expensive for the servers to compute.
 const expensiveEndpointInterval = 3 * defaultInterval
 
-// pageRequest holds the request options and the polling state for one monitoring endpoint.
-type pageRequest struct {
+// endpointPoll holds the request options and the polling state for one monitoring endpoint.
+type endpointPoll struct {
 	options     any
 	minInterval time.Duration // minimum time between requests
 
@@ -19,7 +19,7 @@ type pageRequest struct {
 }
 
 // pollSchedule schedules the requests to the monitoring endpoints. It is keyed by endpoint name.
-type pollSchedule map[string]*pageRequest
+type pollSchedule map[string]*endpointPoll
 
 func newPollSchedule() pollSchedule {
 	type options = map[string]any

@@ -28,9 +28,9 @@ type Survey interface {
 	Close()
 }
 
-// Source starts a Survey. The survey calls receive with each response and the name of the monitoring page that the
+// SurveyStarter starts a Survey. The survey calls receive with each response and the name of the monitoring page that the
 // response belongs to.
-type Source func(receive func(page string, body []byte)) (Survey, error)
+type SurveyStarter func(receive func(page string, body []byte)) (Survey, error)
 
 // Watcher calls receive for each trace message sent to an account's configured trace destination, until stop is
 // called.
@@ -38,9 +38,9 @@ type Watcher func(receive func(account string, body []byte, encoding string)) (s
 
 // System holds the functions through which the live page gets its data.
 type System struct {
-	Source Source  // polls the monitoring endpoints
-	Watch  Watcher // receives trace messages
-	Trace  Tracer  // traces a message for the trace form
+	StartSurvey SurveyStarter // polls the monitoring endpoints
+	Watch       Watcher       // receives trace messages
+	Trace       Tracer        // traces a message for the trace form
 }
 
 // sendTimeout is the timeout for writing one view to a browser.
@@ -49,7 +49,7 @@ const sendTimeout = 10 * time.Second
 // Handlers returns the page's HTTP handlers, keyed by URL path. The host argument is the address that the server
 // listens on.
 func Handlers(host string, s System) map[string]http.Handler {
-	h := &hub{source: s.Source, watch: s.Watch}
+	h := &hub{startSurvey: s.StartSurvey, watch: s.Watch}
 	file := func(kind, text string) http.Handler {
 		return &guard{host: host, next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", kind+"; charset=utf-8")

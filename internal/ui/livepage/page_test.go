@@ -65,7 +65,7 @@ func (s *survey) Close() {
 func nobodyTraces(func(string, []byte, string)) (func(), error) { return func() {}, nil }
 
 // serve returns the address of a live page, as a server has it below its monitoring pages.
-func serve(t *testing.T, source Source) string {
+func serve(t *testing.T, source SurveyStarter) string {
 	t.Helper()
 	return serveWith(t, source, func(context.Context, TraceRequest) (*tracepage.Report, error) {
 		return nil, errors.New("nobody traces")
@@ -73,10 +73,10 @@ func serve(t *testing.T, source Source) string {
 }
 
 // serveWith is serve for pages that trace.
-func serveWith(t *testing.T, source Source, trace Tracer) string {
+func serveWith(t *testing.T, source SurveyStarter, trace Tracer) string {
 	t.Helper()
 	mux := http.NewServeMux()
-	for path, h := range Handlers("broker.example.com", System{Source: source, Watch: nobodyTraces, Trace: trace}) {
+	for path, h := range Handlers("broker.example.com", System{StartSurvey: source, Watch: nobodyTraces, Trace: trace}) {
 		if path == "/ui/" {
 			path += "{$}"
 		}
@@ -229,7 +229,7 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 // Only so many pages may be open, and a server that cannot ask others says so.
 func TestListenersAreLimited(t *testing.T) {
 	s := &system{closed: make(chan struct{}, 1)}
-	h := &hub{source: s.source, watch: nobodyTraces}
+	h := &hub{startSurvey: s.source, watch: nobodyTraces}
 	var open []*pollLoop
 	for range maxListeners {
 		l, err := h.addListener()

@@ -31,8 +31,8 @@ type clocks struct {
 	skewedServers []*link.Node // servers whose clocks disagree with the first server's
 }
 
-// readClocks places the message's arrival at each server of the tree on the common timeline.
-func readClocks(root *link.Node, returned map[string]time.Duration) *clocks {
+// newClocks places the message's arrival at each server of the tree on the common timeline.
+func newClocks(root *link.Node, returned map[string]time.Duration) *clocks {
 	c := &clocks{start: root.Message.Ingress().Time, returnTimes: returned, arrivals: make(map[*link.Node]arrival)}
 	root.Walk(c.recordArrival) // Walk visits parents before their children
 	return c

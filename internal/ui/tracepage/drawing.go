@@ -20,8 +20,8 @@ const (
 
 // The sizes of drawings: for a screen or a sheet of paper, and for a phone.
 var (
-	wideSpace   = diagram.Space{BoxWidth: 184, Width: 1060, Height: 1000}
-	narrowSpace = diagram.Space{BoxWidth: 150, Width: 370}
+	wideLayout   = diagram.Options{BoxWidth: 184, Width: 1060, Height: 1000}
+	narrowLayout = diagram.Options{BoxWidth: 150, Width: 370}
 )
 
 // icons holds the SVG path of each icon that can precede a line of text on a card. The paths are centred on 0,0.
@@ -81,7 +81,7 @@ type drawing struct {
 // drawingBuilder holds the state for building a drawing from the visits and steps of the timeline chart.
 type drawingBuilder struct {
 	*waterfall
-	space  diagram.Space
+	space  diagram.Options
 	cards  []card
 	boxes  []diagram.Box
 	links  []diagram.Link
@@ -91,7 +91,7 @@ type drawingBuilder struct {
 }
 
 // draw returns the drawing of the message's path, laid out to fit the given space.
-func (w *waterfall) draw(r *Report, space diagram.Space) *drawing {
+func (w *waterfall) draw(r *Report, space diagram.Options) *drawing {
 	a := &drawingBuilder{waterfall: w, space: space, byID: make(map[string]int), byName: make(map[string]int)}
 	in := r.Root.Message.Ingress()
 	publisher := cmp.Or(in.Name, fmt.Sprintf("%v %d", in.Kind, in.CID))

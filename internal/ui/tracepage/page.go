@@ -85,7 +85,7 @@ func HTML(w io.Writer, r *Report) error {
 		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
 	}
 	if !r.InIframe {
-		p.Made = "Made by " + r.madeBy() + ". This file is complete: it loads nothing."
+		p.Made = "Made by " + r.programVersion() + ". This file is complete: it loads nothing."
 	}
 	if f.end > 0 {
 		p.End = formatDuration(f.end)
@@ -97,7 +97,7 @@ func HTML(w io.Writer, r *Report) error {
 			p.Nearest = append(p.Nearest, Clean(subject))
 		}
 	}
-	wide, narrow := f.draw(r, wideSpace), f.draw(r, narrowSpace)
+	wide, narrow := f.draw(r, wideLayout), f.draw(r, narrowLayout)
 	wide.Class, narrow.Class = "wide", "narrow"
 	for _, d := range []*drawing{wide, narrow} {
 		d.Title, d.Linked = p.Verdict.Text, true
@@ -106,8 +106,8 @@ func HTML(w io.Writer, r *Report) error {
 	return execute(w, "page", p)
 }
 
-// madeBy returns "midge", followed by the build version if it is known.
-func (r *Report) madeBy() string {
+// programVersion returns "midge", followed by the build version if it is known.
+func (r *Report) programVersion() string {
 	if r.Build == "" || r.Build == "unknown" {
 		return "midge"
 	}
@@ -175,7 +175,7 @@ func SVG(w io.Writer, r *Report) error {
 		return err
 	}
 	f := newWaterfall(r)
-	d := f.draw(r, wideSpace)
+	d := f.draw(r, wideLayout)
 	d.Title = fmt.Sprintf("The path of a message on %s. %s", Clean(r.Subject), f.conclude(r).Text)
 	return execute(w, "drawing", struct {
 		*drawing

@@ -76,7 +76,7 @@ type waterfall struct {
 }
 
 func newWaterfall(r *Report) *waterfall {
-	w := &waterfall{clocks: readClocks(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
+	w := &waterfall{clocks: newClocks(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
 	w.visits = collectVisits(r.Root, w.clocks)
 	for _, v := range w.visits {
 		w.end = max(w.end, v.at)

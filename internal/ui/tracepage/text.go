@@ -33,7 +33,7 @@ func Clean(s string) string {
 // Estimated widths of letters, relative to the font size. The estimates are generous, because the actual font depends
 // on the browser.
 const (
-	narrowLetterWidth, normalLetterWidth, broadLetterWidth, wideLetterWidth = 0.4, 0.64, 0.86, 1.1
+	narrowLetterWidth, normalLetterWidth, capitalLetterWidth, fullWidthLetterWidth = 0.4, 0.64, 0.86, 1.1
 
 	boldFactor = 1.12 // width factor for bold text
 )
@@ -44,9 +44,9 @@ func truncateToWidth(s string, width float64) string {
 	for i, r := range s {
 		switch {
 		case r >= 0x1100 && !unicode.In(r, unicode.Arabic):
-			at += wideLetterWidth
+			at += fullWidthLetterWidth
 		case unicode.IsUpper(r), strings.ContainsRune("mw<>=+~%@&#…", r):
-			at += broadLetterWidth
+			at += capitalLetterWidth
 		case strings.ContainsRune("ijlt.,:;|'! ()[]", r):
 			at += narrowLetterWidth
 		default:

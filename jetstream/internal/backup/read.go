@@ -28,9 +28,9 @@ type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
 // Visitor receives the contents of an archive. An error from any of its functions ends the reading.
 type Visitor struct {
-	// Tar announces that the archive is in the tar format, which nats-server used before 2.15. It is called before the
+	// OnTarFormat announces that the archive is in the tar format, which nats-server used before 2.15. It is called before the
 	// other functions. Only the tar format can contain deleted messages.
-	Tar func()
+	OnTarFormat func()
 	// Message is called for each message, in order. The record is valid only during the call.
 	Message func(*store.Record) error
 	// CountStored returns how many messages the restored stream has so far.
@@ -41,9 +41,9 @@ type Visitor struct {
 	// Deleted is called for each message that the archive marks as deleted. It must remove that message from the
 	// restored stream.
 	Deleted func(seq uint64) error
-	// Index is called after all messages, if the archive has an index of the messages that the stream still held. It
+	// ApplyIndex is called after all messages, if the archive has an index of the messages that the stream still held. It
 	// must call its argument for each restored message, and remove the message if the result is false.
-	Index func(live func(seq uint64, time int64) bool) error
+	ApplyIndex func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
 	// exceeds the consumer limits.
 	Consumer func(*Consumer) error
@@ -203,7 +203,7 @@ func (rd *reader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, e
 
 // readTar reads an archive that nats-server made before 2.15.
 func (rd *reader) readTar(r io.Reader) error {
-	rd.Tar()
+	rd.OnTarFormat()
 	notes, err := natsstore.ReadTar(r, &natsstore.BackupVisitor{
 		Visitor: natsstore.Visitor{
 			Message: rd.visitMessage,
@@ -211,7 +211,7 @@ func (rd *reader) readTar(r io.Reader) error {
 			Deleted: rd.Deleted,
 			Block:   func(_ int, last uint64, _ int64) error { rd.lastSeq = max(rd.lastSeq, last); return nil },
 		},
-		Index:  rd.Index,
+		Index:  rd.ApplyIndex,
 		Memory: rd.budget,
 		Consumer: func(c *natsstore.Consumer) error {
 			cfg, err := rd.decodeConfig(c.Config, c.Name)

@@ -92,7 +92,7 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 		}
 		rc.bytes += int64(len(c.data))
 		rc.unread = c.data
-		rc.Publisher.PublishOutput(rc.account, c.reply, nil, nil, nil, nil)
+		rc.Publisher.PublishToUserSubject(rc.account, c.reply, nil, nil, nil, nil)
 		rc.Publisher.EndBatch()
 	}
 	n := copy(b, rc.unread)

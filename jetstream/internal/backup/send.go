@@ -91,9 +91,9 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, writeArchive func()
 		err = errInterrupted
 	}
 	if err == nil && len(sn.buf) > 0 {
-		p.PublishOutput(acc, sn.deliverSubject, nil, nil, nil, sn.buf)
+		p.PublishToUserSubject(acc, sn.deliverSubject, nil, nil, nil, sn.buf)
 	}
-	p.PublishOutput(acc, sn.deliverSubject, nil, nil, sn.status(err), nil)
+	p.PublishToUserSubject(acc, sn.deliverSubject, nil, nil, sn.status(err), nil)
 	return err
 }
 
@@ -177,7 +177,7 @@ func (sn *Sender) sendChunk() error {
 	sn.unackedChunks++
 	sn.sentChunks++
 	reply := fmt.Appendf(nil, "$JS.SNAPSHOT.ACK.%s.%s.%d.%d", sn.stream, sn.id, len(sn.buf), sn.sentChunks)
-	if !sn.publisher.PublishOutput(sn.account, sn.deliverSubject, reply, nil, nil, sn.buf) {
+	if !sn.publisher.PublishToUserSubject(sn.account, sn.deliverSubject, reply, nil, nil, sn.buf) {
 		return errNoInterest
 	}
 	sn.publisher.EndBatch()

@@ -40,8 +40,8 @@ const (
 
 // Pulls tells a follower the reply subjects of the pull requests that are waiting at the leader. [JC-52]
 type Pulls struct {
-	Term    uint64   `json:"term"`              // the sender's Raft term
-	Replies [][]byte `json:"replies,omitempty"` // the reply subjects of the waiting pull requests
+	Term          uint64   `json:"term"`              // the sender's Raft term
+	ReplySubjects [][]byte `json:"replies,omitempty"` // the reply subjects of the waiting pull requests
 	// Collect is set by a new leader, to ask the follower for the reply subjects that it got from an earlier leader.
 	// The follower returns them and then forgets them.
 	Collect bool `json:"collect,omitempty"`

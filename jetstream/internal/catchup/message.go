@@ -42,8 +42,8 @@ type Response struct {
 	Compared        bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
 	DifferingTotals *Totals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
 
-	Accepted bool     `json:"accepted,omitempty"` // the responder agrees to the step in Request.Forwarding
-	Replies  [][]byte `json:"replies,omitempty"`  // reply subjects of waiting pull requests, if Pulls.Collect was set
+	Accepted          bool     `json:"accepted,omitempty"` // the responder agrees to the step in Request.Forwarding
+	PullReplySubjects [][]byte `json:"replies,omitempty"`  // reply subjects of waiting pull requests, if Pulls.Collect was set
 }
 
 const (

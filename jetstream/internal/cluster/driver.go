@@ -78,7 +78,7 @@ type driver struct {
 	flows          map[string]*flowControl // flow control state, by server name
 	message        []byte                  // reusable buffer for the next outgoing message
 	batch          []func()                // reusable buffer for the events taken from the queue
-	toNotify       []raft.AsyncMachine     // state machines to wake when the current round of work ends
+	toWake         []raft.AsyncMachine     // state machines to wake when the current round of work ends
 	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
 	stopped        bool
 }
@@ -91,7 +91,7 @@ func newDriver(opt driverOptions) (*driver, error) {
 	}
 	var err error
 	d.host, err = raft.Open(raft.Options{
-		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, PeersUpToDate: opt.peersUpToDate,
+		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, PeersAreUpgraded: opt.peersUpToDate,
 	})
 	return d, err
 }
@@ -266,7 +266,7 @@ func (d *driver) endTurn(wake func(raft.AsyncMachine)) {
 	if b != nil {
 		d.writes <- b
 	}
-	d.unlockAndNotify(wake)
+	d.unlockAndWake(wake)
 }
 
 // workOnGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
@@ -281,9 +281,9 @@ func (d *driver) workOnGroups() *raft.Batch {
 	return b
 }
 
-func (d *driver) unlockAndNotify(wake func(raft.AsyncMachine)) {
-	listeners := d.toNotify
-	d.toNotify = nil
+func (d *driver) unlockAndWake(wake func(raft.AsyncMachine)) {
+	listeners := d.toWake
+	d.toWake = nil
 	d.runMu.Unlock()
 	// Wake the goroutine in driver.loop, in case events were queued while runMu was held.
 	d.events.Signal()
@@ -292,10 +292,10 @@ func (d *driver) unlockAndNotify(wake func(raft.AsyncMachine)) {
 	}
 }
 
-// notify schedules a state machine to be woken when the groups finish their current round of work.
-func (d *driver) notify(l raft.AsyncMachine) {
-	if n := len(d.toNotify); n == 0 || d.toNotify[n-1] != l {
-		d.toNotify = append(d.toNotify, l)
+// scheduleWake schedules a state machine to be woken when the groups finish their current round of work.
+func (d *driver) scheduleWake(l raft.AsyncMachine) {
+	if n := len(d.toWake); n == 0 || d.toWake[n-1] != l {
+		d.toWake = append(d.toWake, l)
 	}
 }
 
@@ -317,7 +317,7 @@ func (d *driver) writeBatches() {
 				// work here.
 				wake = raft.AsyncMachine.Notify
 			}
-			d.unlockAndNotify(wake)
+			d.unlockAndWake(wake)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func (node *Node) checkMeta() {
 	}
 	others := node.others.present(time.Now())
 	if node.meta == nil {
-		node.findMeta(others)
+		node.bootstrapMetaIfChosen(others)
 	} else {
 		node.maintainMeta(others)
 	}
@@ -40,8 +40,8 @@ func (node *Node) checkMeta() {
 	node.stateIsStale = true
 }
 
-// findMeta chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this server.
-func (node *Node) findMeta(others []*Peer) {
+// bootstrapMetaIfChosen chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this server.
+func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 	for _, o := range others {
 		if o.ClusterSize != node.self.ClusterSize && !o.SizeIsCounted && !node.self.SizeIsCounted && !node.sizeMismatchLogged[o.Server] {
 			node.sizeMismatchLogged[o.Server] = true
@@ -89,7 +89,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 	if isAbandoned(&node.self, others, members, node.leaderlessSeconds < leaderlessTimeoutSeconds) {
 		why := errAbandoned
 		if node.self.MetaUsable {
-			why = errReplaced
+			why = errMembersMovedAway
 		}
 		node.leaveMeta(why)
 		return
@@ -147,7 +147,7 @@ func (node *Node) warnNotAdded(others []*Peer) {
 
 var (
 	errAbandoned        = errors.New("the meta group never came into use")
-	errReplaced         = errors.New("most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
+	errMembersMovedAway = errors.New("most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
 	errLargerMetaExists = errors.New("there is a larger meta group, which adopts its streams")
 )
 

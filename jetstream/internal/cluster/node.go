@@ -378,9 +378,9 @@ func (node *Node) Call(f func()) error { return node.driver.call(f) }
 // Enqueue runs f on the groups' goroutine, without waiting for it.
 func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
-// Notify schedules the given state machine to be woken when the groups finish their current round of work. Only the
+// ScheduleWake schedules the given state machine to be woken when the groups finish their current round of work. Only the
 // groups' goroutine may call it.
-func (node *Node) Notify(l raft.AsyncMachine) { node.driver.notify(l) }
+func (node *Node) ScheduleWake(l raft.AsyncMachine) { node.driver.scheduleWake(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
 func (node *Node) Host() *raft.Host { return node.driver.host }

@@ -31,10 +31,10 @@ type placement struct {
 
 // placementNeeds is the part of a stream's configuration that determines on which servers the stream may be placed.
 type placementNeeds struct {
-	replicas int
-	storage  api.Storage
-	maxBytes int64  // the stream's max_bytes
-	place    string // the stream's api.Placement, formatted as a string so that it can be compared
+	replicas      int
+	storage       api.Storage
+	maxBytes      int64  // the stream's max_bytes
+	placementText string // the stream's api.Placement, formatted as a string so that it can be compared
 }
 
 func placementNeedsOf(c *api.StreamConfig) placementNeeds {
@@ -93,7 +93,7 @@ func (p *Placer) Candidates(st *State) []meta.Server {
 
 func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	for _, peer := range st.Present {
-		s := peer.Place.toServer(peer.Server)
+		s := peer.Place.toCandidate(peer.Server)
 		for _, x := range p.pending {
 			if slices.Contains(x.servers, peer.Server) {
 				s.Streams++
@@ -109,7 +109,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberPlacesLocked(st)
 	for server, place := range p.knownPlaces {
 		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
-			s := place.toServer(server)
+			s := place.toCandidate(server)
 			s.Offline = true
 			list = append(list, s)
 		}
@@ -117,8 +117,8 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// toServer returns the placement candidate for the named server, with the resources and tags in p.
-func (p *Place) toServer(server string) meta.Server {
+// toCandidate returns the placement candidate for the named server, with the resources and tags in p.
+func (p *Place) toCandidate(server string) meta.Server {
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
 
@@ -193,9 +193,9 @@ func (s *State) RespondsForLeaderless(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// NextStandIn returns the server to which a request for a leaderless stream should be forwarded next. The stream's
+// NextServerToTry returns the server to which a request for a leaderless stream should be forwarded next. The stream's
 // online members are tried in name order, so it is the first one after this server. It returns "" if there is none.
-func (s *State) NextStandIn(own string, members []string) string {
+func (s *State) NextServerToTry(own string, members []string) string {
 	for _, peer := range s.Present {
 		if peer.Server > own && slices.Contains(members, peer.Server) {
 			return peer.Server
@@ -221,9 +221,9 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	return api.ErrClusterNoPeers.With("no replacement peer connected")
 }
 
-// Successor returns the server that should lead a stream next: the replica with the least lag among the replicas that
+// ChooseNextLeader returns the server that should lead a stream next: the replica with the least lag among the replicas that
 // the request allows. It returns "" if there is none.
-func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (best string) {
+func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownRequest) (best string) {
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })

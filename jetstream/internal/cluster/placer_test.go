@@ -149,7 +149,7 @@ func TestStepDownRefusals(t *testing.T) {
 	} {
 		var q api.StepDownRequest
 		q.Placement.Preferred = preferred
-		err := st.TransferStream("A", replicas, &q, func(server string) error {
+		err := st.TransferStreamLeadership("A", replicas, &q, func(server string) error {
 			t.Errorf("with %s preferred, leadership is transferred to %s", preferred, server)
 			return nil
 		})

@@ -20,9 +20,9 @@ const ElectionTimeout = 2 * time.Second
 
 // The RPC method names of the requests that servers send to the meta leader.
 const (
-	AssignMethod   = "list"   // carries an assignRequest
-	UnassignMethod = "strike" // carries an unassignRequest
-	FormedMethod   = "formed" // carries a formedRequest
+	AssignMethod     = "list"   // carries an assignRequest
+	UnassignMethod   = "strike" // carries an unassignRequest
+	EndFormingMethod = "formed" // carries a endFormingRequest
 )
 
 // Registrar lets any server create, change and remove the assignments of streams. It sends each change to the meta
@@ -54,7 +54,7 @@ type Registrar struct {
 type assignRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
-	Entry   meta.Record `json:"entry"`
+	Record  meta.Record `json:"entry"`
 	// FoundOnDisk is set if the server found the stream on its disk, instead of creating it. Such a stream may already be
 	// assigned to other servers.
 	FoundOnDisk bool `json:"offered,omitempty"`
@@ -150,39 +150,39 @@ func (r *Registrar) callServer(leader, method string, q any) *api.Error {
 // assignStream handles an assignRequest on the meta leader.
 func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	config := new(api.StreamConfig)
-	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
+	if err := json.Unmarshal(q.Record.Config, config); err != nil {
 		return api.ErrBadRequest
 	}
 	r.assignMu.Lock()
 	defer r.assignMu.Unlock()
-	if q.Entry.Recreates != "" {
+	if q.Record.Recreates != "" {
 		return r.assignRecreated(q)
 	}
-	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.TombstoneID != nil && *q.Entry.TombstoneID != old.ID {
+	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Record.TombstoneID != nil && *q.Record.TombstoneID != old.ID {
 		// A stream of this name was deleted after the request was made. A duplicate of this request may have created
 		// that stream, so do not bring it back.
 		return errOutdated
 	}
-	q.Entry.TombstoneID = nil
-	if q.FoundOnDisk && q.Entry.Migrated == nil {
-		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.RecordsDeletionOf(q.Entry.ID) {
+	q.Record.TombstoneID = nil
+	if q.FoundOnDisk && q.Record.Migrated == nil {
+		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.RecordsDeletionOf(q.Record.ID) {
 			return api.ErrStreamNotFound // the requesting server has not applied the deletion yet
 		}
-		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
+		if older, ok := r.Streams.FindSuperseded(q.Account, config, q.Record.Created); ok {
 			return r.assignFromDisk(q, older)
 		}
 	}
 	if a := r.Streams.Live(q.Account, q.Stream); a != nil {
-		if a.ID != q.Entry.ID || q.FoundOnDisk && (!slices.Equal(a.Members, q.Entry.Members) || q.Entry.Migrated != nil && a.BootstrapServer != q.Entry.BootstrapServer) {
+		if a.ID != q.Record.ID || q.FoundOnDisk && (!slices.Equal(a.Members, q.Record.Members) || q.Record.Migrated != nil && a.BootstrapServer != q.Record.BootstrapServer) {
 			return api.ErrStreamNameExist
 		}
-		if !q.FoundOnDisk && q.Entry.Revision != a.Revision {
-			return r.checkRetriedChange(&q.Entry, a.Record)
+		if !q.FoundOnDisk && q.Record.Revision != a.Revision {
+			return r.checkRetriedChange(&q.Record, a.Record)
 		}
-		q.Entry.Revision, q.Entry.FoundOnDiskAt = a.Revision+1, a.FoundOnDiskAt
-	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
+		q.Record.Revision, q.Record.FoundOnDiskAt = a.Revision+1, a.FoundOnDiskAt
+	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Record.ID) {
 		return api.ErrClusterNotAvail
-	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.FoundOnDisk && !q.Entry.Created.After(old.Created) {
+	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.FoundOnDisk && !q.Record.Created.After(old.Created) {
 		// A stream of this name was deleted, and the new stream's creation time is not later than the deleted one's. So
 		// the creating server's clock is behind, and that server has not seen the deletion yet. [JC-83]
 		return api.ErrClusterNotAvail
@@ -196,7 +196,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return api.ErrStreamSubjectOverlap
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
+	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Record) }))
 }
 
 // assignRecreated replaces the assignment of a memory stream whose data was lost with that of a new, empty stream. It
@@ -205,14 +205,14 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	switch a := r.Streams.Live(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
-	case a != nil && a.ID == q.Entry.ID: // a retry of a request that has already succeeded
+	case a != nil && a.ID == q.Record.ID: // a retry of a request that has already succeeded
 		return nil
-	case a == nil || a.ID != q.Entry.Recreates || !slices.Equal(a.Members, q.Entry.Members):
+	case a == nil || a.ID != q.Record.Recreates || !slices.Equal(a.Members, q.Record.Members):
 		return errOutdated
 	}
-	q.Entry.Precondition = meta.Precondition{}
+	q.Record.Precondition = meta.Precondition{}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Entry) }))
+	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Record) }))
 }
 
 // checkRetriedChange checks a change that is based on a different revision than the current record's. It returns nil if
@@ -233,19 +233,19 @@ func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error 
 // conflict with it.
 func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	if r.Streams.Live(k.Account, k.Stream) == nil && r.BlockedByMigration(k, q.Entry.ID) {
+	if r.Streams.Live(k.Account, k.Stream) == nil && r.BlockedByMigration(k, q.Record.ID) {
 		return api.ErrClusterNotAvail
 	}
-	q.Entry.FoundOnDiskAt = time.Now().UTC()
+	q.Record.FoundOnDiskAt = time.Now().UTC()
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error {
-		if err := sm.Put(k, &q.Entry); err != nil {
+		if err := sm.Put(k, &q.Record); err != nil {
 			return err
 		}
 		for _, o := range older {
 			if o.StreamConfig.Name == q.Stream {
 				continue
 			}
-			if err := sm.Withdraw(meta.Key{Account: q.Account, Stream: o.StreamConfig.Name}, q.Entry.ID); err != nil {
+			if err := sm.Withdraw(meta.Key{Account: q.Account, Stream: o.StreamConfig.Name}, q.Record.ID); err != nil {
 				// Only log the error: the Put above is already staged and has to be proposed, so this function must
 				// not fail.
 				r.Log.Warnf("JetStream: %v", err)
@@ -285,12 +285,12 @@ func (r *Registrar) toAPIError(err error) *api.Error {
 	return api.ErrClusterNotAvail
 }
 
-// Serve handles an AssignMethod, UnassignMethod or FormedMethod request from another server.
+// Serve handles an AssignMethod, UnassignMethod or EndFormingMethod request from another server.
 func (r *Registrar) Serve(c *rpc.Request) *api.Error {
 	switch c.Method {
 	case AssignMethod:
 		return serveWith(c, r.assignStream)
-	case FormedMethod:
+	case EndFormingMethod:
 		return serveWith(c, r.endForming)
 	}
 	return serveWith(c, r.unassignStream)

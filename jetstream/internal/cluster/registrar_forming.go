@@ -12,13 +12,13 @@ import (
 // before it serves the stream, or another server withdraws (deletes) the assignment. The meta leader accepts whichever
 // request arrives first.
 
-// formedRequest asks the meta leader to confirm or delete the provisional ("forming") assignment of a new stream.
-type formedRequest struct {
+// endFormingRequest asks the meta leader to confirm or delete the provisional ("forming") assignment of a new stream.
+type endFormingRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
-	// Failed is set to withdraw the stream rather than confirm it.
-	Failed bool `json:"failed,omitempty"`
+	// Withdraw is set to withdraw the stream rather than confirm it.
+	Withdraw bool `json:"failed,omitempty"`
 }
 
 // SupportsForming reports whether a new stream on these servers may be marked with meta.Record.Forming. It returns
@@ -35,24 +35,24 @@ func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
 	if a := r.Streams.Live(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
 	}
-	return r.requestFormed(&formedRequest{Account: k.Account, Stream: k.Stream, ID: id})
+	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id})
 }
 
 // Withdraw deletes the stream with the given ID if it is still forming, that is, if ConfirmFormed has not confirmed it.
 func (r *Registrar) Withdraw(k meta.Key, id string) *api.Error {
-	return r.requestFormed(&formedRequest{Account: k.Account, Stream: k.Stream, ID: id, Failed: true})
+	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id, Withdraw: true})
 }
 
-// requestFormed asks the meta leader to confirm or withdraw the assignment of a new stream.
-func (r *Registrar) requestFormed(q *formedRequest) *api.Error {
-	return r.callLeader(FormedMethod, q, func() *api.Error { return r.endForming(q) })
+// requestEndForming asks the meta leader to confirm or withdraw the assignment of a new stream.
+func (r *Registrar) requestEndForming(q *endFormingRequest) *api.Error {
+	return r.callLeader(EndFormingMethod, q, func() *api.Error { return r.endForming(q) })
 }
 
 // endForming confirms or withdraws the assignment of a new stream, on the meta leader. A confirmation needs no lock,
 // because the record is checked inside Node.Change, which also sees uncommitted changes. Several confirmations can
 // therefore be committed together.
-func (r *Registrar) endForming(q *formedRequest) *api.Error {
-	if q.Failed {
+func (r *Registrar) endForming(q *endFormingRequest) *api.Error {
+	if q.Withdraw {
 		// Keep assignStream from running concurrently. It could otherwise read the assignment before the deletion, and
 		// write it back afterwards.
 		r.assignMu.Lock()
@@ -63,9 +63,9 @@ func (r *Registrar) endForming(q *formedRequest) *api.Error {
 		k := meta.Key{Account: q.Account, Stream: q.Stream}
 		rec := sm.Get(k)
 		switch gone := rec == nil || rec.ID != q.ID; {
-		case q.Failed && (gone || !rec.Forming):
+		case q.Withdraw && (gone || !rec.Forming):
 			return nil
-		case q.Failed:
+		case q.Withdraw:
 			return sm.Delete(k)
 		case gone:
 			refused = api.ErrStreamNotFound

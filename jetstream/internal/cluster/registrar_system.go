@@ -120,8 +120,8 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {
 		return nil
 	}
-	if o := a.Origin; o != nil {
-		entry.Origin = &meta.Origin{Members: st.Memberships.CurrentNames(o.Members), Placement: o.Placement}
+	if o := a.PlacementBeforeMove; o != nil {
+		entry.PlacementBeforeMove = &meta.Origin{Members: st.Memberships.CurrentNames(o.Members), Placement: o.Placement}
 	}
 	entry.Revision++
 	return &entry

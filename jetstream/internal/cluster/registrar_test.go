@@ -168,7 +168,7 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 func TestDeletedStreamIsNotOffered(t *testing.T) {
 	r := &Registrar{Streams: new(meta.Assignments), BlockedByMigration: func(meta.Key, string) bool { return true }}
 	r.Streams.Apply(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1", Deleted: time.Now()})
-	q := &assignRequest{Account: "APP", Stream: "S", Entry: meta.Record{ID: "1", Config: []byte(`{"name":"S"}`)}, FoundOnDisk: true}
+	q := &assignRequest{Account: "APP", Stream: "S", Record: meta.Record{ID: "1", Config: []byte(`{"name":"S"}`)}, FoundOnDisk: true}
 	if err := r.assignStream(q); err != api.ErrStreamNotFound {
 		t.Errorf("the offer gets %v", err)
 	}

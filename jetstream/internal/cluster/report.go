@@ -106,9 +106,9 @@ func (s *State) Obstacle(server string, k meta.Key) string {
 	return ""
 }
 
-// Desired describes, for an API response, the servers that a stream is moving to. statusType and statusText say what
+// DescribeMove describes, for an API response, the servers that a stream is moving to. statusType and statusText say what
 // the move is waiting for. [JC-14]
-func (p *Placer) Desired(st *State, a *meta.Assignment, statusType, statusText string) *api.Desired {
+func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusText string) *api.Desired {
 	d := a.DescribeMove(PeerID, statusType, statusText)
 	d.Name = p.ClusterOf(st, a.Members)
 	return d

@@ -137,7 +137,7 @@ func (c *Consumer) ack(t AckTokens) {
 	} else if pending {
 		released = append(released, t.StreamSeq)
 	}
-	wasStalled := c.isStalled()
+	wasStalled := c.isAtMaxAckPending()
 	if c.env.TracesLifecycle {
 		for _, seq := range released {
 			c.stream.TraceSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
@@ -262,7 +262,7 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 		return
 	}
 	count := c.countDeliveries(seq)
-	wasStalled := c.isStalled()
+	wasStalled := c.isAtMaxAckPending()
 	c.stream.TraceSeq(events.Term, seq, c.name, count)
 	c.propose(Change{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())

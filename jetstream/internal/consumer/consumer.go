@@ -14,13 +14,13 @@ import (
 // Consumer is a cursor over a stream. Its mutable fields are owned by the stream's goroutine.
 type Consumer struct {
 	// Immutable after construction.
-	stream    Stream
-	env       *Env
-	name      string
-	created   time.Time
-	startSeq  uint64 // the first stream sequence that the consumer may deliver
-	resumeSeq uint64 // a last_per_subject consumer delivers every message after this sequence
-	address   string // the tokens that identify the consumer in ack and flow control subjects
+	stream            Stream
+	env               *Env
+	name              string
+	created           time.Time
+	startSeq          uint64 // the first stream sequence that the consumer may deliver
+	lastPerSubjectEnd uint64 // a last_per_subject consumer delivers every message after this sequence
+	address           string // the tokens that identify the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig
 	state         store.Consumer

@@ -70,8 +70,8 @@ func (c *Consumer) SetPause(until time.Time) error {
 	return nil
 }
 
-// idleJitter is the minimum extra delay between the end of a consumer's inactive threshold and its deletion.
-const idleJitter = 100 * time.Millisecond
+// minIdleJitter is the minimum extra delay between the end of a consumer's inactive threshold and its deletion.
+const minIdleJitter = 100 * time.Millisecond
 
 // deleteRetryDelay is the delay before the deletion of an inactive consumer is retried after a disk error.
 const deleteRetryDelay = 10 * time.Second
@@ -89,7 +89,7 @@ func (c *Consumer) resetIdleTimer() {
 		c.env.Clock.Stop(&c.idleTimer)
 		return
 	}
-	jitter := idleJitter + time.Duration(rand.Int64N(int64(900*time.Millisecond)))
+	jitter := minIdleJitter + time.Duration(rand.Int64N(int64(900*time.Millisecond)))
 	if c.cfg.Push() {
 		jitter = 0
 	}
@@ -105,7 +105,7 @@ func (c *Consumer) deleteIfIdle() {
 		}
 	} else {
 		if end := store.Later(c.lastUsed, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
-			c.env.Clock.Set(&c.idleTimer, store.Later(end, idleJitter))
+			c.env.Clock.Set(&c.idleTimer, store.Later(end, minIdleJitter))
 			return
 		}
 		c.pulls.removeAbandoned(c)
@@ -161,7 +161,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerInvalidReset.With("not allowed")
 		}
 	}
-	start, resume := c.startSeq, c.resumeSeq
+	start, resume := c.startSeq, c.lastPerSubjectEnd
 	if c.startSeq = min(c.startSeq, seq); seq > c.stream.LastSeq()+1 {
 		// The sequence is beyond the end of the stream. Save it as the start sequence, so that the reset survives a
 		// restart.
@@ -169,11 +169,11 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
 		// Deliver the messages that are the last on their subjects at the time of the reset.
-		c.resumeSeq = c.env.Messages.State().LastSeq
+		c.lastPerSubjectEnd = c.env.Messages.State().LastSeq
 	}
-	if start != c.startSeq || resume != c.resumeSeq {
+	if start != c.startSeq || resume != c.lastPerSubjectEnd {
 		if err := c.saveMeta(); err != nil {
-			c.startSeq, c.resumeSeq = start, resume
+			c.startSeq, c.lastPerSubjectEnd = start, resume
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}

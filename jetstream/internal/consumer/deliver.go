@@ -26,8 +26,8 @@ func (c *Consumer) numPending() uint64 {
 	if !c.pending.known {
 		from := c.nextSeq
 		n := uint64(0)
-		if c.resumeSeq > 0 && c.nextSeq <= c.resumeSeq {
-			n, from = c.lastPerSubjectSeqs.countFrom(c.env.Messages.State().FirstSeq), c.resumeSeq+1
+		if c.lastPerSubjectEnd > 0 && c.nextSeq <= c.lastPerSubjectEnd {
+			n, from = c.lastPerSubjectSeqs.countFrom(c.env.Messages.State().FirstSeq), c.lastPerSubjectEnd+1
 		}
 		c.pending = pendingCount{true, n + c.env.Messages.NumPending(c.filter, from)}
 	}
@@ -63,7 +63,7 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 		}
 		d, ok := c.loadNext()
 		if !ok {
-			if !c.replay.held {
+			if !c.replay.isRecordHeld {
 				c.handleDrained()
 			}
 			return false
@@ -87,19 +87,19 @@ func (c *Consumer) canDeliver() bool {
 	return c.pulls.ready(c)
 }
 
-// isStalled reports whether max_ack_pending blocks new deliveries. [J-42]
-func (c *Consumer) isStalled() bool {
+// isAtMaxAckPending reports whether max_ack_pending blocks new deliveries. [J-42]
+func (c *Consumer) isAtMaxAckPending() bool {
 	return c.maxAckPending > 0 && c.cfg.AckPolicy != api.AckNone && c.state.State().NumPending() >= c.maxAckPending
 }
 
 // loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's
 // next message. [jetstream-consumers.md 7]
 func (c *Consumer) loadNext() (delivery, bool) {
-	c.replay.held = false
+	c.replay.isRecordHeld = false
 	if d, ok := c.redelivery.loadNext(c); ok {
 		return d, true
 	}
-	if c.isStalled() {
+	if c.isAtMaxAckPending() {
 		return delivery{}, false
 	}
 	for {
@@ -135,10 +135,10 @@ func (c *Consumer) retryRead() {
 // peekNext loads the stream's next message without advancing the consumer.
 func (c *Consumer) peekNext() (uint64, error) {
 	st := c.env.Messages
-	for c.resumeSeq > 0 && c.nextSeq <= c.resumeSeq {
+	for c.lastPerSubjectEnd > 0 && c.nextSeq <= c.lastPerSubjectEnd {
 		seq := c.lastPerSubjectSeqs.first()
 		if seq == 0 {
-			c.nextSeq = c.resumeSeq + 1
+			c.nextSeq = c.lastPerSubjectEnd + 1
 			break
 		}
 		err := st.Load(seq, &c.record)
@@ -271,7 +271,7 @@ func (c *Consumer) CountAppended(recs []store.Record, prevLastSeq, numRemoved ui
 		c.pending.known = false
 		return
 	}
-	if c.nextSeq <= c.resumeSeq {
+	if c.nextSeq <= c.lastPerSubjectEnd {
 		c.pending.known = false
 		return
 	}

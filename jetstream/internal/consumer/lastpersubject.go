@@ -61,8 +61,8 @@ func (l *lastSeqs) remove(first, last uint64) (some bool) {
 // findLastSeqs finds the last messages per subject that are still to be delivered.
 func (c *Consumer) findLastSeqs() {
 	c.lastPerSubjectSeqs = lastSeqs{}
-	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.nextSeq <= c.resumeSeq {
-		c.lastPerSubjectSeqs.seqs = c.lastPerSubject(c.filter, c.resumeSeq)
+	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.nextSeq <= c.lastPerSubjectEnd {
+		c.lastPerSubjectSeqs.seqs = c.lastPerSubject(c.filter, c.lastPerSubjectEnd)
 		c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Meta returns the consumer's metadata in the form in which it is stored on disk.
 func (c *Consumer) Meta() *layout.ConsumerMeta {
-	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.resumeSeq, Config: c.cfg, Stored: c.stateInStore}
+	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore}
 }
 
 // IsVolatile reports whether the consumer's state is kept only in memory although its stream is on disk. On a

@@ -15,7 +15,7 @@ import (
 // New creates a consumer.
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stateInStore: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
-	c.startSeq = c.findStartSeq(cfg, &c.resumeSeq)
+	c.startSeq = c.findStartSeq(cfg, &c.lastPerSubjectEnd)
 	if err := c.prepare(cfg); err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, resumeSeq: meta.Resume, stateInStore: meta.Stored}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, lastPerSubjectEnd: meta.Resume, stateInStore: meta.Stored}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 
 // Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), resumeSeq: meta.Resume}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), lastPerSubjectEnd: meta.Resume}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}

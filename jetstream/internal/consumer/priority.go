@@ -41,9 +41,9 @@ func (p *pull) rank() int {
 func (c *Consumer) checkPriority(r *pullRequest) string {
 	p := c.cfg.PriorityPolicy
 	switch {
-	case p != api.PriorityOverflow && (r.MinPending > 0 || r.MinAcks > 0):
+	case p != api.PriorityOverflow && (r.MinPending > 0 || r.MinAckPending > 0):
 		return "400 Bad Request - Not a Overflow Priority consumer"
-	case p != api.PriorityPinned && r.ID != "":
+	case p != api.PriorityPinned && r.PinID != "":
 		return "400 Bad Request - Not a Pinned Client Priority consumer"
 	case r.Priority < 0 || r.Priority > lowestPriority:
 		return "400 Bad Request - Priority must be between 0 and 9"
@@ -53,7 +53,7 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 		return "400 Bad Request - Priority Group missing"
 	case !slices.Contains(c.cfg.PriorityGroups, r.Group):
 		return "400 Bad Request - Invalid Priority Group"
-	case p == api.PriorityPinned && r.ID != "" && c.pulls.pin.id != "" && r.ID != c.pulls.pin.id:
+	case p == api.PriorityPinned && r.PinID != "" && c.pulls.pin.id != "" && r.PinID != c.pulls.pin.id:
 		return "423 Nats-Pin-Id mismatch"
 	}
 	return ""
@@ -63,20 +63,20 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 func (q *pullQueue) eligible(c *Consumer, p *pull) bool {
 	switch c.cfg.PriorityPolicy {
 	case api.PriorityOverflow:
-		if p.MinPending == 0 && p.MinAcks == 0 {
+		if p.MinPending == 0 && p.MinAckPending == 0 {
 			return true
 		}
 		return p.MinPending > 0 && c.numPending() >= p.MinPending ||
-			p.MinAcks > 0 && uint64(c.state.State().NumPending()) >= p.MinAcks
+			p.MinAckPending > 0 && uint64(c.state.State().NumPending()) >= p.MinAckPending
 	case api.PriorityPinned:
-		return q.pin.id == "" || p.ID == q.pin.id
+		return q.pin.id == "" || p.PinID == q.pin.id
 	}
 	return true
 }
 
 // refreshTimeout restarts the pin's timeout if p is from the pinned client.
 func (n *pinState) refreshTimeout(c *Consumer, p *pull) {
-	if n.id != "" && p.ID == n.id && c.cfg.PinnedTTL > 0 {
+	if n.id != "" && p.PinID == n.id && c.cfg.PinnedTTL > 0 {
 		c.env.Clock.Set(&n.idleTimer, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
 	}
 }
@@ -104,7 +104,7 @@ func (n *pinState) pinIfNew(c *Consumer, p *pull, id string) {
 		return
 	}
 	n.id, n.since = id, time.Unix(0, c.env.Clock.Now())
-	p.ID = id
+	p.PinID = id
 	n.refreshTimeout(c, p)
 	n.publishAdvisory(c, "PINNED", "pinned", id, "")
 }
@@ -121,7 +121,7 @@ func (n *pinState) unpin(c *Consumer, reason string) {
 	n.publishAdvisory(c, "UNPINNED", "unpinned", "", reason)
 	q := &c.pulls
 	for i := 0; i < len(q.list); {
-		if p := q.list[i]; p.ID == old {
+		if p := q.list[i]; p.PinID == old {
 			q.remove(i)
 			c.finishPull(p, "423 Nats-Wrong-Pin-Id")
 			continue

@@ -17,16 +17,16 @@ import (
 // pullRequest is the body of a pull. Durations are nanoseconds.
 // [jetstream-consumers.md 9]
 type pullRequest struct {
-	Batch      int           `json:"batch"`
-	Expires    time.Duration `json:"expires"`
-	NoWait     bool          `json:"no_wait"`
-	MaxBytes   int           `json:"max_bytes"`
-	Heartbeat  time.Duration `json:"idle_heartbeat"`
-	Group      string        `json:"group"`
-	ID         string        `json:"id"`
-	Priority   int           `json:"priority"`
-	MinPending uint64        `json:"min_pending"`
-	MinAcks    uint64        `json:"min_ack_pending"`
+	Batch         int           `json:"batch"`
+	Expires       time.Duration `json:"expires"`
+	NoWait        bool          `json:"no_wait"`
+	MaxBytes      int           `json:"max_bytes"`
+	Heartbeat     time.Duration `json:"idle_heartbeat"`
+	Group         string        `json:"group"`
+	PinID         string        `json:"id"`
+	Priority      int           `json:"priority"`
+	MinPending    uint64        `json:"min_pending"`
+	MinAckPending uint64        `json:"min_ack_pending"`
 }
 
 // minPullHeartbeat is the minimum interval between the heartbeats of a pull request. Without it, a request for a
@@ -225,7 +225,7 @@ func (q *pullQueue) nextToServe(c *Consumer) int {
 func (q *pullQueue) send(c *Consumer, d delivery) {
 	i := q.nextToServe(c)
 	p := q.list[i]
-	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.ID != "" {
+	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.PinID != "" {
 		q.remove(i)
 		// The request has a pin id but no client is pinned. The client must pull again without the id.
 		c.finishPull(p, "423 Nats-Wrong-Pin-Id")

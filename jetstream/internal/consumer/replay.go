@@ -8,11 +8,11 @@ import (
 // replayState implements the replay policy "original": it delivers messages at the same intervals at which they were
 // stored. [J-49]
 type replayState struct {
-	lastSeq     uint64 // the last sequence to replay; later messages are delivered without delay
-	prevMsgTime int64  // timestamp of the previous message, in Unix nanoseconds
-	prevSentAt  int64  // when the previous message was delivered, in Unix nanoseconds
-	held        bool   // the message in Consumer.record is not due yet
-	timer       clock.Timer
+	lastSeq      uint64 // the last sequence to replay; later messages are delivered without delay
+	prevMsgTime  int64  // timestamp of the previous message, in Unix nanoseconds
+	prevSentAt   int64  // when the previous message was delivered, in Unix nanoseconds
+	isRecordHeld bool   // the message in Consumer.record is not due yet
+	timer        clock.Timer
 }
 
 func (r *replayState) begin(c *Consumer) {
@@ -34,7 +34,7 @@ func (r *replayState) isDue(c *Consumer) bool {
 	if r.prevMsgTime != 0 {
 		if at := r.prevSentAt + c.record.Time - r.prevMsgTime; at > now {
 			c.env.Clock.Set(&r.timer, at)
-			r.held = true
+			r.isRecordHeld = true
 			return false
 		}
 	}

@@ -52,8 +52,8 @@ type PinAdvisory struct {
 	Reason   string `json:"reason,omitempty"`
 }
 
-// BatchAdvisory reports that a stream has abandoned a batch of published messages before the batch was committed.
-type BatchAdvisory struct {
+// BatchAbandonedAdvisory reports that a stream has abandoned a batch of published messages before the batch was committed.
+type BatchAbandonedAdvisory struct {
 	Advisory
 	Account string `json:"account,omitempty"`
 	Stream  string `json:"stream"`
@@ -107,15 +107,15 @@ type SnapshotAdvisory struct {
 	Error  string           `json:"error,omitempty"`
 }
 
-// LimitAdvisory reports that an overloaded server has dropped API requests.
-type LimitAdvisory struct {
+// APILimitAdvisory reports that an overloaded server has dropped API requests.
+type APILimitAdvisory struct {
 	Advisory
 	Server  string `json:"server"`
 	Dropped int    `json:"dropped"`
 }
 
-// DomainAdvisory reports that a JetStream domain has elected a new meta leader. [JC-72]
-type DomainAdvisory struct {
+// MetaLeaderAdvisory reports that a JetStream domain has elected a new meta leader. [JC-72]
+type MetaLeaderAdvisory struct {
 	Advisory
 	Leader   string         `json:"leader"` // the leader's peer id
 	Replicas []*api.Replica `json:"replicas"`

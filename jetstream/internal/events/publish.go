@@ -23,7 +23,7 @@ func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, bui
 	if err != nil {
 		return err
 	}
-	p.PublishOutput(acc, []byte(subj), nil, nil, nil, text)
+	p.PublishToUserSubject(acc, []byte(subj), nil, nil, nil, text)
 	return nil
 }
 

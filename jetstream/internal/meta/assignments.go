@@ -171,7 +171,7 @@ func (as *Assignments) Clear() {
 // should have the replicas, and has a status with the given type and text. peerID returns the peer ID of a server.
 func (a *Assignment) DescribeMove(peerID func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
-	if o := a.Origin; o != nil {
+	if o := a.PlacementBeforeMove; o != nil {
 		d.Origin = &api.DesiredOrigin{Replicas: len(o.Members), Placement: o.Placement}
 	}
 	for _, server := range a.Members {

@@ -163,7 +163,7 @@ func (s *Server) findObstacle(tags []string, r *PlacementRequest) (o obstacle, t
 	}
 	switch {
 	case r.Config.MaxBytes > max(space, 0), s.DiskFull && r.NeedsSpace:
-		return noStorage, ""
+		return insufficientStorage, ""
 	case s.TooManyGroups && r.Config.Replicas > 1:
 		return tooManyGroups, ""
 	}

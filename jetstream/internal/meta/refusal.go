@@ -14,7 +14,7 @@ const noObstacle obstacle = 0
 const (
 	serverOffline  obstacle = 1 << iota
 	serverExcluded          // the server has NoNewReplicasTag
-	noStorage
+	insufficientStorage
 	tagNotUnique  // another replica's server has the same unique tag
 	tooManyGroups // the server exceeds max_ha_assets
 	tagMissing

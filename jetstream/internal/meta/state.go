@@ -39,12 +39,12 @@ type Record struct {
 	// membership to match.
 	Members []string  `json:"members,omitempty"`
 	Created time.Time `json:"created,omitzero"`
-	// Origin is the stream's placement before its last move, nil if it was never moved.
-	Origin *Origin `json:"origin,omitempty"`
+	// PlacementBeforeMove is the stream's placement before its last move, nil if it was never moved.
+	PlacementBeforeMove *Origin `json:"origin,omitempty"`
 	// Group is the name of the stream's Raft group, or "" for an unreplicated stream.
 	Group string `json:"group,omitempty"`
-	// Identity is the ID that the message stores of all the stream's replicas share, or 0 for an unreplicated stream.
-	Identity uint64 `json:"identity,omitempty"`
+	// StoreIdentity is the ID that the message stores of all the stream's replicas share, or 0 for an unreplicated stream.
+	StoreIdentity uint64 `json:"identity,omitempty"`
 	// BootstrapServer is the server that has the stream's data when the group is created. Only that server may
 	// bootstrap the group.
 	BootstrapServer string `json:"holder,omitempty"`

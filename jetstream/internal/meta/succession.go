@@ -30,11 +30,11 @@ func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*A
 	return list
 }
 
-// Predecessors is called for a stream that a server has found on its disk, with that stream's configuration and
+// FindSuperseded is called for a stream that a server has found on its disk, with that stream's configuration and
 // creation time. It returns the assigned streams that conflict with the found stream and must give way to it. If any
 // conflicting stream need not give way, it returns nil and false. A replicated stream gives way only to a stream of the
 // same name, never because of overlapping subjects.
-func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
+func (as *Assignments) FindSuperseded(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
 	list = as.Conflicts(account, c)
 	for _, a := range list {
 		if !a.IsSupersededBy(created) || a.Group != "" && a.StreamConfig.Name != c.Name {
@@ -44,10 +44,10 @@ func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created
 	return list, true
 }
 
-// HasSuccessor reports whether a newer assigned stream has taken the place of the stream with the given configuration
+// IsSuperseded reports whether a newer assigned stream has taken the place of the stream with the given configuration
 // and creation time. A newer stream with the same name always counts. One with an overlapping subject counts only if it
 // was assigned because a server found it on its disk.
-func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
+func (as *Assignments) IsSuperseded(account string, c *api.StreamConfig, created time.Time) bool {
 	for _, a := range as.Conflicts(account, c) {
 		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.FoundOnDiskAt.IsZero()) {
 			return true

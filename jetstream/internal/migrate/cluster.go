@@ -23,8 +23,8 @@ type natsMeta struct {
 	// Term and Index identify the newest entry of the meta log. They determine which server has the newest state.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	// Servers is the size of the meta group.
-	Servers int `json:"servers"`
+	// GroupSize is the size of the meta group.
+	GroupSize int `json:"servers"`
 	// IDs is the sorted list of the IDs that midge derives for the cluster's streams and consumers.
 	IDs []string `json:"ids"`
 }
@@ -56,7 +56,7 @@ func (imp *importer) openCluster(root fs.FS) error {
 		return nil
 	}
 	c := imp.cluster
-	l := &natsMeta{Term: c.Term, Index: c.Index, Servers: c.Servers}
+	l := &natsMeta{Term: c.Term, Index: c.Index, GroupSize: c.Servers}
 	if old, err := readNATSMeta(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
 		return nil
 	}

@@ -32,7 +32,7 @@ func (si *streamImport) copyConsumers() error {
 // copyCursors sets the positions from which the stream's sources resume.
 func (si *streamImport) copyCursors() error {
 	for _, cfg := range si.config.Sources {
-		if err := si.resetConsumer(source.CursorName(cfg), si.checkpoint.Sources.state(cfg)); err != nil {
+		if err := si.resetConsumer(source.CursorName(cfg), si.checkpoint.Sources.resumeState(cfg)); err != nil {
 			return err
 		}
 	}

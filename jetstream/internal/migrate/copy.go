@@ -21,15 +21,15 @@ import (
 // checkpoint is the saved progress of a stream's migration, so that a restart continues after the last
 // finished block.
 type checkpoint struct {
-	// Original is the fingerprint of the nats-server stream that is being copied.
-	Original string    `json:"original"`
-	Began    time.Time `json:"began"`
-	// Copied is how many of the original's blocks have been copied.
-	Copied int `json:"copied"`
-	// Compared is how many of the original's blocks have been compared with the copy.
-	Compared int `json:"compared"`
-	// Same counts the messages that are equal in the original and the copy.
-	Same uint64 `json:"same"`
+	// Fingerprint is the fingerprint of the nats-server stream that is being copied.
+	Fingerprint string    `json:"original"`
+	Began       time.Time `json:"began"`
+	// BlocksCopied is how many of the original's blocks have been copied.
+	BlocksCopied int `json:"copied"`
+	// BlocksCompared is how many of the original's blocks have been compared with the copy.
+	BlocksCompared int `json:"compared"`
+	// NumEqualMessages counts the messages that are equal in the original and the copy.
+	NumEqualMessages uint64 `json:"same"`
 	// Missing holds the sequences of the messages that the original has but the copy lacks. A later block must mark
 	// each of them as deleted, or the comparison fails.
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
@@ -113,14 +113,14 @@ func (si *streamImport) copyAndCompare() error {
 // copyContents copies the messages and the consumers' positions.
 func (si *streamImport) copyContents() error {
 	have := si.store.State().LastSeq
-	if si.checkpoint.Copied == 0 {
+	if si.checkpoint.BlocksCopied == 0 {
 		si.checkpoint.Sources.addSaved(si.original)
 	}
 	note := func(m *store.Record) {
 		si.checkpoint.Sources.addFromMessage(m)
 		si.checkpoint.Damage.recordIntact(m.Seq)
 	}
-	err := si.original.Visit(si.checkpoint.Copied, &natsstore.Visitor{
+	err := si.original.Visit(si.checkpoint.BlocksCopied, &natsstore.Visitor{
 		Message: func(m *store.Record) error {
 			note(m)
 			if m.Seq > have {
@@ -136,7 +136,7 @@ func (si *streamImport) copyContents() error {
 			if err := si.storeBlock(); err != nil {
 				return err
 			}
-			si.checkpoint.Copied = done
+			si.checkpoint.BlocksCopied = done
 			return si.reportAndCheckpoint()
 		},
 	})
@@ -146,7 +146,7 @@ func (si *streamImport) copyContents() error {
 	// If damage has destroyed the original's last messages, skip their sequences. In a cluster this is left to
 	// applyLogTail, because the stream's Raft log may still have those messages.
 	if si.imp.cluster == nil {
-		si.checkpoint.Last = max(si.checkpoint.Last, si.checkpoint.Damage.Last)
+		si.checkpoint.Last = max(si.checkpoint.Last, si.checkpoint.Damage.LastLost)
 	}
 	if err := si.skipThrough(si.checkpoint.Last); err != nil {
 		return err
@@ -197,7 +197,7 @@ func (si *streamImport) storeBlock() error {
 // reportAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to
 // stop, it writes the checkpoint and returns errStopped.
 func (si *streamImport) reportAndCheckpoint() error {
-	si.imp.showProgress(si.original, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.original.Blocks(), 1))
+	si.imp.showProgress(si.original, 50*(si.checkpoint.BlocksCopied+si.checkpoint.BlocksCompared)/max(si.original.Blocks(), 1))
 	stopped := si.imp.isStopRequested()
 	if !stopped && time.Since(si.checkpointedAt) < checkpointInterval {
 		return nil
@@ -240,7 +240,7 @@ func (si *streamImport) compareWithOriginal() error {
 		m.Missing = make(map[uint64]struct{})
 	}
 	var rec store.Record
-	err := si.original.Visit(m.Compared, &natsstore.Visitor{
+	err := si.original.Visit(m.BlocksCompared, &natsstore.Visitor{
 		Message: func(want *store.Record) error {
 			switch err := si.store.Load(want.Seq, &rec); {
 			case errors.Is(err, store.ErrDeleted), errors.Is(err, store.ErrNotFound):
@@ -252,7 +252,7 @@ func (si *streamImport) compareWithOriginal() error {
 			if w := si.withTTL(*want); !w.Equal(&rec) {
 				return fmt.Errorf("message %d: %w", want.Seq, errCopyDiffers)
 			}
-			m.Same++
+			m.NumEqualMessages++
 			return nil
 		},
 		Deleted: func(seq uint64) error {
@@ -263,15 +263,15 @@ func (si *streamImport) compareWithOriginal() error {
 			return nil
 		},
 		Block: func(done int, _ uint64, _ int64) error {
-			m.Compared = done
+			m.BlocksCompared = done
 			return si.reportAndCheckpoint()
 		},
 	})
 	if err != nil {
 		return err
 	}
-	if st := si.store.State(); len(m.Missing) > 0 || m.Same != st.Messages || st.LastSeq != m.Last || st.Lost.Count > 0 {
-		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errCopyDiffers, m.Same, m.Last, len(m.Missing), st.Messages, st.LastSeq)
+	if st := si.store.State(); len(m.Missing) > 0 || m.NumEqualMessages != st.Messages || st.LastSeq != m.Last || st.Lost.Count > 0 {
+		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errCopyDiffers, m.NumEqualMessages, m.Last, len(m.Missing), st.Messages, st.LastSeq)
 	}
 	return si.compareConsumers()
 }

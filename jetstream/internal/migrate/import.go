@@ -255,7 +255,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err := si.prepareDir(now); err != nil {
 		return withAdvice(err)
 	}
-	if err := imp.checkSpace(s, si.checkpoint.Copied); err != nil {
+	if err := imp.checkSpace(s, si.checkpoint.BlocksCopied); err != nil {
 		return si.abortCopy(err)
 	}
 	if imp.DryRun {
@@ -337,14 +337,14 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copiedBlocks int) error {
 // has the same fingerprint, the migration resumes from that checkpoint. Otherwise prepareDir creates an empty
 // directory.
 func (si *streamImport) prepareDir(fingerprint string) error {
-	si.checkpoint = checkpoint{Original: fingerprint, Began: time.Now().UTC()}
+	si.checkpoint = checkpoint{Fingerprint: fingerprint, Began: time.Now().UTC()}
 	if si.imp.DryRun {
 		return nil
 	}
 	m, err := metafile.Read(si.imp.FS, si.dir, checkpointFile)
 	if err == nil {
 		var mark checkpoint
-		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == fingerprint {
+		if json.Unmarshal(m.Data, &mark) == nil && mark.Fingerprint == fingerprint {
 			si.checkpoint, si.resumed = mark, true
 			return nil
 		}

@@ -42,7 +42,7 @@ func (si *streamImport) applyLogTail() error {
 	}
 	missing += si.checkpoint.Damage.countMissing(si.store.State().LastSeq)
 	// Skip the sequences of lost messages that the log did not supply.
-	if err := si.skipThrough(si.checkpoint.Damage.Last); err != nil {
+	if err := si.skipThrough(si.checkpoint.Damage.LastLost); err != nil {
 		return err
 	}
 	// Set the consumer positions again. They were limited to the last sequence in the message blocks, and the Raft log

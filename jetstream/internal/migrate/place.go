@@ -19,10 +19,10 @@ import (
 
 // importRecord is saved for each migrated stream, so that the stream is not migrated a second time.
 type importRecord struct {
-	Account  string    `json:"account"`
-	Stream   string    `json:"stream"`
-	Time     time.Time `json:"time"`     // when the stream was migrated
-	Original string    `json:"original"` // the nats-server stream's fingerprint when it was migrated
+	Account     string    `json:"account"`
+	Stream      string    `json:"stream"`
+	Time        time.Time `json:"time"`     // when the stream was migrated
+	Fingerprint string    `json:"original"` // the nats-server stream's fingerprint when it was migrated
 }
 
 // accountDir returns the directory of midge's streams in the named account. It resolves the name in the same way as
@@ -72,10 +72,10 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 	}
 	again := slices.Contains(imp.Again, ref.Name)
 	if rec != nil && !again {
-		if renew, err := imp.updateWaitingReplica(ref, rec.Original != fingerprint); renew || err != nil {
+		if renew, err := imp.updateWaitingReplica(ref, rec.Fingerprint != fingerprint); renew || err != nil {
 			return false, err
 		}
-		if rec.Original != fingerprint {
+		if rec.Fingerprint != fingerprint {
 			r.Notes = append(r.Notes, imp.describeChange(ref.Name, rec.Time))
 		}
 		r.Before = true

@@ -290,11 +290,11 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 // regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
 // offer, which lists its waiting replicas.
 type regroupRequest struct {
-	// Assigned asks the server which of these stream and consumer IDs still existed in the nats-server cluster,
+	// IDsToCheck asks the server which of these stream and consumer IDs still existed in the nats-server cluster,
 	// according to the meta state that the server has saved.
-	Assigned []string `json:"listed,omitempty"`
-	// Consumers asks the server for the consumers of this stream, as stored in its nats-server files.
-	Consumers *MigratedReplica `json:"consumers,omitempty"`
+	IDsToCheck []string `json:"listed,omitempty"`
+	// ConsumersOf asks the server for the consumers of this stream, as stored in its nats-server files.
+	ConsumersOf *MigratedReplica `json:"consumers,omitempty"`
 	// Bootstrap orders the server to bootstrap a stream from its replica.
 	Bootstrap *BootstrapOrder `json:"begin,omitempty"`
 	// Quarantine orders the server to quarantine a replica: the nats-server cluster had deleted its stream.
@@ -315,20 +315,20 @@ func (p *Regrouper) Serve(c *rpc.Request) (any, *api.Error) {
 
 func (p *Regrouper) serveRequest(q *regroupRequest) any {
 	switch {
-	case q.Assigned != nil:
-		return slices.DeleteFunc(q.Assigned, func(id string) bool {
+	case q.IDsToCheck != nil:
+		return slices.DeleteFunc(q.IDsToCheck, func(id string) bool {
 			if p.natsMeta == nil {
 				return false
 			}
 			_, ok := slices.BinarySearch(p.natsMeta.IDs, id)
 			return !ok
 		})
-	case q.Consumers != nil:
-		list, err := p.opt.Consumers(q.Consumers.Account, q.Consumers.Stream)
+	case q.ConsumersOf != nil:
+		list, err := p.opt.Consumers(q.ConsumersOf.Account, q.ConsumersOf.Stream)
 		if err != nil {
-			p.opt.Log.Warnf("JetStream stream '%s > %s': the consumers of a nats-server: %v", q.Consumers.Account, q.Consumers.Stream, err)
+			p.opt.Log.Warnf("JetStream stream '%s > %s': the consumers of a nats-server: %v", q.ConsumersOf.Account, q.ConsumersOf.Stream, err)
 		}
-		return replicaConsumers{Known: err == nil, List: list}
+		return replicaConsumers{Readable: err == nil, List: list}
 	case q.Bootstrap != nil:
 		if q.Bootstrap.Replica = p.findReplica(q.Bootstrap.Replica); q.Bootstrap.Replica != nil {
 			if err := p.opt.Bootstrap(q.Bootstrap); err != nil {
@@ -344,7 +344,7 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 	}
 	o := replicaOffer{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
 	if p.natsMeta != nil {
-		o.Term, o.Index, o.Servers = p.natsMeta.Term, p.natsMeta.Index, p.natsMeta.Servers
+		o.Term, o.Index, o.MetaGroupSize = p.natsMeta.Term, p.natsMeta.Index, p.natsMeta.GroupSize
 	}
 	return o
 }

@@ -14,14 +14,14 @@ type BootstrapOrder struct {
 	// Consumers holds the newest version of each of the stream's consumers. It is empty if the chosen replica's
 	// consumers are already up to date.
 	Consumers []NATSConsumer `json:"consumers,omitempty"`
-	// Deleted names the chosen replica's consumers that the nats-server cluster had deleted.
-	Deleted []string `json:"deleted,omitempty"`
+	// DeletedConsumers names the chosen replica's consumers that the nats-server cluster had deleted.
+	DeletedConsumers []string `json:"deleted,omitempty"`
 }
 
 // replicaConsumers is a server's response with the consumers of a stream in its nats-server files.
 type replicaConsumers struct {
-	Known bool           `json:"known"` // false if the server could not read its nats-server files
-	List  []NATSConsumer `json:"list,omitempty"`
+	Readable bool           `json:"known"` // false if the server could not read its nats-server files
+	List     []NATSConsumer `json:"list,omitempty"`
 }
 
 // planBootstrap builds the BootstrapOrder for the chosen replica c. It collects the stream's consumers from all of the
@@ -36,7 +36,7 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*Boots
 	var ids []string
 	for _, server := range c.servers {
 		var x replicaConsumers
-		if err := p.sendRequest(server, &regroupRequest{Consumers: &c.MigratedReplica}, &x); err != nil {
+		if err := p.sendRequest(server, &regroupRequest{ConsumersOf: &c.MigratedReplica}, &x); err != nil {
 			return nil, err
 		}
 		if server == c.bootstrapServer {
@@ -48,25 +48,25 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*Boots
 			ids = append(ids, x.List[i].ID)
 		}
 	}
-	if !own.Known || len(ids) == 0 {
+	if !own.Readable || len(ids) == 0 {
 		return b, nil
 	}
 	assigned, err := p.findExistingIDs(newestServer, ids)
 	if err != nil {
 		return nil, err
 	}
-	list, deleted, same := compareConsumers(own.List, others, assigned)
+	list, deleted, same := mergeConsumers(own.List, others, assigned)
 	if !same {
-		b.Consumers, b.Deleted = list, deleted
+		b.Consumers, b.DeletedConsumers = list, deleted
 	}
 	return b, nil
 }
 
-// compareConsumers merges the consumers of the chosen replica with those of the other replicas. existingIDs holds the
+// mergeConsumers merges the consumers of the chosen replica with those of the other replicas. existingIDs holds the
 // IDs of the consumers that still exist. The results are the newest version of each existing consumer (in a tie, the
 // chosen replica's), the names of the chosen replica's consumers that no longer exist, and whether the chosen replica
 // is already up to date.
-func compareConsumers(chosen, others []NATSConsumer, existingIDs map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
+func mergeConsumers(chosen, others []NATSConsumer, existingIDs map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
 	for _, x := range chosen {
 		if existingIDs[x.ID] {
 			newest = append(newest, x)

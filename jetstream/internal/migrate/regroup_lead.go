@@ -119,7 +119,7 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole
 // are returned.
 func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
-		q := &regroupRequest{Assigned: slices.Clone(ids)}
+		q := &regroupRequest{IDsToCheck: slices.Clone(ids)}
 		ids = nil
 		if err := p.sendRequest(server, q, &ids); err != nil {
 			return nil, err

@@ -32,9 +32,9 @@ type replicaOffer struct {
 	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
 	// Term and Index identify the newest entry of the nats-server meta log on this server, and Servers is the size of
 	// that meta group. All are 0 if the server was not in a nats-server cluster.
-	Term    uint64 `json:"term,omitempty"`
-	Index   uint64 `json:"index,omitempty"`
-	Servers int    `json:"servers,omitempty"`
+	Term          uint64 `json:"term,omitempty"`
+	Index         uint64 `json:"index,omitempty"`
+	MetaGroupSize int    `json:"servers,omitempty"`
 }
 
 // compareMeta returns a positive number if o reports a newer state of the nats-server meta group than x does.
@@ -60,7 +60,7 @@ func newestMeta(offers []replicaOffer) (server string, missing int) {
 	if states == 0 {
 		return "", 0
 	}
-	return best.Server, max(majority(best.Servers)-states, 0)
+	return best.Server, max(majority(best.MetaGroupSize)-states, 0)
 }
 
 func majority(n int) int { return n/2 + 1 }

@@ -31,11 +31,11 @@ func TestNewestLogIsChosen(t *testing.T) {
 
 // The newest meta state is trusted only once a majority of the nats-server cluster has offered one.
 func TestNewestMetaNeedsAMajority(t *testing.T) {
-	states := []replicaOffer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
+	states := []replicaOffer{{Server: "N1", Term: 2, Index: 50, MetaGroupSize: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, MetaGroupSize: 5}}
 	if server, missing := newestMeta(states); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta(append(states, replicaOffer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
+	if server, missing := newestMeta(append(states, replicaOffer{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" || missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
 	if server, missing := newestMeta([]replicaOffer{{Server: "N1"}}); server != "" || missing != 0 {
@@ -50,7 +50,7 @@ func TestNewestConsumersCount(t *testing.T) {
 	}
 	own := []NATSConsumer{of("1", "OLDER", 1, 90), of("2", "NEWER", 2, 20), of("3", "GONE", 1, 5), of("4", "AGAIN", 1, 5)}
 	others := []NATSConsumer{of("1", "OLDER", 1, 91), of("2", "NEWER", 1, 90), of("3", "GONE", 1, 5), of("5", "AGAIN", 1, 1), of("6", "SINGLE", 0, 0), of("1", "OLDER", 2, 3)}
-	newest, deleted, same := compareConsumers(own, others, map[string]bool{"1": true, "2": true, "5": true, "6": true})
+	newest, deleted, same := mergeConsumers(own, others, map[string]bool{"1": true, "2": true, "5": true, "6": true})
 	if same || !slices.Equal(deleted, []string{"GONE", "AGAIN"}) {
 		t.Errorf("deleted were %q", deleted)
 	}
@@ -61,7 +61,7 @@ func TestNewestConsumersCount(t *testing.T) {
 	if !slices.Equal(got, []string{"1 OLDER 2 3", "2 NEWER 2 20", "5 AGAIN 1 1", "6 SINGLE 0 0"}) {
 		t.Errorf("the newest are %q", got)
 	}
-	if _, _, same := compareConsumers(own[:2], own, map[string]bool{"1": true, "2": true}); !same {
+	if _, _, same := mergeConsumers(own[:2], own, map[string]bool{"1": true, "2": true}); !same {
 		t.Error("a server with the newest of all gets them again")
 	}
 }

@@ -46,7 +46,7 @@ type restore struct {
 	limits              Limits
 	excessBytesAllowed  int64 // bytes by which the storage limits may be exceeded while reading
 	sources             sourcePositions
-	consumers           []func() error // functions that each add one consumer; called after the messages are stored
+	addConsumerFuncs    []func() error // functions that each add one consumer; called after the messages are stored
 	numVisibleConsumers int            // number of consumers that count against max_consumers
 }
 
@@ -61,12 +61,12 @@ func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Po
 		return err
 	}
 	last, err := backup.Read(archive, share, &backup.Visitor{
-		Tar:               func() { r.excessBytesAllowed = maxTarExcessBytes },
+		OnTarFormat:       func() { r.excessBytesAllowed = maxTarExcessBytes },
 		Message:           r.addMessage,
 		CountStored:       func() uint64 { return s.Messages.State().Messages },
 		CheckMessageCount: func(messages uint64) error { return limits.AdmitBytes(int64(messages) * minMessageBytes) },
 		Deleted:           s.RemoveRestored,
-		Index:             r.removeDeletedMessages,
+		ApplyIndex:        r.removeDeletedMessages,
 		Consumer:          r.queueConsumer,
 		Config:            parseConsumerConfig,
 		Warn: func(text string) {
@@ -91,7 +91,7 @@ func (r *restore) queueConsumer(c *backup.Consumer) error {
 		r.numVisibleConsumers++
 	}
 	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.StartSeq, Resume: c.ResumeSeq, Config: c.Config}
-	r.consumers = append(r.consumers, func() error {
+	r.addConsumerFuncs = append(r.addConsumerFuncs, func() error {
 		if err := r.limits.AdmitConsumer(meta.Name, meta.Config); err != nil {
 			return fmt.Errorf("consumer %.255q: %w", meta.Name, err)
 		}
@@ -114,7 +114,7 @@ func (r *restore) finishRestore(lastSeq uint64) error {
 	if err := r.checkDiscardNew(); err != nil {
 		return err
 	}
-	for _, add := range r.consumers {
+	for _, add := range r.addConsumerFuncs {
 		if err := add(); err != nil {
 			return err
 		}
@@ -124,7 +124,7 @@ func (r *restore) finishRestore(lastSeq uint64) error {
 		if err != nil {
 			return err
 		}
-		state := r.sources.state(cfg)
+		state := r.sources.resumeState(cfg)
 		s.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: &state})
 	}
 	return s.CommitRestore()

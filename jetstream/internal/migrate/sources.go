@@ -17,8 +17,8 @@ import (
 type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
-	Seq  uint64 `json:"seq"`  // the origin's sequence of the last message that was sourced
-	From uint64 `json:"from"` // this stream's sequence at that point; older messages do not update the position
+	Seq           uint64 `json:"seq"`  // the origin's sequence of the last message that was sourced
+	RecordedAtSeq uint64 `json:"from"` // this stream's sequence at that point; older messages do not update the position
 }
 
 // Limits on the number of source positions and on the total size of their keys, which come from message headers.
@@ -40,7 +40,7 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 		*p = make(sourcePositions)
 	}
 	fits := len(*p) < maxSourcePositions && len(*p)*len(name) < maxSourceKeyBytes
-	if old, ok := (*p)[name]; ok && at.From >= old.From || !ok && fits {
+	if old, ok := (*p)[name]; ok && at.RecordedAtSeq >= old.RecordedAtSeq || !ok && fits {
 		// Clone the name, so that the key does not keep the whole header in memory.
 		(*p)[strings.Clone(name)] = at
 	}
@@ -70,10 +70,10 @@ func (p *sourcePositions) addFromMessage(m *store.Record) {
 	p.set(name, sourcePosition{seq, m.Seq})
 }
 
-// state returns the position from which the source cfg resumes, as a consumer state. If several external origins have
+// resumeState returns the position from which the source cfg resumes, as a consumer state. If several external origins have
 // the same stream name, their positions cannot be told apart and the lowest is used: duplicate messages are better than
 // lost ones.
-func (p sourcePositions) state(cfg *api.StreamSource) store.ConsumerState {
+func (p sourcePositions) resumeState(cfg *api.StreamSource) store.ConsumerState {
 	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
 	if len(cfg.SubjectTransforms) > 0 {
 		var from, to []string

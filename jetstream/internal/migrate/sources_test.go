@@ -36,7 +36,7 @@ func TestSourcesResumeWhereTheyWere(t *testing.T) {
 		for i, h := range c.headers {
 			p.addFromMessage(&store.Record{Seq: uint64(i) + 1, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Stream-Source: %s\r\n\r\n", h)})
 		}
-		if at := p.state(&c.source).Delivered.Stream; at != c.want {
+		if at := p.resumeState(&c.source).Delivered.Stream; at != c.want {
 			t.Errorf("%q, %v: %+v resumes after %d, want %d", c.headers, c.noted, c.source, at, c.want)
 		}
 	}

@@ -35,8 +35,8 @@ type catchUp struct {
 	fetching       bool
 	attempts       int          // how many transfers this replica has started
 	from           uint64       // the member that serves the snapshot
-	lastRequest    uint64       // the ID of the last request for a part of the snapshot
-	lastResponse   uint64       // the ID of the last such request that got a response
+	lastRequestID  uint64       // the ID of the last request for a part of the snapshot
+	lastResponseID uint64       // the ID of the last such request that got a response
 	nextRequest    []byte       // the state machine's request for the next part; nil for the first part
 	waitedTicks    int          // ticks since the last request
 	position       journal.Mark // the index and term of the snapshot; zero until the first part arrives
@@ -45,8 +45,8 @@ type catchUp struct {
 	installed bool
 }
 
-// handleSnapshot handles the leader's message that its log no longer has the entries this replica needs.
-func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
+// handleSnapshotOffer handles the leader's message that its log no longer has the entries this replica needs.
+func (g *Group) handleSnapshotOffer(p *peer, m *pb.Message) {
 	if m.GetTerm() < g.node.BasicStatus().GetTerm() {
 		return
 	}
@@ -142,10 +142,10 @@ func (g *Group) findOtherSnapshotSource(p *peer, from uint64) (*peer, uint64) {
 
 func (g *Group) requestNextPart(p *peer) {
 	c := &g.catchUp
-	g.host.lastSnapshotRequest++
-	c.lastRequest = g.host.lastSnapshotRequest
+	g.host.lastSnapshotRequestID++
+	c.lastRequestID = g.host.lastSnapshotRequestID
 	c.waitedTicks = 0
-	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.lastRequest, logPosition: c.position, data: c.nextRequest})
+	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.lastRequestID, logPosition: c.position, data: c.nextRequest})
 }
 
 // snapshotRequest is a request for a part of a snapshot, as kept by the member that serves the snapshot.
@@ -210,10 +210,10 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 // receiveSnapshot handles a part of a snapshot that this replica has requested.
 func (g *Group) receiveSnapshot(x *framePart) {
 	c := &g.catchUp
-	if !c.fetching || x.from != c.from || x.number != c.lastRequest || x.number == c.lastResponse {
+	if !c.fetching || x.from != c.from || x.number != c.lastRequestID || x.number == c.lastResponseID {
 		return
 	}
-	c.lastResponse = x.number
+	c.lastResponseID = x.number
 	first := c.position.Index == 0
 	if first {
 		c.position, c.members = x.logPosition, x.members
@@ -262,7 +262,7 @@ func (g *Group) clearUnusableIfComplete() {
 // installPart passes a part of a snapshot to the state machine.
 func (g *Group) installPart(x *framePart, first bool) {
 	c := &g.catchUp
-	if !c.fetching || x.number != c.lastRequest || g.err != nil {
+	if !c.fetching || x.number != c.lastRequestID || g.err != nil {
 		return
 	}
 	request, err := g.machine.InstallSnapshot(x.logPosition.Index, x.data, first)

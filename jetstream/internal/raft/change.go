@@ -106,7 +106,7 @@ func (g *Group) advanceMembership() {
 // applies an entry, but it does not during a leadership transfer. If the transfer then fails and the group is idle, no
 // further entry is applied, and the group would stay in the joint configuration.
 func (g *Group) leaveJointConfig() {
-	if g.members.isJoint() && g.applied == g.lastIndex && g.transferTicks == 0 {
+	if g.members.isJoint() && g.applied == g.lastIndex && g.transferTicksLeft == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
 	}
 }
@@ -136,7 +136,7 @@ func (g *Group) matchIndex(id uint64) (index uint64) {
 // isCaughtUp reports whether a learner has nearly caught up and is receiving new entries as they are appended.
 func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
-		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommitted/4 >= g.lastIndex
+		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommittedEntries/4 >= g.lastIndex
 	})
 	return ok
 }
@@ -268,7 +268,7 @@ func (g *Group) TransferLeadership(server string) error {
 		return fmt.Errorf("group %s: no server to transfer leadership to", g.name)
 	}
 	g.wake()
-	g.successor, g.transferTicks, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
+	g.successor, g.transferTicksLeft, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
 	g.scheduleWork()
 	g.transferIfIdle()
 	return nil

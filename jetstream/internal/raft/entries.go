@@ -14,8 +14,8 @@ import (
 
 // Limits on a leader's uncommitted entries.
 const (
-	maxUncommitted      = 64
-	maxUncommittedBytes = 8 << 20
+	maxUncommittedEntries = 64
+	maxUncommittedBytes   = 8 << 20
 )
 
 // Errors of Propose.
@@ -40,7 +40,7 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 		return ErrNotLeader
 	case g.successor != 0 || g.node.BasicStatus().LeadTransferee != etcdraft.None:
 		return ErrTransferring
-	case len(g.uncommitted) >= maxUncommitted || g.uncommittedBytes >= maxUncommittedBytes:
+	case len(g.uncommitted) >= maxUncommittedEntries || g.uncommittedBytes >= maxUncommittedBytes:
 		return ErrTooManyUncommitted
 	}
 	g.wake()
@@ -109,7 +109,7 @@ func (g *Group) reportLeaderChange() {
 		leader = m.Server
 	}
 	if g.leads || leader != g.leader {
-		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicks = false, leader, g.host.ticks, nil, 0, 0, 0
+		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
 		g.lastReadConfirmed = g.lastReadRequested
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0

@@ -62,7 +62,7 @@ type Group struct {
 	// is none.
 	unannouncedChangeIndex uint64
 	successor              uint64 // the ID of the member that leadership is being transferred to, or 0
-	transferTicks          int    // ticks until the leadership transfer times out
+	transferTicksLeft      int    // ticks until the leadership transfer times out
 	lastReadBeforeTransfer uint64 // the last read index request before the transfer
 
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
@@ -70,8 +70,8 @@ type Group struct {
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
-	campaignTicks int    // remaining ticks during which campaignSoon tries to start an election
-	newcomer      Member // the last sender whose addition to the group has not been applied here yet
+	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
+	newcomer          Member // the last sender whose addition to the group has not been applied here yet
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -248,7 +248,7 @@ func (g *Group) start() error {
 		node, err := etcdraft.NewRawNode(&etcdraft.Config{
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
 			AsyncStorageWrites: true, MaxSizePerMsg: frameFlushBytes, MaxCommittedSizePerReady: maxUncommittedBytes,
-			MaxInflightMsgs: maxUncommitted, MaxInflightBytes: 4 * frameFlushBytes, CheckQuorum: true, PreVote: true,
+			MaxInflightMsgs: maxUncommittedEntries, MaxInflightBytes: 4 * frameFlushBytes, CheckQuorum: true, PreVote: true,
 			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: logger{},
 		})
 		g.node = node

@@ -157,7 +157,7 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 		before := s.machines[0].now
 		old := journal.Mark{Index: g.applied - 2, Term: g.log.Last().Term}
 		g.catchUp.needed = true // as during an install
-		g.receiveSnapshot(&framePart{from: g.catchUp.from, number: g.catchUp.lastRequest, logPosition: old, members: g.members, data: make([]byte, 17)})
+		g.receiveSnapshot(&framePart{from: g.catchUp.from, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17)})
 		if s.machines[0].now != before {
 			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].now, old.Index)
 		}

@@ -44,9 +44,9 @@ type Options struct {
 	Boot uint64
 	// Unsynced allows entries to be acknowledged before they are synced. It requires journal.Options.Unsynced.
 	Unsynced bool
-	// PeersUpToDate reports whether the other servers support recovery (recovery.go) and read index requests
+	// PeersAreUpgraded reports whether the other servers support recovery (recovery.go) and read index requests
 	// (readindex.go). Earlier versions do not.
-	PeersUpToDate func() bool
+	PeersAreUpgraded func() bool
 }
 
 // Host runs all groups of a server. See the package comment for how it is driven.
@@ -59,7 +59,7 @@ type Host struct {
 	peerPositionsLog     *journal.Log      // stores peerPositions
 	bootLog              *journal.Log      // stores Options.Boot while the journal may have unsynced entries
 	selfSeqIsStale       bool              // groups have written records that self.seq does not count yet
-	lostPower            bool              // the power may have failed after this server acknowledged unsynced entries
+	mayHaveLostPower     bool              // the power may have failed after this server acknowledged unsynced entries
 
 	namesByDisk  map[uint64]string // server names by disk ID; see SetDiskName
 	namesChanged bool              // the groups have yet to apply a change of server names
@@ -72,9 +72,9 @@ type Host struct {
 	writing *Batch   // the batch that is being written, or nil
 	ticks   int      // the number of ticks since Open
 	err     error
-	// lastSnapshotRequest is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
+	// lastSnapshotRequestID is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
 	// a request from before a restart is not mistaken for the response to a new request.
-	lastSnapshotRequest uint64
+	lastSnapshotRequestID uint64
 }
 
 // Batch is a set of journal writes, together with the messages that may be sent only after those writes are on disk.
@@ -109,7 +109,7 @@ func (b *Batch) IsQuick() bool {
 // Open creates a Host on a journal, and records a new random ID for this run of the server. A run lasts from startup to
 // exit. It does not open the groups that are in the journal; call Restart for each.
 func Open(opt Options) (*Host, error) {
-	h := &Host{opt: opt, staged: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequest: randomID() >> 32}
+	h := &Host{opt: opt, staged: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
 	if err := h.startRun(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}

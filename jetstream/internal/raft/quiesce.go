@@ -65,16 +65,16 @@ func (g *Group) tickLeader() {
 // tickTransfer counts down the timeout of a leadership transfer, and cancels the transfer when the timeout expires. It
 // then notifies the state machine, whose proposals were refused during the transfer.
 func (g *Group) tickTransfer() {
-	if g.transferTicks == 0 {
+	if g.transferTicksLeft == 0 {
 		return
 	}
-	if g.transferTicks--; g.transferTicks > 0 {
+	if g.transferTicksLeft--; g.transferTicksLeft > 0 {
 		return
 	}
 	g.successor = 0
 	// If etcd/raft has not aborted the transfer yet, check again at the next tick.
 	if g.node.BasicStatus().LeadTransferee != etcdraft.None {
-		g.transferTicks = 1
+		g.transferTicksLeft = 1
 	} else if r, ok := g.machine.(Transferrer); ok {
 		r.CancelTransfer()
 	}
@@ -83,7 +83,7 @@ func (g *Group) tickTransfer() {
 // mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
 // reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommitted) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicks != 0 {
+	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommitted) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicksLeft != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0
@@ -175,7 +175,7 @@ func (g *Group) handleServerLost(server string) {
 		return
 	}
 	g.callRaft(g.node.ForgetLeader)
-	g.campaignTicks = electionTicks
+	g.campaignTicksLeft = electionTicks
 	g.campaignSoon()
 	g.scheduleWork()
 }
@@ -183,13 +183,13 @@ func (g *Group) handleServerLost(server string) {
 // campaignSoon starts an election after the leader was lost, without waiting for the election timeout. To avoid split
 // votes, the remaining voters campaign in rotation, one per tick.
 func (g *Group) campaignSoon() {
-	if g.campaignTicks == 0 || g.err != nil {
+	if g.campaignTicksLeft == 0 || g.err != nil {
 		return
 	}
-	g.campaignTicks--
+	g.campaignTicksLeft--
 	st := g.node.BasicStatus()
 	if st.Lead != etcdraft.None || st.RaftState == etcdraft.StateLeader {
-		g.campaignTicks = 0
+		g.campaignTicksLeft = 0
 		return
 	}
 	turn, voters := 0, 0
@@ -203,7 +203,7 @@ func (g *Group) campaignSoon() {
 		}
 		voters++
 	}
-	if voters > 0 && (electionTicks-1-g.campaignTicks)%voters == turn && g.mayCampaign() {
+	if voters > 0 && (electionTicks-1-g.campaignTicksLeft)%voters == turn && g.mayCampaign() {
 		g.callRaft(g.node.Campaign)
 	}
 }
@@ -236,7 +236,7 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 		g.end(ErrRemoved)
 	case partRecovering:
 		g.wake()
-		g.serveRecovery(p, x)
+		g.serveLogEndRequest(p, x)
 	case partLogEnd:
 		g.receiveLogEnd(x)
 	case partSnapshotRequest:
@@ -261,7 +261,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 			return
 		}
 	case pb.MsgSnap:
-		g.handleSnapshot(p, m)
+		g.handleSnapshotOffer(p, m)
 		return
 	case pb.MsgTimeoutNow:
 		if g.catchUp.needed {

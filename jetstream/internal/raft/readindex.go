@@ -18,7 +18,7 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 	if g.processReady(); !g.leads {
 		return 0, ErrNotLeader
 	}
-	if !g.host.opt.PeersUpToDate() {
+	if !g.host.opt.PeersAreUpgraded() {
 		return 0, nil
 	}
 	g.wake()

@@ -70,7 +70,7 @@ func (h *Host) beginRecovery() (err error) {
 		now = boot
 	}
 	if len(before) > 0 && (h.opt.Boot == 0 || !bytes.Equal(before, boot)) {
-		h.lostPower = true
+		h.mayHaveLostPower = true
 		for _, name := range h.SavedGroups() {
 			l := h.opt.Journal.Log(name)
 			s, err := parsePersistentState(l.State())
@@ -92,7 +92,7 @@ func (h *Host) beginRecovery() (err error) {
 
 // MayHaveLostEntries reports whether Open detected a possible power failure, in which acknowledged entries may have
 // been lost.
-func (h *Host) MayHaveLostEntries() bool { return h.lostPower }
+func (h *Host) MayHaveLostEntries() bool { return h.mayHaveLostPower }
 
 // EndRun records that the server is shutting down cleanly, with everything on disk, so that the next startup does not
 // suspect a power failure. No method may be called afterwards.
@@ -113,7 +113,7 @@ func (h *Host) EndRun() error {
 
 // mayAckBeforeSync reports whether the given entries may be acknowledged before they are synced.
 func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
-	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersUpToDate() {
+	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersAreUpgraded() {
 		return false
 	}
 	for _, e := range entries {
@@ -181,8 +181,8 @@ func (g *Group) tickRecovery() {
 		}
 		g.saved.unusable = false
 		g.resetLogAndReopen(g.lastPosition(), g.machineIndex)
-	} else if g.campaignTicks == 0 {
-		g.campaignTicks = electionTicks
+	} else if g.campaignTicksLeft == 0 {
+		g.campaignTicksLeft = electionTicks
 	}
 }
 
@@ -287,9 +287,9 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 	}
 }
 
-// serveRecovery responds to a recovering member's partRecovering with the last position of this member's log, and
+// serveLogEndRequest responds to a recovering member's partRecovering with the last position of this member's log, and
 // with whether this member leads.
-func (g *Group) serveRecovery(p *peer, x *framePart) {
+func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
 	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastPosition()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {

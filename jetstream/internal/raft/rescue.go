@@ -184,7 +184,7 @@ func (g *Group) applyRescue(survivorID uint64) (now *pb.ConfState) {
 			return nil
 		})
 	}
-	g.campaignTicks = electionTicks
+	g.campaignTicksLeft = electionTicks
 	return now
 }
 

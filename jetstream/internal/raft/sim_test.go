@@ -163,7 +163,7 @@ func (w *world) start(n int) error {
 		return nil
 	}
 	s.host, err = Open(Options{
-		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, PeersUpToDate: func() bool { return true },
+		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, PeersAreUpgraded: func() bool { return true },
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)

@@ -222,8 +222,8 @@ func (l *Loop) Status(k meta.Key) Status {
 	return Status{}
 }
 
-// Pending returns the streams that are out of sync, sorted by account and name.
-func (l *Loop) Pending() (list []Status) {
+// OutOfSync returns the streams that are out of sync, sorted by account and name.
+func (l *Loop) OutOfSync() (list []Status) {
 	l.mu.Lock()
 	for _, a := range l.accounts {
 		for _, s := range a.outOfSync {

@@ -42,13 +42,13 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 		if n := tries.Load(); n != 13 { // at once, 8 times with a doubled delay, and every 10 s
 			t.Errorf("%d tries in a minute", n)
 		}
-		if p := l.Pending(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsCaughtUp() {
+		if p := l.OutOfSync(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsCaughtUp() {
 			t.Errorf("pending: %+v", p)
 		}
 		inSync.Store(true)
 		<-time.After(time.Hour)
-		if n := tries.Load(); n != 14 || l.Status(k).State != InSync || len(l.Pending()) != 0 {
-			t.Errorf("%d tries, pending: %+v", n, l.Pending())
+		if n := tries.Load(); n != 14 || l.Status(k).State != InSync || len(l.OutOfSync()) != 0 {
+			t.Errorf("%d tries, pending: %+v", n, l.OutOfSync())
 		}
 	})
 }

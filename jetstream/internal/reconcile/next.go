@@ -56,12 +56,12 @@ const (
 
 // Replica is the state of an open replica.
 type Replica struct {
-	Group   string   // the name of the Raft group
-	Members []string // the servers that were last passed to the group's SetDesiredServers
-	Removed bool     // the replica was removed from its group
-	LeftOut bool     // the group has continued without the replica, whose data may therefore differ
-	Failed  bool     // the replica has failed and is due to be reopened
-	Leads   bool
+	Group          string   // the name of the Raft group
+	DesiredServers []string // the servers that were last passed to the group's SetDesiredServers
+	Removed        bool     // the replica was removed from its group
+	LeftOut        bool     // the group has continued without the replica, whose data may therefore differ
+	Failed         bool     // the replica has failed and is due to be reopened
+	Leads          bool
 	// NeverJoined is set if the replica is empty and has not been added to its Raft group yet.
 	NeverJoined bool
 	// Leaderless is set if the replica has had no leader for longer than an election takes.
@@ -92,22 +92,22 @@ const (
 	DeleteFiles                         // delete the files of a stream that is not open
 	DeleteLeftoverFiles                 // delete the quarantined or offline files of a deleted stream
 	DropReplica                         // remove a replica whose group was dissolved while this server was away
-	Discard                             // discard an empty replica that never joined its group
+	DiscardEmptyReplica                 // discard an empty replica that never joined its group
 	ResolveUnconfirmed                  // serve or discard an empty stream that has no assignment
 	Unassign                            // delete the assignment of a stream whose creation was abandoned
-	Withdraw                            // delete a half-created stream, because the server that was creating it is lost
+	DeleteHalfCreated                   // delete a half-created stream, because the server that was creating it is lost
 	ContinueAlone                       // continue without the lost member of a two-member group; no data is lost
 	Create                              // create an empty replica, which the group then adds as a member
 	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
-	Recover                             // open an offline stream
+	OpenOfflineStream                   // open an offline stream
 	Reopen                              // close and reopen a failed replica
-	Replace                             // quarantine the replica, and create a new one if the stream is assigned here
-	Quarantine                          // quarantine the directory of an offline stream
+	ReplaceReplica                      // quarantine the replica, and create a new one if the stream is assigned here
+	QuarantineOffline                   // quarantine the directory of an offline stream
 	QuarantineSuperseded                // quarantine a stream that a newer stream has replaced
 	QuarantineDeleted                   // quarantine a stream that kept storing messages after it was deleted
 	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
 	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
-	SetMembers                          // tell the group which servers it should have
+	SetDesiredServers                   // tell the group which servers it should have
 	AssignMissingReplicas               // assign the missing replicas to other servers
 	Dissolve                            // dissolve the Raft group, and continue as an unreplicated stream
 )
@@ -151,7 +151,7 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	// The stream went offline for lack of an assignment, and now has one. Open it even if the assignment names other
 	// servers or records a deletion, because the code that opens a stream handles those cases too.
 	case want != nil && have.Cause == Unassigned:
-		return Step{Recover, "it is offline: " + have.OfflineReason}
+		return Step{OpenOfflineStream, "it is offline: " + have.OfflineReason}
 	case want == nil || want.StreamConfig == nil:
 		return Step{}
 	}
@@ -162,7 +162,7 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	// The stream went offline because it was assigned to a former name of this server. It is now assigned to the
 	// current name.
 	case have.OfflineID == want.ID && want.BootstrapServer == have.Server:
-		return Step{Recover, "it is offline: " + have.OfflineReason}
+		return Step{OpenOfflineStream, "it is offline: " + have.OfflineReason}
 	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
 		// The stream is not assigned to this server, so there is nothing to do. The exception is an unreplicated stream
 		// that is moving away from here: it skips this case, because this server must first bootstrap its group.
@@ -184,9 +184,9 @@ func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 		return Step{QuarantineMigrated, "a replica of a nats-server cluster is in its place"}
 	// The stream may have been assigned to this server under the server's previous name, so try to open it again.
 	case have.Cause == NameTaken && want.Group == "":
-		return Step{Recover, "it is offline: " + have.OfflineReason}
+		return Step{OpenOfflineStream, "it is offline: " + have.OfflineReason}
 	case have.Cause == NameTaken && want.Group != "":
-		return Step{Quarantine, "another stream's directory is in its place"}
+		return Step{QuarantineOffline, "another stream's directory is in its place"}
 	case have.OfflineReason != "":
 		return Step{Wait, "it is offline: " + have.OfflineReason}
 	case want.Group != "":
@@ -221,7 +221,7 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	// The name is now assigned to another stream, and this replica has no leader. That happens when the other replicas
 	// have lost their disks.
 	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed:
-		return Step{Replace, "another stream has taken its name"}
+		return Step{ReplaceReplica, "another stream has taken its name"}
 	// The assignment no longer has a group, but the replica still does: finish dissolving the group.
 	case want.Group == "" && assigned:
 		return nextForLeader(want, have)
@@ -230,16 +230,16 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	case want.Group == "" && want.ID != have.ID && !r.Removed:
 		return Step{Wait, "another stream of its name is open"}
 	case r.LeftOut || r.Group != want.Group:
-		return Step{Replace, "its group has continued without the replica"}
+		return Step{ReplaceReplica, "its group has continued without the replica"}
 	case want.Forming && r.BootstrapServerLost && have.MetaCurrent:
-		return Step{Withdraw, "the server that was creating it is lost"}
-	case !slices.Equal(r.Members, want.Members):
-		return Step{SetMembers, "its group has not been told of the assignment"}
+		return Step{DeleteHalfCreated, "the server that was creating it is lost"}
+	case !slices.Equal(r.DesiredServers, want.Members):
+		return Step{SetDesiredServers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
 		return Step{ContinueAlone, "the server of its other replica was removed"}
 	// The replica never became a member, so no leader will remove it. This server has to discard it.
 	case !assigned && r.NeverJoined && have.MetaCurrent:
-		return Step{Discard, "its replica was assigned elsewhere before it joined the group"}
+		return Step{DiscardEmptyReplica, "its replica was assigned elsewhere before it joined the group"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
 	}

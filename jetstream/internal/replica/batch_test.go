@@ -24,7 +24,7 @@ func TestLargestBatchIsReplicated(t *testing.T) {
 			if i == messages {
 				header, reply = header+"Nats-Batch-Commit: 1\r\n", []byte("_INBOX.b")
 			}
-			b.client.PublishOutput(b.account, []byte("s.x"), reply, nil, []byte(header+"\r\n"), payload)
+			b.client.PublishToUserSubject(b.account, []byte("s.x"), reply, nil, []byte(header+"\r\n"), payload)
 			b.client.EndBatch()
 			synctest.Wait() // the inbox holds one such message
 		}

@@ -20,7 +20,7 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 		b, large := x.brokers[0], make([]byte, 128<<10)
 		var last uint64
 		for i := range 100 {
-			b.client.PublishOutput(b.account, fmt.Append(nil, "s.", i), nil, nil, nil, large)
+			b.client.PublishToUserSubject(b.account, fmt.Append(nil, "s.", i), nil, nil, nil, large)
 			last = x.publish(fmt.Sprint("replaced by the next ", i))
 		}
 		if err := x.replicas[0].Save(); err != nil {

@@ -22,7 +22,7 @@ func TestDeposedLeaderDoesNotRespond(t *testing.T) {
 		read := func() error { return former.stream.Read(func() { last = former.stream.Messages.State().LastSeq }) }
 		publishBehind := func(b *broker, seq string) {
 			header := api.HeaderVersion + "\r\nNats-Expected-Last-Sequence: " + seq + "\r\n\r\n"
-			b.client.PublishOutput(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), nil)
+			b.client.PublishToUserSubject(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), nil)
 			b.client.EndBatch()
 		}
 		if err := read(); err != nil || last != 1 {

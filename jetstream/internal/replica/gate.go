@@ -21,10 +21,10 @@ type publishGate struct {
 
 // forwarding is this replica's state in one leadership transfer.
 type forwarding struct {
-	id           uint64        // identifies the transfer to both replicas
-	isLeader     bool          // whether this replica is the outgoing leader, rather than the successor
-	decided      chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
-	stepReceived chan struct{} // signaled when a protocol step arrives from the other replica
+	id               uint64        // identifies the transfer to both replicas
+	isOutgoingLeader bool          // whether this replica is the outgoing leader, rather than the successor
+	decided          chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
+	stepReceived     chan struct{} // signaled when a protocol step arrives from the other replica
 
 	held      publishBuffer        // the publishes that this replica has received and held back
 	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded

@@ -59,7 +59,7 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 
 // isSuccessor reports whether this replica is the successor in a leadership transfer that is in progress.
 func (g *publishGate) isSuccessor() (yes bool) {
-	g.withLock(func() { yes = g.forwarding != nil && !g.forwarding.isLeader })
+	g.withLock(func() { yes = g.forwarding != nil && !g.forwarding.isOutgoingLeader })
 	return yes
 }
 

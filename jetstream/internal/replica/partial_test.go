@@ -20,7 +20,7 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-		if !x.replicas[0].AwaitLeader(10 * time.Second) {
+		if !x.replicas[0].AwaitLeading(10 * time.Second) {
 			t.Fatal("the first server does not lead")
 		}
 		for n := range 20 {

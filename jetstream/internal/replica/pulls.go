@@ -65,7 +65,7 @@ func (p *pullTracker) markChanged() {
 
 func (p *pullTracker) scheduleScan() {
 	if !p.scanning.Swap(true) {
-		p.timer.Reset(scanInterval + time.Duration(len(p.reported.Replies))*scanDelayPerPull)
+		p.timer.Reset(scanInterval + time.Duration(len(p.reported.ReplySubjects))*scanDelayPerPull)
 	}
 }
 
@@ -91,19 +91,19 @@ func (rep *Replica) scanPulls() {
 	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)
 		p.changed.Store(rep.machine.EachLongWaitingPull(func(reply []byte) {
-			if size += len(reply); size <= maxPullBytes && len(now.Replies) < maxPulls {
-				now.Replies = append(now.Replies, reply)
+			if size += len(reply); size <= maxPullBytes && len(now.ReplySubjects) < maxPulls {
+				now.ReplySubjects = append(now.ReplySubjects, reply)
 			}
 		}))
 	})
 	if rep.isStopping() {
 		return
 	}
-	slices.SortFunc(now.Replies, bytes.Compare)
-	now.Replies = slices.CompactFunc(now.Replies, bytes.Equal)
-	if !slices.EqualFunc(now.Replies, p.reported.Replies, bytes.Equal) || len(now.Replies) > 0 && (now.Term != p.reported.Term || p.isResendDue()) {
+	slices.SortFunc(now.ReplySubjects, bytes.Compare)
+	now.ReplySubjects = slices.CompactFunc(now.ReplySubjects, bytes.Equal)
+	if !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal) || len(now.ReplySubjects) > 0 && (now.Term != p.reported.Term || p.isResendDue()) {
 		p.reported = now
-		if p.reportedAt.Store(nil); len(now.Replies) > 0 {
+		if p.reportedAt.Store(nil); len(now.ReplySubjects) > 0 {
 			p.reportedAt.Store(new(time.Now()))
 		}
 		rep.sendPullsRequest(&now, func([][]byte) {})
@@ -124,7 +124,7 @@ func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [
 		asking.Go("ask about pulls", func() {
 			var a catchup.Response
 			if rep.opt.SendRequest(c.Server, &catchup.Request{Group: rep.opt.Group, Pulls: q}, &a) == nil {
-				onResponse(a.Replies)
+				onResponse(a.PullReplySubjects)
 			}
 		})
 	}
@@ -138,7 +138,7 @@ func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
 	defer p.mu.Unlock()
 	switch {
 	case q.Collect && q.Term > p.received.Term:
-		replies, p.received = p.received.Replies, catchup.Pulls{Term: q.Term}
+		replies, p.received = p.received.ReplySubjects, catchup.Pulls{Term: q.Term}
 	case !q.Collect && q.Term >= p.received.Term:
 		p.received = *q
 	}

@@ -116,7 +116,7 @@ func TestPullsCostLittle(t *testing.T) {
 		var most atomic.Int64
 		x.watchRequests(func(_ string, q *catchup.Request) bool {
 			if q.Pulls != nil {
-				most.Store(int64(len(q.Pulls.Replies)))
+				most.Store(int64(len(q.Pulls.ReplySubjects)))
 			}
 			return true
 		})

@@ -14,10 +14,10 @@ import (
 // Registry holds this server's replicas of replicated streams. Any goroutine may use it.
 type Registry struct {
 	// MustCompactSoon reports whether logs have to be compacted soon, because a disk is full. It is optional, and must be set
-	// before SaveAll is called.
+	// before RunSaveLoop is called.
 	MustCompactSoon func() bool
 
-	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. SaveAll needs the sum four times a
+	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. RunSaveLoop needs the sum four times a
 	// second, too often to compute it exactly, and corrects it after each round of saves.
 	unsavedBytes atomic.Int64
 
@@ -73,7 +73,7 @@ func (r *Registry) Join(group string) raft.StateMachine {
 	if rep == nil || rep.hasLeft {
 		return nil // a nil interface, not a nil *Replica
 	}
-	rep.opt.Groups.Enqueue(rep.findGroup)
+	rep.opt.Groups.Enqueue(rep.attachGroup)
 	return rep
 }
 
@@ -104,9 +104,9 @@ func (r *Registry) CountLed() (n int) {
 // transferTimeout is how long a server waits for its leadership transfers during a shutdown.
 const transferTimeout = 2 * time.Second
 
-// TransferLeadership prepares for a shutdown: it transfers the leadership of all streams to other servers, and
+// PrepareShutdown prepares for a shutdown: it transfers the leadership of all streams to other servers, and
 // expunges erased messages from the journal.
-func (r *Registry) TransferLeadership() {
+func (r *Registry) PrepareShutdown() {
 	defer r.expungeNow()
 	for _, rep := range r.All() {
 		if rep.Leadership().Leads {

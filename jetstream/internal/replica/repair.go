@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// repairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
-func (rep *Replica) repairFromPeers() {
+// enableRepairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
+func (rep *Replica) enableRepairFromPeers() {
 	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, SendRequest: rep.opt.SendRequest}
 	rep.Stream.FileStore().RepairFrom(func(seq uint64, into *store.Record) error {
 		err := fetcher.Fetch(seq, into)
@@ -75,7 +75,7 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 		return &catchup.Response{Accepted: rep.serveForwarding(q.Forwarding)}
 	}
 	if rep != nil && q.Pulls != nil {
-		return &catchup.Response{Replies: rep.pulls.serve(q.Pulls)}
+		return &catchup.Response{PullReplySubjects: rep.pulls.serve(q.Pulls)}
 	}
 	if rep != nil {
 		return catchup.Serve(rep.Stream.FileStore(), q)

@@ -25,9 +25,9 @@ type Groups interface {
 	Enqueue(f func())
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
-	// Notify schedules a stream to be woken later, when the groups' goroutine has finished its current round of work.
+	// ScheduleWake schedules a stream to be woken later, when the groups' goroutine has finished its current round of work.
 	// Only that goroutine may call it.
-	Notify(l raft.AsyncMachine)
+	ScheduleWake(l raft.AsyncMachine)
 }
 
 // Options configure a Replica. All are required, except HasSpace, IsFull and ConfirmFormed.
@@ -62,7 +62,7 @@ type Replica struct {
 	opt             Options
 	elected         chan struct{} // signaled once this replica has been elected
 	machine         *stream.StateMachine
-	state           atomic.Pointer[Leadership]
+	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
 	ended           atomic.Bool // this server is no longer a member of the group
 	// leftOut is set along with ended if the group was rescued without this replica.
@@ -146,9 +146,9 @@ type streamResult struct {
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*streamResult)}
-	rep.state.Store(&Leadership{Since: time.Now().UTC()})
+	rep.leadership.Store(&Leadership{Since: time.Now().UTC()})
 	rep.unsavedBytes.Store(1)
-	rep.repairFromPeers()
+	rep.enableRepairFromPeers()
 	var err error
 	rep.machine, err = s.Replicate(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeFailed(err) }) })
 	rep.watchPulls()
@@ -159,7 +159,7 @@ func New(s *stream.Stream, opt Options) (*Replica, error) {
 func (rep *Replica) Group() string { return rep.opt.Group }
 
 // Leadership returns who leads the stream.
-func (rep *Replica) Leadership() *Leadership { return rep.state.Load() }
+func (rep *Replica) Leadership() *Leadership { return rep.leadership.Load() }
 
 // Bootstrap creates the group, with this replica as its only member.
 func (rep *Replica) Bootstrap() error {
@@ -193,9 +193,9 @@ func (rep *Replica) runOnGroups(f func() error) error {
 	return cmp.Or(ended, err)
 }
 
-// findGroup sets rep.group after the group has added this replica as a member. It must be called on the groups'
+// attachGroup sets rep.group after the group has added this replica as a member. It must be called on the groups'
 // goroutine.
-func (rep *Replica) findGroup() {
+func (rep *Replica) attachGroup() {
 	if rep.group == nil {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
 		// Clear the ended flag if the group exists: this server may have been removed earlier and added again.
@@ -249,14 +249,14 @@ func (rep *Replica) Ended() bool { return rep.ended.Load() }
 // may differ from the group's, so it must be kept but not used.
 func (rep *Replica) LeftOut() bool { return rep.leftOut.Load() }
 
-// RejoinEmpty gives up this server's former membership, so that the group can add the server again with a new, empty
+// AbandonMembership gives up this server's former membership, so that the group can add the server again with a new, empty
 // replica.
-func (rep *Replica) RejoinEmpty() error {
+func (rep *Replica) AbandonMembership() error {
 	return rep.runOnGroups(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
 }
 
-// AwaitLeader waits up to timeout for this server to lead and serve the stream, and reports whether it does.
-func (rep *Replica) AwaitLeader(timeout time.Duration) bool {
+// AwaitLeading waits up to timeout for this server to lead and serve the stream, and reports whether it does.
+func (rep *Replica) AwaitLeading(timeout time.Duration) bool {
 	deadline := time.Now().Add(timeout)
 	for !rep.Leadership().Leads && time.Now().Before(deadline) {
 		rep.ServeIfReady()
@@ -266,7 +266,7 @@ func (rep *Replica) AwaitLeader(timeout time.Duration) bool {
 }
 
 // AwaitBootstrapped waits up to timeout for this replica to be elected in a group that Bootstrap has created, and
-// reports whether it was. The group is then on disk. Unlike AwaitLeader, it does not wait for other servers to join.
+// reports whether it was. The group is then on disk. Unlike AwaitLeading, it does not wait for other servers to join.
 func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	select {
 	case <-rep.elected:
@@ -345,7 +345,7 @@ func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 		}
 	})
 	if quick {
-		rep.opt.Groups.Notify(rep.Stream)
+		rep.opt.Groups.ScheduleWake(rep.Stream)
 	}
 	if !ok && rep.err == nil {
 		rep.opt.Groups.Enqueue(func() { rep.closeFailed(errStreamQueueFull) })
@@ -477,7 +477,7 @@ func (rep *Replica) serveIfReady() {
 		}
 		rep.endPreviousLeaderPulls(term)
 		rep.opt.OnLead()
-		rep.state.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
+		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
 		return nil
 	})
 }
@@ -555,7 +555,7 @@ func (rep *Replica) Follow(leader string) {
 		}
 		rep.streamTerm = 0
 		rep.hasFollowed.Store(true)
-		rep.state.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
+		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
 		return rep.machine.Follow()
 	})
 }

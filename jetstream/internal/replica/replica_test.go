@@ -217,7 +217,7 @@ func (x *trio) publish(text string) (seq uint64) {
 				continue
 			}
 			header := fmt.Sprintf("%s\r\nNats-Msg-Id: %s\r\n\r\n", api.HeaderVersion, text)
-			b.client.PublishOutput(b.account, []byte("s.x"), []byte(reply), nil, []byte(header), []byte(text))
+			b.client.PublishToUserSubject(b.account, []byte("s.x"), []byte(reply), nil, []byte(header), []byte(text))
 			b.client.EndBatch()
 		}
 		select {
@@ -256,7 +256,7 @@ func (x *trio) begin() *trio {
 		t.Fatal(err)
 	}
 	x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-	if !x.replicas[0].AwaitLeader(10 * time.Second) {
+	if !x.replicas[0].AwaitLeading(10 * time.Second) {
 		t.Fatal("the first server does not lead")
 	}
 	return x
@@ -316,7 +316,7 @@ func TestServerEndsWhileItLeads(t *testing.T) {
 		x.nodes[1], x.nodes[2] = nil, nil
 		x.mu.Unlock()
 		b := x.brokers[0]
-		b.client.PublishOutput(b.account, []byte("s.x"), nil, nil, nil, []byte("text"))
+		b.client.PublishToUserSubject(b.account, []byte("s.x"), nil, nil, nil, []byte("text"))
 		b.client.EndBatch()
 		stopped := make(chan bool)
 		go func() {
@@ -437,11 +437,11 @@ func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 				t.Fatal(err)
 			}
 			x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-			if x.replicas[0].AwaitLeader(5 * time.Second) {
+			if x.replicas[0].AwaitLeading(5 * time.Second) {
 				t.Errorf("with first_seq %d the stream is served by one replica", first)
 			}
 			x.setLost(nil)
-			if !x.replicas[0].AwaitLeader(10 * time.Second) {
+			if !x.replicas[0].AwaitLeading(10 * time.Second) {
 				t.Errorf("with first_seq %d the stream is not served", first)
 			} else if seq := x.publish("text"); seq != max(first, 1) {
 				t.Errorf("with first_seq %d the first message is %d", first, seq)

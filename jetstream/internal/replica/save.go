@@ -21,13 +21,13 @@ const (
 	saveTimeDivisor = 4
 	// diskFullSaveInterval is how often replicas are saved while a disk is full.
 	diskFullSaveInterval = 2 * time.Second
-	// saveCheckInterval is how often SaveAll checks whether a save is due.
+	// saveCheckInterval is how often RunSaveLoop checks whether a save is due.
 	saveCheckInterval = time.Second / 4
 )
 
-// SaveAll saves all replicas periodically, and earlier if their logs have grown large or a disk is full. It runs
+// RunSaveLoop saves all replicas periodically, and earlier if their logs have grown large or a disk is full. It runs
 // until stop is closed.
-func (r *Registry) SaveAll(stop <-chan struct{}) {
+func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
 	group.Every(saveCheckInterval, stop, func() {
 		r.saveMu.Lock()

@@ -15,7 +15,7 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 		x := startTrio(t)
 		stop := make(chan struct{})
 		var saver sync.WaitGroup
-		saver.Go(func() { x.registries[0].SaveAll(stop) })
+		saver.Go(func() { x.registries[0].RunSaveLoop(stop) })
 		rep := x.replicas[0]
 		isSavedAfter := func(text string) bool {
 			x.publish(text)
@@ -27,7 +27,7 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 		}
 		b, large := x.brokers[0], make([]byte, 512<<10)
 		for i := range earlySaveBytes / len(large) {
-			b.client.PublishOutput(b.account, []byte("s.x"), nil, nil, nil, large)
+			b.client.PublishToUserSubject(b.account, []byte("s.x"), nil, nil, nil, large)
 			x.publish(fmt.Sprint("behind large one ", i))
 		}
 		if <-time.After(time.Second); rep.savedIndex.Load() != rep.machine.Applied() {

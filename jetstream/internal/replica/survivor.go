@@ -29,9 +29,9 @@ func (rep *Replica) ContinueAlone() error {
 	})
 }
 
-// HasAllAcknowledged reports whether the group is certain to have every message that was acknowledged to a publisher.
+// HasAllAckedMessages reports whether the group is certain to have every message that was acknowledged to a publisher.
 // That is not certain after a rescue, because the surviving member may have lacked some of those messages.
-func (rep *Replica) HasAllAcknowledged() (yes bool) {
+func (rep *Replica) HasAllAckedMessages() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && (rep.continuedAlone || !rep.group.WasRescued()) })
 	return yes
 }

@@ -196,7 +196,7 @@ func (rep *Replica) forwardHeld(successor string, id uint64, held []catchup.Publ
 // runs on the stream's goroutine.
 func (rep *Replica) keepSubscriptions() {
 	rep.gate.withLock(func() {
-		if r := rep.gate.forwarding; r != nil && r.isLeader {
+		if r := rep.gate.forwarding; r != nil && r.isOutgoingLeader {
 			r.subs = append(r.subs, rep.filterStreamSubscriptions(rep.Stream.TakeSubscriptions())...)
 		}
 	})

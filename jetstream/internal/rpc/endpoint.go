@@ -133,7 +133,7 @@ func (ep *Endpoint) Open(onAnnouncement, onUsage func(message []byte) error, g R
 			return err
 		}
 	}
-	ep.workers.Go("jetstream send", ep.sendAll)
+	ep.workers.Go("jetstream send", ep.drainOutbox)
 	for range requestWorkers {
 		ep.workers.Go("jetstream rpc", ep.serveRequests)
 	}
@@ -168,8 +168,8 @@ func (ep *Endpoint) subscribe(subject string, handle func(from *core.Publisher, 
 	return err
 }
 
-// sendAll sends the messages in the outbox, in order.
-func (ep *Endpoint) sendAll() {
+// drainOutbox sends the messages in the outbox, in order.
+func (ep *Endpoint) drainOutbox() {
 	pub := ep.opt.Broker.NewPublisher(core.KindJetStream)
 	var batch []outgoingMessage
 	for range ep.outbox.Ready() {

@@ -38,10 +38,10 @@ type Repeater struct {
 	numRepeating atomic.Int32 // number of requests that are currently being repeated
 }
 
-// Watch repeats a request until it receives a response. The request must have entered the system account through a
+// RepeatUntilResponse repeats a request until it receives a response. The request must have entered the system account through a
 // service import, and must be safe for two servers to execute. A repetition takes the same path as the original
 // request, so it cannot overtake the original. The call retains m and does not block.
-func (r *Repeater) Watch(m Message) {
+func (r *Repeater) RepeatUntilResponse(m Message) {
 	time.AfterFunc(firstRepeatDelay, func() {
 		defer r.numRepeating.Add(-1)
 		if r.numRepeating.Add(1) <= maxRepeatingRequests {

@@ -42,11 +42,11 @@ func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 			_, err = system.Handle("service", "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				arrivals <- time.Since(began).Milliseconds()
 				if len(arrivals) == 1 {
-					r.Watch(Message{Subject: "service", Reply: string(m.Reply)})
+					r.RepeatUntilResponse(Message{Subject: "service", Reply: string(m.Reply)})
 				}
 				switch len(arrivals) {
 				case c.responds:
-					p.PublishOutput(system, slices.Clone(m.Reply), nil, nil, nil, []byte("response"))
+					p.PublishToUserSubject(system, slices.Clone(m.Reply), nil, nil, nil, []byte("response"))
 				case c.stops:
 					close(stop)
 				}
@@ -56,7 +56,7 @@ func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := b.NewPublisher(core.KindJetStream)
-			p.PublishOutput(app, []byte("service"), []byte("inbox"), nil, nil, nil)
+			p.PublishToUserSubject(app, []byte("service"), []byte("inbox"), nil, nil, nil)
 			p.EndBatch()
 			<-time.After(time.Minute)
 			var got []int64

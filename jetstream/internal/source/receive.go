@@ -150,7 +150,7 @@ func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64
 // storeMessage stores a message, unless it is filtered out or already stored. It returns false if the stream
 // currently has no space for the message.
 func (src *Source) storeMessage(m *originMessage) bool {
-	if m.streamSeq > src.seq && !src.sourceMessage(m) {
+	if m.streamSeq > src.seq && !src.storeNewMessage(m) {
 		return false
 	}
 	src.lastStored = store.SeqPair{Consumer: m.consumerSeq, Stream: m.streamSeq}
@@ -159,9 +159,9 @@ func (src *Source) storeMessage(m *originMessage) bool {
 	return true
 }
 
-// sourceMessage stores a new message, unless it is filtered out, and advances the position in the origin. It returns
+// storeNewMessage stores a new message, unless it is filtered out, and advances the position in the origin. It returns
 // false if the stream currently has no space for the message.
-func (src *Source) sourceMessage(m *originMessage) bool {
+func (src *Source) storeNewMessage(m *originMessage) bool {
 	subj, wanted := src.mapSubject(m.subject)
 	switch {
 	case !wanted:

@@ -136,7 +136,7 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 			src.durableMayExist = true
 			return
 		}
-		if src.resetHadNoResponders = src.isResetRequest(endpoint); src.resetHadNoResponders {
+		if src.resetHadNoResponders = src.resetsOwnConsumer(endpoint); src.resetHadNoResponders {
 			src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now())
 			return
 		}
@@ -145,10 +145,10 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	})
 }
 
-// isResetRequest reports whether the API endpoint is the one that resets a consumer which this Source has created. Such
+// resetsOwnConsumer reports whether the API endpoint is the one that resets a consumer which this Source has created. Such
 // a request may have no responders, because the origin's account may export only the create endpoint. The Source then
 // sends a create request instead, which has the same effect.
-func (src *Source) isResetRequest(endpoint string) bool {
+func (src *Source) resetsOwnConsumer(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
 

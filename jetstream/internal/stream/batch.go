@@ -222,7 +222,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		s.armMessageTimers(r)
 	}
 	s.onMessagesAppended(before, recs)
-	s.notifyReplaced(before, recs, displaced)
+	s.notifyRemovedByAppend(before, recs, displaced)
 	for i := range recs {
 		if s.lacksInterest(recs[i].Subject) {
 			s.removeMessage(recs[i].Seq)
@@ -293,7 +293,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 // adviseAbandoned publishes the advisory for an abandoned batch.
 func (s *Stream) adviseAbandoned(id, reason string) {
 	s.Advise(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
-		return &events.BatchAdvisory{Advisory: ev, Account: events.AdvisoryAccountName(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
+		return &events.BatchAbandonedAdvisory{Advisory: ev, Account: events.AdvisoryAccountName(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
 	})
 }
 

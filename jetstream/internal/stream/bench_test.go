@@ -99,7 +99,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 			t.Fatal(err)
 		}
 	}
-	b.stream.syncSources()
+	b.stream.reconcileSources()
 	return b
 }
 
@@ -117,7 +117,7 @@ func (b *bench) beginFeed(p *core.Publisher, _ *core.Subscription, m *core.Msg) 
 	}
 	b.from.deliver, b.from.next, b.from.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
 	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
-	p.PublishOutput(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
+	p.PublishToUserSubject(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
 	return true
 }
 
@@ -126,7 +126,7 @@ func (b *bench) feed() {
 	f := &b.from
 	for f.deliver != "" && f.next <= f.messages {
 		reply := fmt.Sprintf("$JS.ACK.FROM.C.1.%d.%d.%d.%d", f.next, f.sent+1, time.Now().UnixNano(), f.messages-f.next)
-		if !b.client.PublishOutput(b.account, []byte(f.deliver), []byte(reply), fmt.Append(nil, "s.", f.next%3), nil, fmt.Append(nil, "from ", f.next)) {
+		if !b.client.PublishToUserSubject(b.account, []byte(f.deliver), []byte(reply), fmt.Append(nil, "s.", f.next%3), nil, fmt.Append(nil, "from ", f.next)) {
 			return
 		}
 		f.next, f.sent = f.next+1, f.sent+1
@@ -270,7 +270,7 @@ func (b *bench) lead() error {
 		return err
 	}
 	s.ResumeAfterRecovery()
-	s.syncSources()
+	s.reconcileSources()
 	s.publisher.EndBatch()
 	return nil
 }

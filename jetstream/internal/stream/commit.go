@@ -70,7 +70,7 @@ func (s *Stream) commitChanges() error {
 		return err
 	}
 	if index != s.index {
-		s.hasRead, s.readIndex = false, 0
+		s.needsLeaderCheck, s.readIndex = false, 0
 	}
 	s.index, s.changed = index, false
 	if committed {

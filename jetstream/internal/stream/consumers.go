@@ -159,7 +159,7 @@ func (s *Stream) ConfirmAck(reply []byte) {
 func (s *Stream) LastSeq() uint64 { return s.lastSeq }
 
 // LastCommitted implements consumer.Stream.
-func (s *Stream) LastCommitted() uint64 { return s.lastCommitted }
+func (s *Stream) LastCommitted() uint64 { return s.lastCommittedSeq }
 
 // Receive implements consumer.Stream.
 func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {

@@ -153,7 +153,7 @@ func (s *Stream) lastID() (string, error) {
 func (s *Stream) rewindToStore(last uint64) {
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 	s.rewindIDs(last)
-	s.rewindSchedules()
+	s.reloadSchedules()
 	for _, c := range s.consumers {
 		c.Rewind()
 	}

@@ -43,8 +43,8 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 
 // addAll sorts rows by sequence and records their ids. It is used for ids that come from log entries or from another
 // stream, rather than directly from publishers.
-func (d *msgIDs) addAll(rows []idRow) {
-	slices.SortStableFunc(rows, func(a, b idRow) int { return cmp.Compare(a.Seq, b.Seq) })
+func (d *msgIDs) addAll(rows []msgIDRecord) {
+	slices.SortStableFunc(rows, func(a, b msgIDRecord) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, r := range rows {
 		d.expire(r.At)
 		d.add(r.ID, r.Seq, r.At)
@@ -97,21 +97,21 @@ func (d *msgIDs) expire(now int64) {
 	}
 }
 
-// idRow is a message id with the sequence and time of its message.
-type idRow struct {
+// msgIDRecord is a message id with the sequence and time of its message.
+type msgIDRecord struct {
 	ID  string `json:"id"`
 	Seq uint64 `json:"seq"`
 	At  int64  `json:"at"` // Unix nanoseconds
 }
 
 // rows returns all ids, the oldest first.
-func (d *msgIDs) rows() (list []idRow) {
+func (d *msgIDs) rows() (list []msgIDRecord) {
 	// An id can be in d.oldestFirst twice with the same time, if it was rolled back and added again. List it only once.
 	listed := make(map[string]bool, len(d.ids))
 	for _, a := range d.oldestFirst[d.head:] {
 		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
 			listed[a.id] = true
-			list = append(list, idRow{a.id, known.seq, a.at})
+			list = append(list, msgIDRecord{a.id, known.seq, a.at})
 		}
 	}
 	return list
@@ -130,7 +130,7 @@ func (d *msgIDs) findID(seq uint64) string {
 // savedIDs is the on-disk form of the message ids up to sequence Seq. With it, a restart does not have to read those
 // messages to find their ids. [J-74]
 type savedIDs struct {
-	Seq  uint64  `json:"seq"`
-	Last string  `json:"last,omitempty"` // id of the message at Seq
-	IDs  []idRow `json:"ids,omitempty"`
+	Seq  uint64        `json:"seq"`
+	Last string        `json:"last,omitempty"` // id of the message at Seq
+	IDs  []msgIDRecord `json:"ids,omitempty"`
 }

@@ -103,7 +103,7 @@ func (g *DirectGet) Fail(p *core.Publisher, err error) { g.sendStatus(p, "500 "+
 func (g *DirectGet) Refuse(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
-		p.PublishOutput(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
+		p.PublishToUserSubject(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
 	}
 }
 
@@ -118,7 +118,7 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 		g.Refuse(p)
 		return
 	}
-	p.PublishOutput(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
+	p.PublishToUserSubject(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
 }
 
 // sendOne sends one message.

@@ -73,10 +73,10 @@ const (
 
 // finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
 func (s *Stream) finishEffects() {
-	if s.hasRead && s.isLeading() {
+	if s.needsLeaderCheck && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
 	}
-	if s.hasRead = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
+	if s.needsLeaderCheck = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
 		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, notes: s.notes, turnBuffers: turnBuffers{s.effects, s.recs}})
 		next := turnBuffers{}
 		if n := len(s.spareMemory); n > 0 {
@@ -85,7 +85,7 @@ func (s *Stream) finishEffects() {
 		s.notes, s.effects, s.recs = nil, next.effects, next.recs
 		return
 	}
-	s.lastCommitted = s.lastSeq
+	s.lastCommittedSeq = s.lastSeq
 	for i := range s.effects {
 		s.finishEffect(&s.effects[i], nil)
 	}
@@ -103,12 +103,12 @@ func (s *Stream) completeTurns(index uint64) error {
 			}
 		}
 	}
-	committed, last := s.committed, s.lastCommitted
+	committed, last := s.committed, s.lastCommittedSeq
 	s.advanceCommitted(index)
 	// Flush the replies now. They need not wait for the store's write, because the entries are already in the journal.
 	s.publisher.EndBatch()
 	if err := s.FileStore().WriteCommitted(index); err != nil {
-		s.committed, s.lastCommitted = committed, last
+		s.committed, s.lastCommittedSeq = committed, last
 		return err
 	}
 	return nil
@@ -136,7 +136,7 @@ func (s *Stream) finishWaitingTurns() {
 		for i := range o.effects {
 			s.finishEffect(&o.effects[i], nil)
 		}
-		s.lastCommitted = o.lastSeq
+		s.lastCommittedSeq = o.lastSeq
 		s.inbox.recycle(o.chunks)
 		if len(s.spareMemory) < maxSpareTurns && cap(o.effects) <= maxSpareEffects && cap(o.recs) <= maxSpareEffects {
 			clear(o.effects)
@@ -194,7 +194,7 @@ func (s *Stream) handleCommitFailure(err error) {
 	}
 	// Find the last sequence that survived the failure. The store's value may be too high: if the store could not
 	// reread its files, it still includes the failed turn.
-	last := min(s.Messages.State().LastSeq, s.lastCommitted)
+	last := min(s.Messages.State().LastSeq, s.lastCommittedSeq)
 	for i := range s.effects {
 		e := &s.effects[i]
 		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)

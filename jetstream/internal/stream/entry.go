@@ -27,7 +27,7 @@ import (
 type note struct {
 	Kind     noteKind
 	Consumer layout.ConsumerRecord // for noteConsumer
-	ID       idRow                 // for noteID: a message id, not the ID of the note
+	ID       msgIDRecord           // for noteID: a message id, not the ID of the note
 	Config   *api.StreamConfig     // for noteConfig
 	Totals   catchup.Totals        // for noteTotals
 }
@@ -109,7 +109,7 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 			}
 			v.Bad = v.Bad || n.Consumer.Name == ""
 		case noteID:
-			n.ID = idRow{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
+			n.ID = msgIDRecord{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
 		case noteConfig:
 			n.Config = new(api.StreamConfig)
 			if err := json.Unmarshal(v.Bytes(v.Count(1)), n.Config); err != nil {
@@ -133,7 +133,7 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 
 // idsInNotes returns the message ids in notes. They belong to messages that were not stored because no consumer was
 // interested.
-func idsInNotes(notes []note) (list []idRow) {
+func idsInNotes(notes []note) (list []msgIDRecord) {
 	for _, n := range notes {
 		if n.Kind == noteID {
 			list = append(list, n.ID)

@@ -15,7 +15,7 @@ func FuzzEntry(f *testing.F) {
 	whole, err := encodeEntry([]note{
 		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
 		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
-		{Kind: noteID, ID: idRow{ID: "id", Seq: 7, At: 1e18}},
+		{Kind: noteID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: noteConfig, Config: &api.StreamConfig{Name: "S"}},
 		{Kind: noteTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
 	}, []byte("changes"))

@@ -34,7 +34,7 @@ type erasureState struct {
 // which TakeErasureIndex returns.
 func (s *Stream) recordErasures(index uint64, changes []byte) {
 	if format.HasErasures(changes) {
-		s.maintenance.erased.index.Store(index)
+		s.maintenance.erasures.index.Store(index)
 	}
 }
 
@@ -43,14 +43,14 @@ func (s *Stream) recordErasures(index uint64, changes []byte) {
 func (s *Stream) recordOwnErasure() {
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
-			s.maintenance.erased.index.Store(s.committed)
+			s.maintenance.erasures.index.Store(s.committed)
 		}
 	}})
 }
 
 // TakeErasureIndex returns the index of the last log entry that erased a message, or 0 if no message was erased since the
 // previous call. Any goroutine may call it.
-func (s *Stream) TakeErasureIndex() uint64 { return s.maintenance.erased.index.Swap(0) }
+func (s *Stream) TakeErasureIndex() uint64 { return s.maintenance.erasures.index.Swap(0) }
 
 // scheduleSweep makes maintenance clear the data of removed messages from the store's files, if the files have any. It
 // is called after a snapshot was installed.
@@ -58,7 +58,7 @@ func (s *Stream) scheduleSweep() error {
 	if !s.FileStore().HoldsRemoved() {
 		return nil
 	}
-	e := &s.maintenance.erased
+	e := &s.maintenance.erasures
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.markerChecked, e.sweep = true, new(file.Sweep)
@@ -67,7 +67,7 @@ func (s *Stream) scheduleSweep() error {
 
 // currentSweep returns the sweep that is in progress, or nil if there is none.
 func (s *Stream) currentSweep() *file.Sweep {
-	e := &s.maintenance.erased
+	e := &s.maintenance.erasures
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.markerChecked {
@@ -93,7 +93,7 @@ func (s *Stream) sweepIfDue() {
 	if !errors.Is(err, store.ErrUncommitted) {
 		s.logFailure(err) // the next tick tries again
 	}
-	e := &s.maintenance.erased
+	e := &s.maintenance.erasures
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if done && e.sweep == pass {

@@ -47,7 +47,7 @@ func (s *Stream) handleFastBatch(p *publication) {
 			s.queueTraceOutcome(p, trace.Outcome{})
 			return
 		}
-		s.storeOrRefuse(p)
+		s.acceptOrRefuse(p)
 		return
 	}
 	b := s.fastBatches[r.ID]
@@ -126,7 +126,7 @@ func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastR
 		s.endFastBatch(p, b)
 		return
 	}
-	seq, why := s.storeNow(p)
+	seq, why := s.storeFastMessageNow(p)
 	if why != nil {
 		s.refuseFastMessage(p, b, r, why)
 		return
@@ -161,8 +161,8 @@ func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.Fast
 	}
 }
 
-// storeNow checks one message of a fast batch, stores it at once, and returns its sequence.
-func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
+// storeFastMessageNow checks one message of a fast batch, stores it at once, and returns its sequence.
+func (s *Stream) storeFastMessageNow(p *publication) (uint64, *refusal) {
 	if why := s.checkMessage(p); why != nil {
 		return 0, why
 	}

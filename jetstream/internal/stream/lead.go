@@ -30,15 +30,15 @@ type leaderState struct {
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
-	notes         []note        // the current turn's changes to state that is kept outside the store
-	effects       []effect      // responses and other output that wait for the current turn's commit
-	waitingTurns  []waitingTurn // turns that are not committed yet
-	spareMemory   []turnBuffers // memory of finished turns, for reuse
-	lastCommitted uint64        // sequence of the last committed message
+	notes            []note        // the current turn's changes to state that is kept outside the store
+	effects          []effect      // responses and other output that wait for the current turn's commit
+	waitingTurns     []waitingTurn // turns that are not committed yet
+	spareMemory      []turnBuffers // memory of finished turns, for reuse
+	lastCommittedSeq uint64        // sequence of the last committed message
 
 	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
 	// next entry is committed, or the Raft group confirms a read index request.
-	hasRead            bool   // a response in the current turn depends on the stream's state being current
+	needsLeaderCheck   bool   // a response in the current turn depends on the stream's state being current
 	readIndex          uint64 // number of the latest read index request, or 0 if an entry was proposed after it
 	confirmedReadIndex uint64 // number of the latest read index request that the Raft group has confirmed
 
@@ -92,10 +92,10 @@ func (s *Stream) initLeaderState() {
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.flushTimer.Fire = func(int64) { s.flushNow() }
 	s.expiryTimer.Fire = func(int64) { s.expire() }
-	s.scheduleReloadTimer.Fire = func(int64) { s.appendAccepted(); s.schedulesChanged = true; s.rewindSchedules() }
+	s.scheduleReloadTimer.Fire = func(int64) { s.appendAccepted(); s.schedulesChanged = true; s.reloadSchedules() }
 	state := s.Messages.State()
 	s.changed = false
-	s.lastSeq, s.lastCommitted = state.LastSeq, state.LastSeq
+	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)
 	if !state.LastTime.IsZero() {
@@ -166,7 +166,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 		// again.
 		err = s.writeNotes(notes)
 	}
-	var ids []idRow
+	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
 		err = s.FileStore().Apply(index, changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
@@ -185,9 +185,9 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 
 // appendID appends the Nats-Msg-Id of message m to rows. It appends a row even if m has no id, because
 // Nats-Expected-Last-Msg-Id must then see an empty last id. The next call drops such an empty row.
-func appendID(rows []idRow, m *store.Record) []idRow {
+func appendID(rows []msgIDRecord, m *store.Record) []msgIDRecord {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]
 	}
-	return append(rows, idRow{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
+	return append(rows, msgIDRecord{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
 }

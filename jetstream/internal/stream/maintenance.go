@@ -17,7 +17,7 @@ type maintenance struct {
 	scrub           scrubber
 	numLostReported int       // number of lost messages already reported
 	lossSeenAt      time.Time // when unreported lost messages were first noticed; repairTimeout counts from then
-	erased          erasureState
+	erasures        erasureState
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about

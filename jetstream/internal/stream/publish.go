@@ -70,7 +70,7 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 	countOverflow(p, m)
 	if len(m.Reply) > 0 && !s.Config().NoAck {
 		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quotedName}).AppendJSON(nil)
-		p.PublishOutput(s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
+		p.PublishToUserSubject(s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
 	}
 	return true
 }
@@ -95,11 +95,11 @@ func (s *Stream) publish(it *item) {
 			return
 		}
 	}
-	s.storeOrRefuse(&p)
+	s.acceptOrRefuse(&p)
 }
 
-// storeOrRefuse checks one message, and either queues it to be stored or responds with the reason why it is refused.
-func (s *Stream) storeOrRefuse(p *publication) {
+// acceptOrRefuse checks one message, and either queues it to be stored or responds with the reason why it is refused.
+func (s *Stream) acceptOrRefuse(p *publication) {
 	if why := s.checkMessage(p); why != nil {
 		s.refuse(p, why)
 		return
@@ -149,7 +149,7 @@ func (s *Stream) queueReply(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply
 	}
-	s.hasRead = s.hasRead || e.kind == effectRefused
+	s.needsLeaderCheck = s.needsLeaderCheck || e.kind == effectRefused
 	if p.item != nil && p.item.trace != nil {
 		e.trace, e.event, e.outcome = p.item.trace, p.item.event, o
 		p.item = nil
@@ -184,7 +184,7 @@ func (s *Stream) skipWithoutInterest(p *publication) {
 		s.dedupe.add(s.dedupe.lastID, s.lastSeq, s.clock.Now())
 	}
 	if s.isReplicated() {
-		s.notes = append(s.notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
+		s.notes = append(s.notes, note{Kind: noteID, ID: msgIDRecord{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
 	}
 	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
@@ -257,7 +257,7 @@ func (s *Stream) appendAccepted() {
 	}
 	s.lastSeq = s.Messages.State().LastSeq
 	s.onMessagesAppended(before, recs)
-	s.notifyReplaced(before, recs, displaced)
+	s.notifyRemovedByAppend(before, recs, displaced)
 }
 
 // finishAppended queues the acknowledgement for a record that was passed to the store, or the error response if the

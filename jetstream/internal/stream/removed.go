@@ -51,9 +51,9 @@ func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
 	return list
 }
 
-// notifyReplaced tells the consumers which messages were removed when recs were appended. An append removes messages
+// notifyRemovedByAppend tells the consumers which messages were removed when recs were appended. An append removes messages
 // through the stream's limits or through a rollup. A rollup is reported as a purge.
-func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displaced []uint64) {
+func (s *Stream) notifyRemovedByAppend(before store.State, recs []store.Record, displaced []uint64) {
 	for i := range recs {
 		switch r := &recs[i]; {
 		case r.Err != nil:

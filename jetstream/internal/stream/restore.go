@@ -117,7 +117,7 @@ func (s *Stream) EndRestore(lastSeq uint64) error {
 		return err
 	}
 	s.lastSeq = s.Messages.State().LastSeq
-	s.lastCommitted = s.lastSeq
+	s.lastCommittedSeq = s.lastSeq
 	return nil
 }
 

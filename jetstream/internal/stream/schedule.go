@@ -43,7 +43,7 @@ func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 		return api.ErrMessageSchedulesDisabled
 	}
 	if h.Schedule == nil {
-		return s.checkScheduleEnd(p)
+		return s.checkScheduleCancel(p)
 	}
 	switch _, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone); {
 	case errors.Is(err, headers.ErrTimeZone):
@@ -98,8 +98,8 @@ func (s *Stream) hasSubject(subj string) bool {
 	return slices.ContainsFunc(s.Config().Subjects, func(own string) bool { return subject.Matches(subj, own) })
 }
 
-// checkScheduleEnd validates the headers of a published message that cancels a schedule.
-func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
+// checkScheduleCancel validates the headers of a published message that cancels a schedule.
+func (s *Stream) checkScheduleCancel(p *publication) *api.Error {
 	h := &p.headers
 	name := string(h.Scheduler)
 	if h.Scheduler == nil || string(h.ScheduleNext) != "purge" || name == string(p.subject) || !subject.ValidLiteral(name) {
@@ -289,8 +289,8 @@ func (s *Stream) retryIfUnreadable(retry *clock.Timer, err error) bool {
 	return unreadable
 }
 
-// rewindSchedules reloads the schedules from the store after a commit was rolled back.
-func (s *Stream) rewindSchedules() {
+// reloadSchedules reloads the schedules from the store after a commit was rolled back.
+func (s *Stream) reloadSchedules() {
 	if !s.schedulesChanged {
 		return
 	}

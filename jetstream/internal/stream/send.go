@@ -29,7 +29,7 @@ func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte
 
 // SendNow publishes a message on subj at once. If shownSubj is not nil, subscribers see it as the message's subject.
 func (s *Stream) SendNow(subj, reply, shownSubj, header, payload []byte) bool {
-	return s.publisher.PublishOutput(s.Env.Account, subj, reply, shownSubj, header, payload)
+	return s.publisher.PublishToUserSubject(s.Env.Account, subj, reply, shownSubj, header, payload)
 }
 
 // Send implements consumer.Stream. On a replicated stream, the message is sent after any output that is still waiting

@@ -68,7 +68,7 @@ func (s *Stream) allNotes() ([]note, error) {
 	for _, r := range s.dedupe.rows() {
 		notes = append(notes, note{Kind: noteID, ID: r})
 	}
-	return append(notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.lastID}}), nil
+	return append(notes, note{Kind: noteID, ID: msgIDRecord{ID: s.dedupe.lastID}}), nil
 }
 
 // InstallSnapshot installs a part of another replica's snapshot. It returns the request for the next part, or nil once

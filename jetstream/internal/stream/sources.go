@@ -19,11 +19,11 @@ func (s *Stream) StartSources() {
 	if c.Mirror == nil && len(c.Sources) == 0 && s.sourceCount.Load() == 0 {
 		return
 	}
-	s.logFailure(s.Call(s.syncSources))
+	s.logFailure(s.Call(s.reconcileSources))
 }
 
-// syncSources keeps the sources that are still configured, starts new ones and stops the others.
-func (s *Stream) syncSources() {
+// reconcileSources keeps the sources that are still configured, starts new ones and stops the others.
+func (s *Stream) reconcileSources() {
 	c := s.Config()
 	old := s.sources
 	s.sources = nil

@@ -86,7 +86,7 @@ func (sm *StateMachine) Mark() Mark {
 	s := sm.stream
 	m := Mark{Index: sm.Applied(), ids: savedIDs{Seq: s.Messages.State().LastSeq}}
 	if s.isLeading() {
-		m.Index, m.ids.Seq = s.committed, s.lastCommitted
+		m.Index, m.ids.Seq = s.committed, s.lastCommittedSeq
 	}
 	s.dedupe.expire(s.clock.Read())
 	for _, r := range s.dedupe.rows() {
@@ -133,7 +133,7 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 // the ids saved on disk may predate the entry, and its messages may have been removed from the store.
 func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 	notes, changes, err := ParseEntry(text)
-	var ids []idRow
+	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
@@ -172,7 +172,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.ResumeAfterRecovery()
-	s.syncSources()
+	s.reconcileSources()
 	return nil
 }
 

@@ -119,7 +119,7 @@ func (s *Stream) runTurns() {
 	for s.awaitWork() && s.haltErr == nil {
 		s.runGroupEvents()
 		if s.mustDelayTurn() {
-			s.waitForGroup()
+			s.yieldToGroup()
 			continue
 		}
 		s.input = s.inbox.take(s.reusableInput(), s.turnByteLimit())
@@ -271,10 +271,10 @@ func (s *Stream) mustDelayTurn() bool {
 	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
-// waitForGroup is called instead of running a turn when a replicated stream has to wait for its Raft group. It does not
+// yieldToGroup is called instead of running a turn when a replicated stream has to wait for its Raft group. It does not
 // block: it unlocks s.busy, and the next event from the group wakes the stream. Until then the stream's timers and
 // consumers do not run.
-func (s *Stream) waitForGroup() {
+func (s *Stream) yieldToGroup() {
 	s.publisher.EndBatch()
 	s.timerDeadline = 0
 	s.timer.Reset(lazyCommitDelay)
@@ -431,7 +431,7 @@ func (s *Stream) Read(fn func()) error {
 	err := ErrNotLeader
 	if failed := s.RunThen(func() {
 		if s.isLeading() {
-			s.hasRead, err = true, nil
+			s.needsLeaderCheck, err = true, nil
 			fn()
 		}
 	}, nil); failed != nil {
@@ -484,8 +484,8 @@ func (s *Stream) Now() int64 { return s.clock.Now() }
 // Quit returns a channel that is closed when the stream is told to stop.
 func (s *Stream) Quit() <-chan struct{} { return s.quit }
 
-// ReturnQuota subtracts the stream's bytes from the account's usage.
-func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0)) }
+// ReleaseUsage subtracts the stream's bytes from the account's usage.
+func (s *Stream) ReleaseUsage() { s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0)) }
 
 // FileStore returns Messages as a file store, or nil if the stream is in memory.
 func (s *Stream) FileStore() *file.Store {

@@ -267,7 +267,7 @@ func (s *Store) prepareToStage(size int64) error {
 	}
 	if s.active != nil && !s.batch.dirty &&
 		(s.active.end >= s.opt.SegmentBytes || s.nextSeq-s.active.base > math.MaxInt32/2) {
-		if err := s.endSegment(); err != nil {
+		if err := s.sealIfCommitted(); err != nil {
 			return err
 		}
 	}

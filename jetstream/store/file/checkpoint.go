@@ -80,11 +80,11 @@ func (s *Store) appendSubjectsLocked(b []byte) []byte {
 	u := binary.AppendUvarint
 	b = u(b, uint64(s.subjects.NumLive()))
 	for id := range s.subjects.Len() {
-		e := s.subjects.Entry(subjectID(id))
+		e := s.subjects.Entry(toSubjectID(id))
 		if e.Messages == 0 {
 			continue
 		}
-		name := s.subjects.Name(subjectID(id))
+		name := s.subjects.Name(toSubjectID(id))
 		b = append(u(b, uint64(len(name))), name...)
 		b = u(u(u(u(b, e.Messages), e.First), e.Last-min(e.First, e.Last)), boolToUint(e.FirstStale))
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-func subjectID(id int) subjects.ID { return subjects.ID(id) }
+func toSubjectID(id int) subjects.ID { return subjects.ID(id) }
 
 // defaultMaintainBytes is the default limit on the bytes that one call of Maintain copies.
 const defaultMaintainBytes = 16 << 20
@@ -33,7 +33,7 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	s.releaseIfIdle()
 	if s.maintainCalls++; s.maintainCalls%repairRetryCalls == 0 {
 		s.mu.Lock()
-		s.lastRepairAttempt = 0
+		s.lastRepairSegmentID = 0
 		s.mu.Unlock()
 	}
 	run, err := s.planMaintenance(budget)

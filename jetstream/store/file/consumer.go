@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// maxConsumerName is the longest name a consumer may have. [jetstream-consumers.md 3]
-const maxConsumerName = 255
+// maxConsumerNameLen is the longest name a consumer may have. [jetstream-consumers.md 3]
+const maxConsumerNameLen = 255
 
 var errConsumerName = errors.New("consumer name must have 1 to 255 bytes")
 
@@ -43,7 +43,7 @@ func (c *consumer) State() *store.ConsumerState { return &c.state }
 
 // Consumer implements store.Stream.
 func (s *Store) Consumer(name string) (store.Consumer, error) {
-	if name == "" || len(name) > maxConsumerName {
+	if name == "" || len(name) > maxConsumerNameLen {
 		return nil, errConsumerName
 	}
 	s.wmu.Lock()

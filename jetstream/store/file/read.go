@@ -11,9 +11,9 @@ import (
 
 // Hot path.
 
-// firstReadBytes is the size of the first read for a message whose size is not known yet. Most messages fit in it,
+// initialReadBytes is the size of the first read for a message whose size is not known yet. Most messages fit in it,
 // which saves a second system call.
-const firstReadBytes = 1024
+const initialReadBytes = 1024
 
 // loadLocal is like Load, but reads only this server's files and never fetches a damaged message from another
 // replica.
@@ -154,7 +154,7 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 		return nil, err
 	}
 	defer s.files.Release(g.file)
-	b := into.Bytes(max(firstReadBytes, cap(into.Bytes(0))))
+	b := into.Bytes(max(initialReadBytes, cap(into.Bytes(0))))
 	n, err := f.ReadAt(b, off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err

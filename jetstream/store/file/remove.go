@@ -112,7 +112,7 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 func (s *Store) removeFromStateLocked(seq uint64, f *messageInfo) {
 	if s.opt.Replicated && s.lost.Has(seq) { // a removed message is not reported as lost
 		s.clearLostLocked(seq, seq)
-		s.lastRepairAttempt = 0
+		s.lastRepairSegmentID = 0
 	}
 	s.setHeaderCountLocked(f.seg, f.seg.numWithHeaders-min(f.seg.numWithHeaders, boolToUint(f.hasHeader)))
 	s.removeFromTotalsLocked(f.seg, seq, f.frameBytes, f.accountedBytes)

@@ -64,7 +64,7 @@ const repairRetryCalls = 60
 // none.
 func (s *Store) chooseSegmentToRepairLocked() *segment {
 	for _, g := range s.segs {
-		if s.fetch != nil && g.damaged && g.id > s.lastRepairAttempt {
+		if s.fetch != nil && g.damaged && g.id > s.lastRepairSegmentID {
 			return g
 		}
 	}
@@ -84,7 +84,7 @@ type repairState struct {
 func (c *compaction) beginRepair(e *compactionInput) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	c.s.lastRepairAttempt, c.repairing = e.seg.id, true
+	c.s.lastRepairSegmentID, c.repairing = e.seg.id, true
 	err := c.listLiveMessagesLocked(e)
 	if errors.Is(err, format.ErrIndex) {
 		if err = c.s.reindexLocked(e.seg); err == nil {

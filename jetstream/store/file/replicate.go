@@ -98,9 +98,9 @@ func (s *Store) IsSegmentFull() bool {
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// endSegment seals the active segment if all of its batches are committed. If some are not, the segment stays active
-// and may grow up to maxSegmentBytes; at that size endSegment returns ErrUncommitted.
-func (s *Store) endSegment() error {
+// sealIfCommitted seals the active segment if all of its batches are committed. If some are not, the segment stays active
+// and may grow up to maxSegmentBytes; at that size sealIfCommitted returns ErrUncommitted.
+func (s *Store) sealIfCommitted() error {
 	if len(s.uncommitted) == 0 {
 		return s.sealActive()
 	}

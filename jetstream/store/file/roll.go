@@ -21,7 +21,7 @@ func (s *Store) EndSegment() error {
 	if err := s.checkWritable(); err != nil || s.active == nil || s.batch.dirty {
 		return err
 	}
-	return s.endSegment()
+	return s.sealIfCommitted()
 }
 
 // startSegment starts a new segment. It syncs the segment's header and directory entry, which must be durable before any data

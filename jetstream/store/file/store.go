@@ -113,9 +113,9 @@ type state struct {
 	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
 	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; never reused
 	everUsed              bool        // set once the stream has stored a message or skipped a sequence
-	// lastRepairAttempt is the number of the segment whose repair was last attempted. Only segments with higher numbers
+	// lastRepairSegmentID is the number of the segment whose repair was last attempted. Only segments with higher numbers
 	// are tried next, so resetting it to 0 retries all damaged segments.
-	lastRepairAttempt uint64
+	lastRepairSegmentID uint64
 	// subjectsMiscounted is set if a message with an unknown subject was removed, so that the per-subject message
 	// counts are wrong.
 	subjectsMiscounted bool

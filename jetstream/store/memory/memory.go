@@ -346,7 +346,7 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		below = min(p.Seq, s.next)
 	}
 	all := p.Filter == "" || p.Filter == ">"
-	ids := slices.Collect(subjects.NewMatch(filterList(p.Filter)).Resolve(&s.subjectTable))
+	ids := slices.Collect(subjects.NewMatch(filterAsList(p.Filter)).Resolve(&s.subjectTable))
 	if p.Keep > 0 {
 		seqs := s.seqsOfSubjects(ids)
 		if uint64(len(seqs)) <= p.Keep {
@@ -364,7 +364,7 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, nil
 }
 
-func filterList(filter string) []string {
+func filterAsList(filter string) []string {
 	if filter == "" {
 		return nil
 	}

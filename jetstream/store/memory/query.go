@@ -106,7 +106,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 			best = s.lastUpTo(id, upTo)
 		}
 	} else {
-		for id := range subjects.NewMatch(filterList(filter)).Resolve(&s.subjectTable) {
+		for id := range subjects.NewMatch(filterAsList(filter)).Resolve(&s.subjectTable) {
 			best = max(best, s.lastUpTo(id, upTo))
 		}
 	}

@@ -79,7 +79,7 @@ func (m *Model) deleteFunc(del func(*Message) bool) {
 	m.Msgs = slices.DeleteFunc(m.Msgs, func(x Message) bool { return del(&x) })
 }
 
-func (m *Model) onSubject(name string) (list []Message) {
+func (m *Model) messagesOnSubject(name string) (list []Message) {
 	for _, x := range m.Msgs {
 		if x.Subject == name {
 			list = append(list, x)
@@ -97,7 +97,7 @@ func (m *Model) Append(r *store.Record) error {
 	if x.Seq < m.Next {
 		return store.ErrSequence
 	}
-	same := m.onSubject(x.Subject)
+	same := m.messagesOnSubject(x.Subject)
 	a := store.Arrival{Size: m.size(&x), Rollup: r.Rollup, OnSubject: uint64(len(same)), Least: m.Size(len(x.Subject), 0, 0)}
 	if len(same) > 0 {
 		a.Oldest = m.size(&same[0])
@@ -114,7 +114,7 @@ func (m *Model) Append(r *store.Record) error {
 		m.deleteFunc(func(o *Message) bool { return o.Seq < x.Seq })
 	}
 	m.trimSubject(x.Subject)
-	m.trim()
+	m.enforceLimits()
 	return nil
 }
 
@@ -122,14 +122,14 @@ func (m *Model) trimSubject(name string) {
 	if m.Limits.MaxMsgsPerSubject <= 0 {
 		return
 	}
-	same := m.onSubject(name)
+	same := m.messagesOnSubject(name)
 	for len(same) > int(m.Limits.MaxMsgsPerSubject) {
 		m.Remove(same[0].Seq)
 		same = same[1:]
 	}
 }
 
-func (m *Model) trim() {
+func (m *Model) enforceLimits() {
 	for m.Limits.Exceeded(m.Totals()) {
 		m.Msgs = m.Msgs[1:]
 	}
@@ -145,7 +145,7 @@ func (m *Model) SetLimits(l store.Limits) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		m.trimSubject(name)
 	}
-	m.trim()
+	m.enforceLimits()
 }
 
 // Remove deletes one message.

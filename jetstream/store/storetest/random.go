@@ -212,7 +212,7 @@ func (r *Runner) exerciseConsumer() error {
 		return err
 	}
 	for range 1 + r.Rand.IntN(4) {
-		r.consumerStep(c, m)
+		r.applyRandomConsumerOp(c, m)
 	}
 	if !c.State().Equal(m) {
 		return fmt.Errorf("consumer %s is %+v, want %+v", name, c.State(), m)
@@ -220,7 +220,7 @@ func (r *Runner) exerciseConsumer() error {
 	return nil
 }
 
-func (r *Runner) consumerStep(c store.Consumer, m *store.ConsumerState) {
+func (r *Runner) applyRandomConsumerOp(c store.Consumer, m *store.ConsumerState) {
 	var open []uint64
 	m.EachPending(func(p store.Pending) bool {
 		open = append(open, p.StreamSeq)

@@ -54,7 +54,7 @@ const (
 	flagS2                    // message: headers and payload are compressed
 	flagEncrypted             // the body is encrypted, except for the prefix given by unencryptedBytes
 	FlagLiteral               // purge: the subject is literal, even if it contains wildcard characters
-	flagAll       = flagTTL | flagS2 | flagEncrypted | FlagLiteral
+	knownFlags    = flagTTL | flagS2 | flagEncrypted | FlagLiteral
 )
 
 // Kind returns the type of the frame.
@@ -73,7 +73,7 @@ func (f Frame) Body() []byte { return f[FrameHead : len(f)-checksumBytes] }
 // header. b must have at least FrameHead bytes.
 func FrameLen(b []byte) int {
 	n := binary.LittleEndian.Uint32(b)
-	if n < FrameOverhead || n > maxFrameBytes || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^flagAll != 0 {
+	if n < FrameOverhead || n > maxFrameBytes || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^knownFlags != 0 {
 		return 0
 	}
 	return int(n)
