@@ -9,7 +9,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 1, what: "a new stream with a first_seq is served by one replica",
-		file: "jetstream/internal/replica/replica.go", old: "LastSeq < max(c.FirstSeq, 1)", new: "LastSeq == 0",
+		file: "jetstream/internal/replica/replica.go", old: "LastSeq < max(c.FirstSeq, 1)", new: "LastSeq < min(max(c.FirstSeq, 1), 1)",
 		pkg: "jetstream/internal/replica", test: "TestNewStreamWaitsForItsSecondReplica", says: `served by one replica`,
 	},
 	{

@@ -85,12 +85,6 @@ type membershipChange struct {
 	members members
 }
 
-// Name returns the name of the group.
-func (g *Group) Name() string { return g.name }
-
-// Err returns the error with which the group ended on this server, or nil if it is still running.
-func (g *Group) Err() error { return g.err }
-
 // Leads reports whether this server leads the group.
 func (g *Group) Leads() bool { return g.leads }
 

@@ -168,9 +168,6 @@ func (j *Journal) Sync() { j.staged.sync = j.staged.sync || j.writtenSeq > j.syn
 // earlier state.
 func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq }
 
-// Bytes returns the size of the records in the journal's store.
-func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
-
 // Maintain frees part of the disk space that compacted entries occupy, and rewrites the files that contain expunged
 // entries. It should be called about once a second, from any goroutine.
 func (j *Journal) Maintain() error {

@@ -47,9 +47,6 @@ func newRecord(entries []Entry) *record {
 func (r *record) first() uint64 { return r.entries[0].Index }
 func (r *record) last() Mark    { return r.entries[len(r.entries)-1].Mark }
 
-// Name returns the name of the log.
-func (l *Log) Name() string { return l.name }
-
 // State returns the last state that was set.
 func (l *Log) State() []byte { return l.state }
 
