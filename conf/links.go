@@ -39,7 +39,7 @@ type ClusterOpts struct {
 	TLSBlock       *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	Advertise      string  // address to announce instead of Host and Port
 	NoAdvertise    bool
-	ConnectRetries int             // retry limit for dialing a discovered server; configured routes have none
+	ConnectRetries int             // retries when dialing a discovered server; configured routes are retried forever
 	PoolSize       int             // number of route connections to each server; -1 disables pooling
 	PinnedAccounts []string        // accounts that get a route connection of their own
 	Compression    string          // a mode such as "off", "accept" or "s2_auto"; empty for the default
@@ -65,7 +65,7 @@ type GatewayOpts struct {
 	TLSTimeout     float64 // seconds
 	TLSBlock       *TLS    // the parsed tls block; has settings that TLSConfig cannot hold
 	Advertise      string  // address to announce instead of Host and Port
-	ConnectRetries int     // retry limit for dialing a discovered cluster; those in Gateways have none
+	ConnectRetries int     // retries when dialing a discovered cluster; those in Gateways are retried forever
 	ConnectBackoff bool    // double the wait after each failed attempt to connect
 	WriteDeadline  time.Duration
 	WriteTimeout   string // WriteDefault, WriteClose or WriteRetry
