@@ -34,8 +34,8 @@ type LocalState struct {
 	StoredAfterDeletion bool
 	// HasLeftoverFiles is set if this server still has quarantined or offline files of a stream that is known to be deleted.
 	HasLeftoverFiles bool
-	// Unconfirmed is set if a stream on disk is not being served, because it is empty and has no assignment, and so may
-	// be left over from a failed creation.
+	// Unconfirmed is set if a stream on disk is empty and has no assignment. Such a stream may be left over from a failed
+	// creation, so it is not being served.
 	Unconfirmed bool
 	// CreateAbandoned is set if the assignment belongs to a stream whose creation this server has abandoned.
 	CreateAbandoned bool
@@ -69,9 +69,9 @@ type Replica struct {
 	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
 	// removed from the cluster.
 	PartnerRemoved bool
-	// BootstrapServerLost is set if the server that bootstrapped the group went offline or lost its disk while the
-	// stream was still being created (meta.Record.Forming). It is set only if this replica is empty and knows of no
-	// other leader.
+	// BootstrapServerLost is set if the server that bootstrapped the group was lost during the stream's creation
+	// (meta.Record.Forming). Lost means that the server went offline or lost its disk. The field is set only if this
+	// replica is empty and knows of no other leader.
 	BootstrapServerLost bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
@@ -175,7 +175,7 @@ func Next(want *meta.Assignment, have *LocalState) Step {
 	return nextForMissing(want, have)
 }
 
-// nextForMissing is Next for a stream that is assigned to this server and not open.
+// nextForMissing returns the next step for a stream that is assigned to this server but is not open.
 func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.HasMigratedReplica && (want.Group == "" || want.BootstrapServer == have.Server):
@@ -200,7 +200,7 @@ func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 	return Step{Recreate, "it was in memory and has ended"}
 }
 
-// nextForUnreplicated is Next for an open stream that has no group.
+// nextForUnreplicated returns the next step for an open stream that has no Raft group.
 func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.ID != want.ID:
@@ -246,7 +246,7 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	return nextForLeader(want, have)
 }
 
-// nextForLeader is Next for the steps that only the leader of the stream's group takes.
+// nextForLeader returns the next step for a stream whose Raft group this server leads.
 func nextForLeader(want *meta.Assignment, have *LocalState) Step {
 	r := have.Replica
 	single := want.StreamConfig.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})

@@ -41,8 +41,9 @@ func (rep *Replica) recordDifference(err error) error {
 	return nil
 }
 
-// serveComparison handles a request from another replica's judgeDifference. The request either asks whether this
-// replica's totals matched the leader's, or reports that this replica differs from the majority and must be replaced.
+// serveComparison handles a request from a replica that has found a mismatch with the leader. The request is one of two
+// kinds. It asks whether this replica's totals matched the leader's. Or it tells this replica that it differs from the
+// majority and must be replaced.
 func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	if q.Diverged {
 		rep.diverged.Store(true)

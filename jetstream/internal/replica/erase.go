@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// When a message is erased, its content is still in the group's log, in the entry that stored it. To remove it from
-// there too, each server saves its replica to disk ahead of schedule, compacts the log past the entry that erased the
-// message, and has the journal rewrite its files. [J-14]
+// When a message is erased, its content is still in the log entry that stored it. Each server removes it from there in
+// three steps. It saves its replica to disk early, compacts the log past the erasure's entry, and has the journal
+// rewrite its files. [J-14]
 
 const (
-	// eraseCheckInterval is how often the replicas are checked for erasures.
+	// eraseCheckInterval is how often the replicas are checked for erased messages to remove from the journal.
 	eraseCheckInterval = time.Second
 	// erasePause is the delay after a check that found erasures and saved replicas. It lets the next check handle
 	// many erasures at once.
 	erasePause = 3 * time.Second
 )
 
-// erasures tracks the erasures whose messages may still be in the journal.
+// erasures tracks messages that were erased from their streams, but whose content may still be in the journal.
 type erasures struct {
 	pending   map[*Replica]uint64 // the log index of each replica's pending erasure
 	nextCheck time.Time           // when to check for erasures next
@@ -34,16 +34,16 @@ func (r *Registry) expungeIfDue() {
 	}
 }
 
-// expungeNow calls expunge immediately, whether or not a check is due.
+// expungeNow tries to remove erased messages from the journal, without waiting for the next periodic check.
 func (r *Registry) expungeNow() {
 	r.saveMu.Lock()
 	defer r.saveMu.Unlock()
 	r.expunge()
 }
 
-// expunge tries to remove each replica's erased messages from the journal, and reports whether any replica had an
-// erasure. It finishes a replica's pending erasure before it starts a later one. If it always switched to the latest
-// erasure, it might never finish any, because a busy stream's newest entries cannot be compacted.
+// expunge tries to remove each replica's erased messages from the journal, and reports whether any replica had such
+// messages. For each replica it finishes the pending erasure before it starts a later one. Always switching to the
+// latest erasure might finish none, because a busy stream's newest entries cannot be compacted.
 func (r *Registry) expunge() (found bool) {
 	e := &r.erasures
 	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.OfStream(rep.Stream) != rep })

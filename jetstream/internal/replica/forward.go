@@ -46,8 +46,8 @@ func (rep *Replica) openGate(r *forwarding, callback func(held []catchup.Publish
 	return held
 }
 
-// removeIdleGate takes the gate out of the publish path if no transfer is in progress and no duplicates are expected.
-// It runs on the stream's goroutine, under the gate's lock.
+// removeIdleGate stops passing publishes through the publishGate, unless a leadership transfer is in progress or
+// duplicates from one may still arrive. It runs on the stream's goroutine, under the gate's lock.
 func (rep *Replica) removeIdleGate() {
 	if rep.gate.forwarding == nil && len(rep.gate.duplicates) == 0 {
 		rep.machine.Divert(nil)
@@ -90,8 +90,8 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 	return true
 }
 
-// runBetweenTurnsAndWait runs f on the stream's goroutine, between two turns, and waits until f returns. If the stream ends first, f
-// does not run.
+// runBetweenTurnsAndWait runs f on the stream's goroutine, between two turns (rounds of handling and committing
+// messages). It waits until f returns. If the stream ends first, f does not run.
 func (rep *Replica) runBetweenTurnsAndWait(f func()) {
 	var once sync.Once
 	done := make(chan struct{})

@@ -77,7 +77,8 @@ func (g *publishGate) withLock(f func()) {
 	f()
 }
 
-// signalDecided signals the leadership transfer in progress, if any, that its outcome is decided.
+// signalDecided wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
+// transfer is canceled.
 func (g *publishGate) signalDecided() {
 	g.withLock(func() {
 		if g.forwarding != nil {

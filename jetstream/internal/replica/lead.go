@@ -14,19 +14,20 @@ const (
 	// duplicateTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
 	// on a route.
 	duplicateTimeout = time.Minute
-	// duplicateMargin is how long the successor keeps filtering duplicates after the messages in flight on the routes
-	// have arrived. It covers a duplicate that the publisher's server had not yet queued on its route.
+	// duplicateMargin is the extra time for which a new leader filters duplicate publishes, after the routes have
+	// delivered everything in flight. A duplicate may come this late if the publisher's server had not yet queued it on a
+	// route.
 	duplicateMargin = time.Second
 )
 
-// runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until this replica is
-// the leader and the former leader has forwarded the publishes that it held. It then queues the forwarded publishes for
-// the stream, followed by those held here.
+// runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until two things have
+// happened: this replica leads, and the former leader has forwarded its own held publishes. It then queues the
+// forwarded publishes for the stream, followed by those held here.
 func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding) {
 	broker := rep.Stream.Env.Broker
-	// If this server has other subscribers to the stream's subjects, publishes may already be in flight to it. The
-	// leader may have stored those publishes, so wait for them to arrive, and then discard everything that the gate has
-	// held back.
+	// Publishes may already be in flight to this server, for other subscribers to the stream's subjects. The leader may
+	// have stored those publishes, so they must not be stored here. Wait for them to arrive, and then discard everything
+	// that the gate has held back.
 	broker.AwaitRoutes(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() { r.held.takeAll() })

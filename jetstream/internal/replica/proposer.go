@@ -28,8 +28,8 @@ func (p proposer) ReadIndex() (request uint64) {
 		return err
 	})
 	if err != nil {
-		// Return a request number that is never confirmed. The stream is about to learn that it is no longer the
-		// leader.
+		// This replica no longer leads, and the stream is about to learn that. Return a ReadIndex request number that Raft
+		// will never confirm.
 		return math.MaxUint64
 	}
 	return request

@@ -21,8 +21,8 @@ const (
 	// scanInterval is the time between two scans of the waiting pulls, while they keep changing. A pull is reported
 	// to followers only after two scans have seen it, so the short-lived pulls of a busy consumer are never reported.
 	scanInterval = 100 * time.Millisecond
-	// scanDelayPerPull is added to scanInterval for each pull that was last reported to the followers. This limits
-	// the traffic for long lists.
+	// scanDelayPerPull is added to scanInterval for each pull request in the last list sent to the followers. A long list
+	// is thus sent less often.
 	scanDelayPerPull = time.Millisecond
 	// pullResendInterval is how often an unchanged list of pulls is sent again, in case a follower has lost the list in
 	// a restart.
@@ -41,7 +41,7 @@ type pullTracker struct {
 	changed    atomic.Bool               // the pulls have changed since the last scan
 	scanning   atomic.Bool               // a scan is scheduled or running
 	reportedAt atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
-	reported   catchup.Pulls             // the last reported list; owned by the goroutine that has set scanning
+	reported   catchup.Pulls             // the last list sent to the followers; only the running scan may use it
 
 	mu       sync.Mutex    // guards the field below
 	received catchup.Pulls // the last list received from the leader
@@ -131,8 +131,8 @@ func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [
 	asking.Wait()
 }
 
-// serve handles a Pulls request. It stores the leader's list of pulls or, for a Collect request, returns the list
-// that was stored for the previous leader.
+// serve handles the leader's request about waiting pulls. Normally it stores the list of pulls in q. If q.Collect is
+// set, it instead returns the list that the previous leader sent.
 func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,10 +145,10 @@ func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
 	return replies
 }
 
-// endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader, so that their clients
-// pull again. It uses this replica's list of those pulls and the lists of the other replicas, since this replica may
-// have lost its list in a restart. After an orderly leadership transfer it sends clients nothing, because the previous
-// leader has terminated the pulls itself. It runs on the stream's goroutine, once the consumers accept pulls.
+// endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader. Their clients then pull
+// again. This replica may have lost its list of those pulls in a restart, so the other replicas' lists are used too.
+// After an orderly leadership transfer the previous leader has terminated the pulls itself, so clients are sent
+// nothing. The method runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	s, orderly := rep.Stream, rep.gate.isSuccessor()
 	ended := make(map[string]bool)

@@ -110,7 +110,7 @@ func (r *Registry) PrepareShutdown() {
 	defer r.expungeNow()
 	for _, rep := range r.All() {
 		if rep.Leadership().Leads {
-			// If no other replica can lead, the stream stays unavailable until this server returns.
+			// The transfer may find no other replica that can lead. The stream is then unavailable until this server returns.
 			rep.PrepareTransfer()
 		}
 	}

@@ -25,8 +25,8 @@ type Groups interface {
 	Enqueue(f func())
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
-	// ScheduleWake schedules a stream to be woken later, when the groups' goroutine has finished its current round of work.
-	// Only that goroutine may call it.
+	// ScheduleWake makes a stream process its queue later, once the groups' goroutine has handled its current batch of
+	// events. Only the groups' goroutine may call it.
 	ScheduleWake(l raft.AsyncMachine)
 }
 
@@ -54,8 +54,8 @@ type Options struct {
 }
 
 // Replica connects a stream on this server to its Raft group. The methods of raft.StateMachine are called on the
-// groups' goroutine. They must never wait for the stream's goroutine, which would deadlock: the stream waits for the
-// groups' goroutine when it proposes a turn's changes. Any goroutine may call the other methods.
+// goroutine that runs all Raft groups. They must never wait for the stream's goroutine. That would deadlock, because
+// the stream waits for the groups' goroutine whenever it proposes changes. Any goroutine may call the other methods.
 type Replica struct {
 	Stream *stream.Stream
 
@@ -65,7 +65,8 @@ type Replica struct {
 	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
 	ended           atomic.Bool // this server is no longer a member of the group
-	// leftOut is set along with ended if the group was rescued without this replica.
+	// leftOut is set if another member has forced the group to continue without this replica (a rescue). The ended field
+	// is then set too.
 	leftOut atomic.Bool
 	// failedAt is when the replica failed, nil if it has not.
 	failedAt atomic.Pointer[time.Time]
@@ -96,7 +97,7 @@ type Replica struct {
 	err            error                    // why the replica has failed
 	results        map[string]*streamResult // pending and finished calls of runOnStreamAsync, by requestKey
 	stall          stall                    // how long this leader has been unable to commit
-	continuedAlone bool                     // ContinueAlone rescued the group, and no earlier rescue may have lost data
+	continuedAlone bool                     // the group's only rescue was by ContinueAlone, which loses no data
 	hasLeft        bool                     // set once Leave has run
 
 	confirming bool // a call of Options.ConfirmFormed is in progress
@@ -107,7 +108,8 @@ type Replica struct {
 
 	pulls pullTracker
 	gate  publishGate
-	// hasFollowed is set once the stream has handled a call of Follow, which shows that its goroutine is running.
+	// hasFollowed is set once the stream has first acted as a follower. This shows that the stream's goroutine is
+	// running.
 	hasFollowed atomic.Bool
 	// transferSlot is a semaphore, held during a leadership transfer from or to this replica.
 	transferSlot      chan struct{}
@@ -117,8 +119,8 @@ type Replica struct {
 	leaderlessReportedAt time.Time // when ShouldReportLeaderless last returned true; owned by the goroutine that calls it
 }
 
-// The group finds the optional interfaces by type assertion, so without these compile-time checks a renamed method
-// would go unnoticed.
+// Package raft detects these optional interfaces by type assertion. Without the compile-time checks below, a renamed
+// method would go unnoticed.
 var (
 	_ raft.StateMachine   = (*Replica)(nil)
 	_ raft.Replayer       = (*Replica)(nil)
@@ -221,8 +223,8 @@ func (rep *Replica) DesiredServers() []string {
 	return nil
 }
 
-// AloneFor returns how long this replica has been the only member of its group. Pass it the result of Progress. The
-// time is measured from the first call in which others was empty.
+// AloneFor returns how long this replica has been the only member of its group. The others argument must be the result
+// of Progress. The time is measured from the first call with an empty list.
 func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
 	since := rep.aloneSince.Load()
 	switch {
@@ -265,8 +267,8 @@ func (rep *Replica) AwaitLeading(timeout time.Duration) bool {
 	return rep.Leadership().Leads
 }
 
-// AwaitBootstrapped waits up to timeout for this replica to be elected in a group that Bootstrap has created, and
-// reports whether it was. The group is then on disk. Unlike AwaitLeading, it does not wait for other servers to join.
+// AwaitBootstrapped waits up to timeout for this replica to be elected after Bootstrap, and reports whether it was
+// elected. After the election the group is on disk. Unlike AwaitLeading, it does not wait for other servers to join.
 func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	select {
 	case <-rep.elected:
@@ -335,9 +337,9 @@ func (rep *Replica) closeFailed(err error) {
 // FailedAt returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 
-// queueOnStream queues f to run between the stream's turns, and reports whether the stream's queue had space for it. If
-// quick is true, f is short, and the groups' goroutine may run it itself instead of waking the stream. If f returns an
-// error or the queue is full, the replica is marked as failed and closed.
+// queueOnStream queues f for the stream's goroutine, and reports whether the queue had space. f runs between two rounds
+// of message handling. Set quick if f is short: the groups' goroutine may then run f itself instead of waking the
+// stream. If f returns an error or the queue is full, the replica is marked as failed and closed.
 func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
@@ -439,8 +441,8 @@ func (rep *Replica) serveDirectIfCurrent() {
 	}
 }
 
-// beginServingDirect makes a follower serve direct gets if the follower is current or if wasLeader is true, which means
-// that it has just stopped being the leader. It runs on the groups' goroutine. [JC-46]
+// beginServingDirect makes a follower serve direct gets, provided that it is current. Set wasLeader if the follower has
+// just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine. [JC-46]
 func (rep *Replica) beginServingDirect(wasLeader bool) {
 	if rep.group == nil || rep.term != 0 || !wasLeader && !rep.group.IsCurrent() {
 		return
@@ -514,9 +516,9 @@ func (rep *Replica) IsPlaceholder() (yes bool) {
 	return yes
 }
 
-// confirmFormed reports whether the stream is known to have formed, which means that a second replica has joined its
-// group. If not, it asks the meta group in the background to record that. The request is put off while the group is in
-// a joint configuration, because the group still depends on its first member to elect a leader.
+// confirmFormed reports whether the stream is known to have formed. A stream has formed once a second replica has
+// joined its group. If the meta group has not recorded this yet, confirmFormed requests that in the background. It
+// sends no request during a joint configuration, because the group then still needs its first member to elect a leader.
 func (rep *Replica) confirmFormed() bool {
 	confirm := rep.opt.ConfirmFormed
 	if confirm == nil || !rep.NeverHadMessages() {
@@ -583,8 +585,8 @@ func (rep *Replica) End(err error) {
 // Snapshot implements raft.StateMachine.
 func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 	if request != nil && len(request) == 0 && rep.results[requestKey("state", index, nil)] == nil {
-		// This is a retry that expects a finished snapshot. But the snapshot was already handed out for another
-		// replica's request, and cannot be taken again because the stream has changed since.
+		// The caller is retrying, to collect a snapshot that it requested earlier. But that snapshot has already been
+		// returned for another replica's request. It cannot be taken again, because the stream has changed since.
 		return nil, errSnapshotUnavailable
 	}
 	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.machine.Snapshot(index, request) })

@@ -53,15 +53,15 @@ const (
 
 var errStalled = errors.New("most servers of the stream have no space for the messages that it has accepted as their leader")
 
-// stall records for how long a leader's commit index has not advanced although it has uncommitted entries.
+// stall tracks how long a leader has been unable to commit its pending entries.
 type stall struct {
 	index uint64    // the commit index at which the leader is stuck
 	since time.Time // when the wait began; zero if all entries are committed
 }
 
-// CloseIfStalled closes this replica if it leads and cannot get its entries committed, so that the other replicas elect
-// a leader that does not have those entries. Otherwise the entries would block all later ones, including a purge that
-// would free space. CloseIfStalled is called each second while most replicas are on full disks.
+// CloseIfStalled closes a leading replica that cannot get its entries committed. Those entries would block all later
+// ones, even a purge that frees space. Once this replica is closed, the others elect a leader without those entries.
+// CloseIfStalled is called each second while most replicas are on full disks.
 func (rep *Replica) CloseIfStalled() {
 	rep.opt.Groups.Enqueue(func() {
 		if rep.group == nil {

@@ -30,15 +30,15 @@ func (rep *Replica) ContinueAlone() error {
 }
 
 // HasAllAckedMessages reports whether the group is certain to have every message that was acknowledged to a publisher.
-// That is not certain after a rescue, because the surviving member may have lacked some of those messages.
+// A group that was rescued (forced to continue without its majority) may lack some of those messages.
 func (rep *Replica) HasAllAckedMessages() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && (rep.continuedAlone || !rep.group.WasRescued()) })
 	return yes
 }
 
-// askIfRemoved handles a leaderless replica whose stream is no longer assigned to this server: it asks the assigned
-// servers whether the replica was removed from the group. Asking those servers works even if every member known to this
-// replica has left the group.
+// askIfRemoved asks the stream's assigned servers whether this replica was removed from the group. It asks only if the
+// replica has no leader and the stream is no longer assigned to this server. The group's members cannot be asked
+// instead, because all members known to this replica may have left.
 func (rep *Replica) askIfRemoved() {
 	if servers := rep.DesiredServers(); len(servers) == 0 || slices.Contains(servers, rep.opt.Server) || rep.Leadership().Leader != "" {
 		return

@@ -18,9 +18,9 @@ import (
 const (
 	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.Publish.
 	fullReportRounds = 15
-	// expiryRounds is how many calls of RemoteUsage.Publish another server's usage stays valid without being reported
-	// again. Expiry is needed for older versions of midge: they do not mark their full reports, so usage that they
-	// reported before a restart would never be cleared.
+	// expiryRounds is the lifetime of another server's usage report, counted in calls of RemoteUsage.Publish. Reports
+	// must expire because older versions of midge do not mark their full reports. Without expiry, the usage that such a
+	// server reported before a restart would never be cleared.
 	expiryRounds = 3 * fullReportRounds
 )
 

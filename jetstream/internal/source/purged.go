@@ -95,7 +95,7 @@ func (src *Source) endPurgeCheck() {
 	src.purgeCheck.request = originRequest{}
 }
 
-// compareSubjects handles the response to requestStreamInfo.
+// compareSubjects handles the origin's STREAM.INFO response during the check for missed purges.
 func (src *Source) compareSubjects(body []byte) {
 	var is streamInfoResponse
 	if err := json.Unmarshal(body, &is); err != nil {
@@ -126,8 +126,9 @@ func (src *Source) compareSubjects(body []byte) {
 
 var errTooManySubjects = errors.New("too many subjects to compare")
 
-// findLocalOnlySubjects returns the subjects that the local stream has and the origin lacks, leaving out subjects that a limit or
-// a TTL may have removed from the origin. It fails with errTooManySubjects, or if a message cannot be read.
+// findLocalOnlySubjects returns the subjects that exist in the local stream but not in the origin. It omits subjects
+// that a limit or a TTL may have removed from the origin. It returns errTooManySubjects if there are too many to
+// compare, and also fails if a message cannot be read.
 func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string, err error) {
 	if is.State.NumSubjects > len(is.State.Subjects) {
 		return nil, errTooManySubjects

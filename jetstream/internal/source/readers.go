@@ -30,7 +30,7 @@ type ConsumerCleaner struct {
 
 	mu              sync.Mutex        // guards the fields below
 	loaded          bool              // deletions has been read from the file
-	deletionEnabled bool              // all existing mirrors and sources have registered their consumers
+	deletionEnabled bool              // set once all existing mirrors and sources have registered their consumers
 	userCounts      map[string]int    // number of mirrors and sources that use each consumer, by its key
 	deletions       []*originConsumer // consumers to delete once they are unused; saved in the file
 	publisher       *core.Publisher
@@ -47,7 +47,7 @@ type originConsumer struct {
 	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
-	Metadata map[string]string `json:"metadata"` // distinguishes the consumer from another client's of the same name
+	Metadata map[string]string `json:"metadata"` // shows whether a consumer of this name is still this one
 
 	nextRequestAt     time.Time // when to send the next request
 	retryDelay        time.Duration
@@ -71,8 +71,8 @@ type consumerResponse struct {
 const (
 	// maxPendingDeletions limits the number of pending deletions in the file.
 	maxPendingDeletions = 1000
-	// maxBoundResponses is how often CONSUMER.INFO may report that a consumer still has a subscriber (push_bound)
-	// before the cleaner gives up deleting the consumer.
+	// maxBoundResponses limits the attempts to delete a consumer that still has a subscriber. The cleaner gives up after
+	// this many CONSUMER.INFO responses with push_bound set.
 	maxBoundResponses = 10
 )
 

@@ -96,8 +96,8 @@ func (src *Source) requestMissingMessages() {
 	switch {
 	case !src.durable:
 		src.RequestConsumer()
-	// Do not reset again while a recent reset is pending: the message that revealed the gap was sent before that
-	// reset.
+	// Reset the consumer, unless a recent reset is still pending. In that case the message that revealed the gap was sent
+	// before the reset.
 	case !src.awaitingFirstMessage || src.env.Clock.Now()-src.requestedAt > int64(originSilenceTimeout):
 		src.resetConsumer(0)
 	}
@@ -117,8 +117,8 @@ func (src *Source) handleMessage(it *Message) {
 		src.requestMissingMessages()
 		return
 	case src.durable && !src.acceptFirstGap && src.seq > 0 && t.StreamSeq > src.seq+1:
-		// The first message skips origin sequences. Either the skipped messages were deleted, or another client has
-		// reset the consumer past them. Reset it to the next expected sequence, so that no message is lost.
+		// The consumer's first message is later than expected. Either the messages in between were deleted, or another
+		// client has reset the consumer past them. Reset the consumer to the expected sequence, so that no message is lost.
 		src.resetConsumer(src.seq + 1)
 		return
 	// This is the first message since the consumer was created or reset, whether by this stream or by another client.
@@ -280,7 +280,7 @@ func (src *Source) serveDirectGetsIfReady() {
 		return
 	}
 	src.stream.RequireCommit()
-	// Start serving only after the messages of this turn are committed.
+	// Start serving only after the stream has committed the messages stored so far.
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.directGetSubs != nil || src.deliverSub == nil {
 			return

@@ -108,9 +108,9 @@ func (src *Source) resetConsumer(seq uint64) {
 	src.sendConsumerRequest("CONSUMER.RESET."+src.config.Name+"."+src.consumerName, body)
 }
 
-// sendConsumerRequest sends a create or reset request to the origin's API. The request is sent only after the current turn
-// has committed the sourced messages, because the origin treats the requested position as an acknowledgement of all
-// earlier messages.
+// sendConsumerRequest sends a create or reset request to the origin's API. The origin treats the requested position as
+// an acknowledgement of all earlier messages. So the request is sent only after the local stream has committed those
+// messages.
 func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	src.endRequest()
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
@@ -145,9 +145,9 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	})
 }
 
-// resetsOwnConsumer reports whether the API endpoint is the one that resets a consumer which this Source has created. Such
-// a request may have no responders, because the origin's account may export only the create endpoint. The Source then
-// sends a create request instead, which has the same effect.
+// resetsOwnConsumer reports whether a request to the API endpoint resets a consumer that this Source created. Such a
+// request may have no responders, because the origin's account may export only the create endpoint. The Source then
+// resets the consumer with a create request instead.
 func (src *Source) resetsOwnConsumer(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
@@ -158,8 +158,8 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	var header []byte
 	if !src.legacyOrigin {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
-		// A mirror sends no identity, because it may continue with a restored origin, whose identity differs. See
-		// findMismatch.
+		// A mirror does not state which stream identity it expects. It may continue with an origin that was restored from a
+		// backup, and such an origin has a new identity. See findMismatch.
 		if !src.isMirror {
 			header = append(header, src.identity...)
 		}
@@ -287,7 +287,8 @@ func (src *Source) handleResponse(header, body []byte) {
 	}
 	src.initialBacklog = r.NumPending - min(src.lastStored.Consumer, r.NumPending)
 	from := r.Delivered.Stream
-	// For a durable consumer, use the ack floor instead: messages that it has delivered may never have arrived here.
+	// For a durable consumer, start from the ack floor rather than the last delivered sequence. Delivered messages may
+	// never have arrived here.
 	if src.durable {
 		from = r.AckFloor.Stream
 	}
@@ -303,8 +304,8 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.serveDirectGetsIfReady()
 }
 
-// findMismatch returns an error if sourcing cannot continue with the consumer and the stream that the response
-// describes.
+// findMismatch checks the consumer and the origin stream described in the response r. It returns an error if sourcing
+// cannot continue with them.
 func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	if src.config.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
 		if src.isMirror {

@@ -35,9 +35,9 @@ type Source struct {
 
 	// The position in the origin.
 	cursor    store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
-	identity  string         // tells the origin from a recreated stream of the same name; "" if never reported
+	identity  string         // the origin's ID, which changes if the origin is recreated; "" if never reported
 	seq       uint64         // last origin sequence that was stored or filtered out
-	sourcedAt int64          // when seq last advanced, in Unix nanoseconds; may be too late, never too early
+	sourcedAt int64          // when seq last advanced, in Unix nanoseconds; the true time may be earlier
 
 	// The state of the communication with the consumer on the origin.
 	request              originRequest
@@ -47,7 +47,7 @@ type Source struct {
 	durable              bool          // the consumer is durable and expects acknowledgements
 	durableMayExist      bool          // a durable consumer may exist on the origin, possibly from an earlier attempt
 	awaitingFirstMessage bool          // a create or reset was requested, and the first message has not arrived yet
-	acceptFirstGap       bool          // the first message may skip origin sequences without causing another reset
+	acceptFirstGap       bool          // do not reset the consumer again if its first message is later than expected
 	resetHadNoResponders bool          // the last reset request had no responders
 	requestedAt          int64         // when the last request was sent, Unix nanoseconds
 	activeAt             int64         // time of the last delivered message or the last request, in Unix nanoseconds
@@ -88,7 +88,8 @@ const (
 	// A mirror starts to serve direct gets only when it lags by fewer messages than this.
 	directGetLagLimit = 10
 
-	// The name of a cursor starts with one of these prefixes; see openCursor.
+	// A cursor is a consumer state that records the position in the origin. Its name starts with one of these prefixes;
+	// see openCursor.
 	cursorPrefix       = "$source "
 	mirrorCursorPrefix = "$mirror "
 )
@@ -123,8 +124,8 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 	if err := src.openCursor(); err != nil {
 		return nil, err
 	}
-	// The origin's identity is saved only after the origin has responded. So if it is known, an earlier run may have
-	// left a durable consumer there.
+	// A saved identity shows that the origin responded to an earlier run. That run may have left a durable consumer on
+	// the origin.
 	src.durableMayExist = src.identity != ""
 	if cfg.Consumer == nil {
 		env.ConsumerCleaner.addUser(src.originConsumer(), !env.InMemory)
@@ -180,8 +181,8 @@ func (src *Source) cursorName(identity string) string {
 	return name + " " + identity
 }
 
-// saveIdentity persists the identity of the origin stream, by moving the cursor to a name that includes the
-// identity.
+// saveIdentity persists the identity of the origin stream. The identity is stored as part of the name of the cursor
+// (the saved position), so the cursor is renamed.
 func (src *Source) saveIdentity(identity string) {
 	if identity == "" || identity == src.identity {
 		return

@@ -24,21 +24,22 @@ type Stream interface {
 	// Skip advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	Skip(seq uint64)
 
-	// Propose applies a change to a cursor, which is the consumer state in which a source keeps its position in the
-	// origin. The result is that of Change.Apply.
+	// Propose applies a change to a cursor, and returns the result of Change.Apply. A cursor is a consumer state that
+	// holds a source's position in the origin.
 	Propose(state store.Consumer, ch consumer.Change) (count uint64)
 	// RemoveState removes the named cursor.
 	RemoveState(name string)
-	// RequireCommit requests that all changes be committed at the end of the current turn.
+	// RequireCommit makes the stream commit all changes once it has handled its current batch of messages.
 	RequireCommit()
-	// AfterTurn calls fn at the end of this turn, with the result of the commit if there was one.
+	// AfterTurn calls fn once the stream has handled its current batch of messages. If the stream committed changes, fn
+	// receives the result of the commit.
 	AfterTurn(fn func(err error))
 
 	// SendFor publishes a message immediately and reports whether any subscriber received it.
 	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
-	// ReceiveFrom queues a message from the origin, to be passed to src.Handle in the stream's next turn, and reports
-	// whether the stream's inbox accepted it. attempt is the ID of the request or subscription that received the
-	// message. isResponse is true for an API response, and false for a message from the consumer.
+	// ReceiveFrom queues a message from the origin in the stream's inbox, and reports whether the inbox accepted it. The
+	// stream later passes the message to src.Handle. The attempt argument is the ID of the request or subscription that
+	// received the message. isResponse is true for an API response, and false for a message from the consumer.
 	ReceiveFrom(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
 	// ServeDirectFor makes the stream serve the direct get requests that are addressed to the named origin stream.
 	ServeDirectFor(name string) ([]*core.Subscription, error)
@@ -56,8 +57,8 @@ type Env struct {
 	InMemory        bool             // the stream has no directory, so it is lost when the server stops
 }
 
-// Message is one message from an origin. Its slices are valid until the end of the
-// stream's turn.
+// Message is one message from an origin. Its slices are valid only until the stream has handled its current batch of
+// messages.
 type Message struct {
 	Attempt                         string // ID of the request or subscription that received the message
 	IsResponse                      bool   // true for an API response, false for a message from the consumer

@@ -105,7 +105,7 @@ func (s *Stream) checkStorable(p *publication) *refusal {
 }
 
 // checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it adds the
-// message's size to the bytes accepted in this turn. [J-25]
+// message's size to s.uncountedBytes, so that the checks of later messages include it. [J-25]
 func (s *Stream) checkSpace(p *publication) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	why := s.checkLimits(cfg, s.uncountedBytes+size)
@@ -155,8 +155,8 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		}
 	}
 	if h.ExpectedLastID != nil {
-		// First append the messages that this turn has accepted so far. The store may refuse the last of them, which
-		// changes the last id.
+		// First append the accepted messages to the store. The store may refuse the last of them, and that would change the
+		// stream's last message ID.
 		s.appendAccepted()
 		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
 			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
@@ -266,8 +266,8 @@ func traceError(e *api.Error) string {
 	return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode)
 }
 
-// parseTTL parses the TTL of a message that is being stored in this turn. It rejects a TTL for which the expiry time
-// would overflow.
+// parseTTL parses the TTL of a message that is being stored now. It rejects a TTL for which the expiry time would
+// overflow.
 func (s *Stream) parseTTL(v []byte) (time.Duration, bool) {
 	d, ok := headers.ParseTTL(v)
 	return d, ok && int64(d) <= math.MaxInt64-s.clock.Now()

@@ -61,8 +61,8 @@ func Open(opt Options) (*Journal, error) {
 	if opt.Unsynced {
 		o.Sync = file.SyncInterval
 	}
-	// The journal is not a mirror, but it needs one effect of this option: the store skips no sequence numbers when it
-	// recovers from a crash. Skipping would make SyncedSeq jump ahead.
+	// The journal is not a mirror. It sets this option only to keep the store from skipping sequence numbers in crash
+	// recovery. Skipping would make SyncedSeq jump ahead.
 	o.Mirror = true
 	o.EndAtGap = true
 	o.TailBytes = tailBytes

@@ -20,8 +20,8 @@ type sweeper struct {
 	callsToSkip      int64      // how many calls of Maintain must still skip sweeping
 }
 
-// There is a pause after each sweep, so that an application that constantly erases messages cannot keep the disk busy.
-// The pause is counted in calls of Maintain, about one a second, that skip sweeping.
+// Each sweep is followed by a pause, so that constant erasing of messages cannot keep the disk busy. During the pause,
+// a number of calls of Maintain skip the sweep. Maintain is called about once a second.
 const (
 	bytesPerSkippedCall = 4 << 20 // one call is skipped per this many bytes rewritten
 	maxCallsToSkip      = 15      // the longest pause, in calls of Maintain
@@ -37,7 +37,8 @@ func (l *Log) Expunge(index uint64) bool {
 	return true
 }
 
-// stageSweep requests a sweep. The sweep runs after the next batch is durable, so it covers every purge staged so far.
+// stageSweep requests a sweep, which removes purged records from the files. The sweep runs after the next batch is
+// durable, so it covers every purge requested so far.
 func (j *Journal) stageSweep() { j.staged.sweep, j.staged.sync = true, true }
 
 // sweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
