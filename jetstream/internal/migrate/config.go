@@ -13,8 +13,8 @@ import (
 )
 
 // nats-server stores the configuration of a stream or consumer in the JSON form of the API, with a few more fields. A
-// field that midge does not recognize may change the stream's behavior, so a stream with such a field is not migrated
-// unless the operator supplies a configuration.
+// field unknown to midge may change the stream's behavior. A stream with such a field is therefore migrated only if the
+// operator supplies a configuration.
 
 // decodeStoredConfig decodes a configuration that nats-server has stored. It returns an error for an unknown field,
 // unless the field's value is empty or zero.

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// copyConsumers copies the consumers and the positions of the stream's sources. A consumer that cannot be read is
-// skipped, and a note is added.
+// copyConsumers copies the consumers and the positions of the stream's sources. It skips an unreadable consumer, and
+// adds a warning to Result.Notes.
 func (si *streamImport) copyConsumers() error {
 	for i := range si.original.Consumers {
 		from := &si.original.Consumers[i]
@@ -86,8 +86,8 @@ func (si *streamImport) consumerMeta(from *natsstore.Consumer, cfg *api.Consumer
 	return meta
 }
 
-// convertConsumerState returns the state with which a nats-server consumer continues in the stream s, and sets
-// meta.Start and meta.Resume to match. If state is nil, the consumer starts according to its deliver policy.
+// convertConsumerState converts the state of a nats-server consumer to its initial state in the midge stream s. It also
+// sets meta.Start and meta.Resume to match. If state is nil, the consumer starts according to its deliver policy.
 func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
 	st, cfg := s.State(), meta.Config
 	meta.Start = max(cfg.OptStartSeq, 1)
@@ -165,7 +165,7 @@ func (si *streamImport) eachConsumerState(f func(name string, state store.Consum
 		}
 		cfg, err := parseConsumerConfig(from.Config, from.Name)
 		if err != nil {
-			// This consumer was not migrated, and the result already has a note about it.
+			// This consumer was not migrated. Result.Notes already says so.
 			continue
 		}
 		meta := si.consumerMeta(from, cfg)

@@ -143,8 +143,8 @@ func (si *streamImport) copyContents() error {
 	if err != nil {
 		return err
 	}
-	// If damage has destroyed the original's last messages, skip their sequences. In a cluster this is left to
-	// applyLogTail, because the stream's Raft log may still have those messages.
+	// If damage has destroyed the original's last messages, skip their sequences. For a clustered stream, applyLogTail
+	// does the skipping later, because the Raft log may still have those messages.
 	if si.imp.cluster == nil {
 		si.checkpoint.Last = max(si.checkpoint.Last, si.checkpoint.Damage.LastLost)
 	}

@@ -57,8 +57,8 @@ func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last ui
 	return list, last, nil
 }
 
-// eachFullyAcked calls fn for each message that matches at least one consumer and has been acknowledged by all
-// consumers that it matches.
+// eachFullyAcked calls fn for each message that all matching consumers have acknowledged. It skips messages that match
+// no consumer's filter.
 func (si *streamImport) eachFullyAcked(fn func(seq uint64) error) error {
 	readers, last, err := si.loadConsumerProgress()
 	if err != nil || len(readers) == 0 {
@@ -80,10 +80,10 @@ func (si *streamImport) eachFullyAcked(fn func(seq uint64) error) error {
 	return nil
 }
 
-// handleReappearedMessages looks for messages that are in an interest or work queue stream although all consumers have
-// acknowledged them. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a crash.
-// Like nats-server at startup, this method removes them from an interest stream and leaves them in a work queue. In
-// both cases it adds a note for the operator.
+// handleReappearedMessages looks for messages that all consumers have acknowledged, but that are still in an interest
+// or work queue stream. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a
+// crash. Like nats-server at startup, this method removes them from an interest stream and leaves them in a work queue.
+// In both cases it adds a warning to Result.Notes.
 func (si *streamImport) handleReappearedMessages() error {
 	if si.config.Retention == api.LimitsRetention {
 		return nil

@@ -57,8 +57,8 @@ type Options struct {
 	// Again lists the names of streams to migrate a second time. Their earlier copies must have been deleted from
 	// midge.
 	Again []string
-	// Alone lists clustered streams, by name, that are to be served from the local replica without waiting for the
-	// other replicas. It applies even to streams that an earlier run has migrated.
+	// Alone names the clustered streams to serve from the local replica, without waiting for the other replicas. It
+	// also applies to streams that were migrated earlier.
 	Alone []string
 	// Closing Stop interrupts the migration after the current message block. The next call of Import resumes from
 	// there.
@@ -95,7 +95,7 @@ type importer struct {
 
 	streamNumber, numStreams int   // the stream being migrated is number streamNumber (from 1) of numStreams
 	reportedPercent          int   // the progress last reported for the current stream, or -1
-	plannedBytes             int64 // disk space in bytes that the streams of a dry run would have used so far
+	plannedBytes             int64 // in a dry run, the disk space that the streams checked so far would need
 }
 
 // Import migrates the streams that a nats-server has stored in the directory o.Dir. No server may use the directory
@@ -158,9 +158,9 @@ func Import(o Options) (list []Result, err error) {
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns the directory with nats-server's files, both as a file system and as a path. The file system is nil
-// if there is no such directory to search, and the path is "" if the directory is not on the disk. Note that
-// nats-server appends "jetstream" to a store_dir that does not already end in it.
+// originals returns the directory with nats-server's files, both as a file system and as a path. root is nil if there
+// is no directory to search. dir is "" if the files are not in the operating system's file system. The directory is
+// normally o.Dir plus "jetstream": nats-server appends that name unless store_dir already ends in it.
 func (o *Options) originals() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
@@ -262,7 +262,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 		return si.countMessages(r)
 	}
 	err = si.copyAndCompare()
-	// A power loss may have damaged the part that the earlier attempt had copied, so start over once.
+	// The copy was resumed, and a power loss may have damaged its earlier part. Start over, but only once.
 	if errors.Is(err, errCopyDiffers) && si.resumed {
 		if err = layout.ClearStreamDir(imp.FS, si.dir, checkpointFile); err == nil {
 			si = &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: si.dir}

@@ -41,7 +41,7 @@ func (si *streamImport) applyLogTail() error {
 		}
 	}
 	missing += si.checkpoint.Damage.countMissing(si.store.State().LastSeq)
-	// Skip the sequences of lost messages that the log did not supply.
+	// Some messages were lost to damage and are not in the Raft log either. Skip their sequences.
 	if err := si.skipThrough(si.checkpoint.Damage.LastLost); err != nil {
 		return err
 	}
@@ -74,9 +74,8 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 	return err
 }
 
-// storeLoggedMessage stores a message from the Raft log, unless nats-server would have rejected it on applying the
-// entry. leaderChecked is true if the nats-server leader verified Nats-Expected-Last-Subject-Sequence before it logged
-// m.
+// storeLoggedMessage stores m, a message from the Raft log, unless nats-server would have rejected it. leaderChecked is
+// true if the nats-server leader verified Nats-Expected-Last-Subject-Sequence before adding m to the log.
 func (si *streamImport) storeLoggedMessage(m *store.Record, leaderChecked bool) error {
 	if !si.isSourced(m) && (!si.meetsExpectations(m, leaderChecked) || si.isFull(m, leaderChecked)) {
 		return nil
@@ -96,9 +95,9 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// repeatLastRollup purges again what the last copied message has purged, if that message is a rollup or ends a
-// schedule. nats-server records a purge only after it has stored the message, so a crash may have lost the purge.
-// Nothing is purged for a sourced message, which may have been stored before the stream allowed rollups.
+// repeatLastRollup repeats the purge caused by the last copied message, if that message is a rollup or ends a schedule.
+// A crash may have lost the purge, because nats-server stores the message first and records the purge afterwards. A
+// sourced message purges nothing here: it may date from before the stream allowed rollups.
 func (si *streamImport) repeatLastRollup() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
@@ -134,10 +133,12 @@ func (si *streamImport) purgeRolledUp(m *store.Record) error {
 	return nil
 }
 
-// meetsExpectations checks the Nats-Expected headers of a message from the Raft log, as nats-server does when it
-// applies the entry. It skips the expected subject sequence in two cases: if the leader has already checked it, and if
-// m has a Nats-Expected-Last-Subject-Sequence-Subject header. Releases that do not support that header may have stored
-// m without any check.
+// meetsExpectations checks the Nats-Expected headers of m, a message from the Raft log. nats-server makes the same
+// check when it applies the entry.
+//
+// The expected subject sequence is not checked if the leader has already checked it. Nor is it checked if m has a
+// Nats-Expected-Last-Subject-Sequence-Subject header, because older releases ignore that header and may have stored m
+// unchecked.
 func (si *streamImport) meetsExpectations(m *store.Record, leaderChecked bool) bool {
 	var h headers.Publish
 	h.Parse(m.Header)

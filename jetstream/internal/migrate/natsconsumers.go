@@ -91,7 +91,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	}
 	err := si.setConsumers(deletedNames)
 	if err == nil {
-		// Discard the notes about the consumers, which were already logged during the migration.
+		// Discard the warnings about the consumers. They were already logged during the migration.
 		from.Notes = nil
 		err = si.handleReappearedMessages()
 	}
@@ -104,7 +104,8 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	return errors.Join(err, si.store.Close())
 }
 
-// setConsumers removes the named consumers from the migrated replica, and then stores those in si.original.Consumers.
+// setConsumers removes the consumers named in deleted from the migrated replica. It then stores the consumers listed in
+// si.original.Consumers.
 func (si *streamImport) setConsumers(deleted []string) error {
 	var failed error
 	err := layout.EachConsumer(si.imp.FS, si.dir, func(n layout.ConsumerRecord) {

@@ -93,7 +93,7 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 	return true, imp.saveRecord(ref, fingerprint)
 }
 
-// describeChange returns the note for a stream whose original has changed since it was migrated.
+// describeChange returns a warning for the operator: nats-server has written to the stream since it was migrated.
 func (imp *importer) describeChange(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge migrated it on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" migrates it again", taken.Format(time.DateTime), imp.Dir, stream)
 }

@@ -36,7 +36,8 @@ type RegroupOptions struct {
 	Consumers func(account, stream string) ([]NATSConsumer, error)
 	// Reconcile reconciles this server's replica of a stream with its assignment.
 	Reconcile func(k meta.Key)
-	// Ready reports whether this server has finished loading its streams, so that HoldBack has seen all of them.
+	// Ready reports whether this server has finished loading its streams. By then, each of them has been passed to
+	// HoldBack.
 	Ready func() bool
 	// HasReplicaUpTo reports whether this server's new replica of a stream is complete at least up to lastSeq.
 	HasReplicaUpTo func(k meta.Key, lastSeq uint64) bool
@@ -51,7 +52,7 @@ type Regrouper struct {
 	mu                 sync.Mutex // guards the fields below
 	waiting            map[meta.Key]*MigratedReplica
 	quarantined        []*MigratedReplica
-	loggedUnservedDirs map[string]bool // directories of unserved replicas that have been reported in the log
+	loggedUnservedDirs map[string]bool // directories of the replicas that logUnserved has already reported
 	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It
 	// is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
 	awaitedStreams map[meta.Key]awaitedStream
@@ -140,9 +141,9 @@ func (p *Regrouper) WaitReason(k meta.Key) string {
 	return p.awaitedStreams[k].why
 }
 
-// BlocksStream reports whether a new stream must wait before it is assigned. It must if a different stream of the same
-// name has migrated replicas that are waiting on some server. Until the names of the waiting streams are known, any
-// waiting replica blocks all new streams.
+// BlocksStream reports whether the creation of a new stream must wait. It must wait while any server has a migrated
+// replica with the same stream name but another ID, and that replica is not served yet. Until this server knows the
+// names of such replicas, any one of them blocks all new streams.
 func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,8 +155,8 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 }
 
 // HasWaiting reports whether this server has a migrated replica of the stream that is still waiting to be served or
-// replaced. If the meta leader chooses that replica, Run bootstraps the stream from it, and retries if an attempt fails
-// after the stream was assigned.
+// replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is assigned,
+// Run also retries a failed bootstrap.
 func (p *Regrouper) HasWaiting(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -224,8 +225,8 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	case slices.Contains(a.Members, p.opt.Server):
 		p.opt.Reconcile(c.key())
 		p.mu.Lock()
-		// Reconcile normally quarantines c. If c is still waiting, the new replica was created in another directory, so
-		// c can stay where it is and only has to be listed as quarantined.
+		// Reconcile normally quarantines c to free its directory for the new replica. If c is still waiting, the new
+		// replica got another directory. In that case leave c in place, and only list it as quarantined.
 		if p.waiting[c.key()] == c {
 			delete(p.waiting, c.key())
 			p.quarantined = append(p.quarantined, c)
@@ -248,8 +249,8 @@ func (p *Regrouper) logUnserved(c *MigratedReplica, why string) {
 	}
 }
 
-// removeReplaced removes each quarantined replica once its replacement on this server has all the messages that the
-// quarantined replica has.
+// removeReplaced deletes the quarantined replicas that are no longer needed. A replica is no longer needed once the
+// stream's new replica on this server has all its messages.
 func (p *Regrouper) removeReplaced() {
 	p.mu.Lock()
 	list := slices.Clone(p.quarantined)
@@ -290,8 +291,8 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 // regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
 // offer, which lists its waiting replicas.
 type regroupRequest struct {
-	// IDsToCheck asks the server which of these stream and consumer IDs still existed in the nats-server cluster,
-	// according to the meta state that the server has saved.
+	// IDsToCheck lists stream and consumer IDs. The server responds with those that the nats-server cluster had not
+	// deleted, according to the server's saved copy of that cluster's meta state.
 	IDsToCheck []string `json:"listed,omitempty"`
 	// ConsumersOf asks the server for the consumers of this stream, as stored in its nats-server files.
 	ConsumersOf *MigratedReplica `json:"consumers,omitempty"`

@@ -24,8 +24,9 @@ type replicaConsumers struct {
 	List     []NATSConsumer `json:"list,omitempty"`
 }
 
-// planBootstrap builds the BootstrapOrder for the chosen replica c. It collects the stream's consumers from all of the
-// stream's servers to find the newest version of each. newestServer is the server with the newest natsMeta.
+// planBootstrap builds the BootstrapOrder for the chosen replica c. It asks all of the stream's servers for their
+// consumers, to find the newest version of each consumer. newestServer is the server with the newest meta state from
+// the nats-server cluster.
 func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapOrder, error) {
 	b := &BootstrapOrder{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
@@ -62,10 +63,12 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*Boots
 	return b, nil
 }
 
-// mergeConsumers merges the consumers of the chosen replica with those of the other replicas. existingIDs holds the
-// IDs of the consumers that still exist. The results are the newest version of each existing consumer (in a tie, the
-// chosen replica's), the names of the chosen replica's consumers that no longer exist, and whether the chosen replica
-// is already up to date.
+// mergeConsumers merges the consumers of the chosen replica with those of the other replicas. existingIDs holds the IDs
+// of the consumers that still exist.
+//
+// The result newest has the newest version of each existing consumer; the chosen replica wins a tie. The result deleted
+// names the chosen replica's consumers that no longer exist. The result same is true if the chosen replica is already
+// up to date.
 func mergeConsumers(chosen, others []NATSConsumer, existingIDs map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
 	for _, x := range chosen {
 		if existingIDs[x.ID] {

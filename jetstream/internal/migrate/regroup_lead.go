@@ -14,9 +14,9 @@ import (
 const (
 	// maxBootstraps limits the number of streams that one call of planStreams bootstraps.
 	maxBootstraps = 200
-	// gracePeriod is how long a stream waits for its remaining replicas even though a majority of them is present.
-	// Servers that are started together do not become ready at the same time, and a consumer with a single replica may
-	// exist only on a server that is still starting.
+	// gracePeriod is how long a stream waits for its remaining replicas once a majority of them is present. The wait is
+	// needed because servers do not become ready at the same time. A server that is still starting may hold a
+	// consumer's only replica.
 	gracePeriod = 10 * time.Second
 	// waitLogDelay is how long replicas may wait before the reason is logged. waitLogInterval is the interval at which
 	// that log message is repeated.
@@ -114,9 +114,9 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole
 	return list, whole
 }
 
-// findExistingIDs returns which of the given stream and consumer IDs still existed in the nats-server cluster. It asks
-// the named server, which has saved that cluster's meta state. If the name is "", no server has that state, and all IDs
-// are returned.
+// findExistingIDs returns those of the given stream and consumer IDs that the nats-server cluster had not deleted. It
+// asks the named server, which has saved that cluster's meta state. An empty name means that no server has the meta
+// state; all IDs are then returned.
 func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{IDsToCheck: slices.Clone(ids)}
@@ -133,7 +133,7 @@ func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]boo
 }
 
 // bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. newestServer is the server
-// with the newest natsMeta.
+// with the newest meta state from the nats-server cluster.
 func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newestServer string) {
 	begun := 0
 	for _, c := range streams {

@@ -42,9 +42,9 @@ func (o *replicaOffer) compareMeta(x *replicaOffer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestMeta returns the server that reports the newest state of the nats-server meta group. A newer state may exist
-// until a majority of that group has reported, so newestMeta also returns how many reports are still missing. If no
-// server reports such a state, it returns "" and 0.
+// newestMeta returns the server that reports the newest state of the nats-server meta group. That choice is final only
+// once a majority of the group has reported; missing is the number of reports still needed. If no server reports any
+// meta state, newestMeta returns "" and 0.
 func newestMeta(offers []replicaOffer) (server string, missing int) {
 	var best replicaOffer
 	states := 0
@@ -88,8 +88,8 @@ func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 	all := make(map[string]*replicaChoice)
 	for id, list := range replicas {
 		slices.SortFunc(list, func(a, b held) int {
-			// Sort the newest log first. In a tie prefer the server with the newer natsMeta, which may have a newer
-			// stream configuration.
+			// Sort the newest log first. In a tie, prefer the server with the newer nats-server meta state: it may have
+			// a newer stream configuration.
 			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.replicaOffer), cmp.Compare(a.Server, b.Server))
 		})
 		// If the replica with the newest log has lost messages, prefer the replica that has the most intact messages.

@@ -20,8 +20,8 @@ import (
 
 // Limits checks a restore against the limits of the account and the server that the stream is restored into.
 type Limits interface {
-	// AdmitBytes returns an error if the stored bytes plus extraBytes would exceed the storage limits. extraBytes may
-	// be negative, in order to tolerate an excess.
+	// AdmitBytes returns an error if the stored bytes plus extraBytes would exceed the storage limits. A negative
+	// extraBytes lets the stored bytes exceed the limits by that amount.
 	AdmitBytes(extraBytes int64) error
 	// PrepareConsumer fills in a consumer's defaults. It returns an error if a create request would reject the
 	// configuration, or if the limits do not allow another consumer. numConsumers is the number of consumers that the
@@ -32,8 +32,8 @@ type Limits interface {
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
-// maxTarExcessBytes is the number of bytes by which a tar backup may exceed the storage limits while it is being read.
-// Such a backup contains deleted messages, which can be identified and removed only after all messages have been read.
+// maxTarExcessBytes is how far a restore from a tar backup may temporarily exceed the storage limits. A tar backup also
+// contains deleted messages. They can be identified and removed only after all messages have been read.
 const maxTarExcessBytes = 16 << 20
 
 // minMessageBytes is a lower bound for the accounted size of a stored message.

@@ -18,7 +18,7 @@ type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
 	Seq           uint64 `json:"seq"`  // the origin's sequence of the last message that was sourced
-	RecordedAtSeq uint64 `json:"from"` // this stream's sequence at that point; older messages do not update the position
+	RecordedAtSeq uint64 `json:"from"` // this stream's own sequence when Seq was recorded; earlier messages leave Seq unchanged
 }
 
 // Limits on the number of source positions and on the total size of their keys, which come from message headers.
@@ -70,9 +70,9 @@ func (p *sourcePositions) addFromMessage(m *store.Record) {
 	p.set(name, sourcePosition{seq, m.Seq})
 }
 
-// resumeState returns the position from which the source cfg resumes, as a consumer state. If several external origins have
-// the same stream name, their positions cannot be told apart and the lowest is used: duplicate messages are better than
-// lost ones.
+// resumeState returns the position at which the source described by cfg resumes, in the form of a consumer state.
+// Several external origins may have the same stream name, and their positions cannot be told apart. resumeState then
+// uses the lowest position, because duplicate messages are better than lost ones.
 func (p sourcePositions) resumeState(cfg *api.StreamSource) store.ConsumerState {
 	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
 	if len(cfg.SubjectTransforms) > 0 {

@@ -98,9 +98,9 @@ const (
 	maxCheckDelay   = time.Hour
 )
 
-// watchOriginals periodically checks whether a nats-server is still writing to the originals of the migrated streams,
-// and if so logs an error and reports a health problem. Such a server cannot be detected before the migration if it
-// runs on another host or on macOS.
+// watchOriginals periodically checks whether a nats-server is still writing to the files that were migrated. If so, it
+// logs an error and reports a health problem. The check before the migration can miss a running nats-server: it sees
+// none on another host, and none on macOS.
 func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 	root, _ := s.options.originals()
 	for wait := firstCheckDelay; wait < maxCheckDelay && len(taken) > 0; wait *= 2 {

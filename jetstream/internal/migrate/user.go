@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// findProcessUsing returns a description of another process that is using nats-server's streams in dir, or "" if it
-// finds none. On Linux it finds even an idle nats-server, provided that this process may inspect it. On Linux and
-// Windows it also finds files that another process on this host has open. On macOS it can detect neither.
+// findProcessUsing describes another process that is using nats-server's streams in dir. It returns "" if it finds
+// none. On Linux and Windows it detects a local process that has stream files open. On Linux it also detects an idle
+// nats-server, given permission to inspect that process. On macOS it detects nothing.
 func findProcessUsing(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := findProcessWithOpenFiles(dir); name != "" {
 		return name

@@ -26,12 +26,12 @@ const (
 
 // catchUp tracks a replica's progress in fetching a snapshot.
 type catchUp struct {
-	// needed is set while the state machine is missing entries that were compacted, or contains only part of a
+	// needed is set while the state machine needs a snapshot: it lacks compacted entries, or has only part of a
 	// snapshot. Meanwhile no entries are applied, and this member does not campaign.
 	needed      bool
 	silentTicks int // ticks since the last message from the leader
 
-	deferredLeader uint64 // the leader whose MsgSnap was deferred because of maxCatchUps, or 0
+	deferredLeader uint64 // the leader whose snapshot offer is waiting because maxCatchUps was reached, or 0
 	fetching       bool
 	attempts       int          // how many transfers this replica has started
 	from           uint64       // the member that serves the snapshot
@@ -155,12 +155,14 @@ type snapshotRequest struct {
 	deadlineTick int       // a leader with uncommitted entries retries the request until this tick
 }
 
-// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can serve a snapshot, even a new
-// leader that has not committed an entry yet: such a leader may be unable to commit until the replica has caught up.
-// appliedAtRequest is the applied index when the state machine was first asked for this part.
+// sendSnapshot sends a part of a snapshot to a replica that is catching up. appliedAtRequest is the applied index at
+// the first attempt to get this part from the state machine.
+//
+// Any member can serve a snapshot. Even a new leader does so before its first commit, because that commit may need the
+// lagging replica.
 func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
-	// Serve nothing while this replica is incomplete, or while replay of the log after a restart has not yet reached
-	// the state machine's index.
+	// Serve no snapshot while this replica is itself catching up or recovering. Likewise, serve none after a restart
+	// until the replay of the log has reached the state machine's index.
 	if g.catchUp.needed || g.recovery != nil || g.applied < g.machineIndex {
 		return
 	}
@@ -177,8 +179,8 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	data, err := g.machine.Snapshot(index, request)
 	if errors.Is(err, ErrPending) {
 		if x.logPosition.Index, x.data = index, request; request == nil {
-			// Make the retry pass an empty request instead of nil, so that the state machine uses the snapshot that it
-			// is already taking instead of starting another.
+			// A nil request would start another snapshot. Make the retry pass an empty one, which selects the snapshot
+			// in progress.
 			x.data = []byte{}
 		}
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, appliedAtRequest) })
@@ -250,8 +252,8 @@ func (g *Group) writePersistentState() {
 	}
 }
 
-// clearUnusableIfComplete clears the unusable flag once the state machine has a complete snapshot and the log continues
-// from it.
+// clearUnusableIfComplete marks the state machine's data as usable again. It does so once a snapshot is fully installed
+// and the log continues from that snapshot.
 func (g *Group) clearUnusableIfComplete() {
 	if g.saved.unusable && !g.catchUp.needed && g.machineIndex <= g.log.Last().Index {
 		g.saved.unusable = false

@@ -46,7 +46,7 @@ func (g *Group) advanceMembership() {
 	}
 	var wanted []uint64
 	var promote, remove []uint64
-	absent := false // whether some desired server is not a voter yet and does not respond
+	absent := false // whether a server that should become a voter is not responding
 	for _, server := range g.desiredServers {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
@@ -102,9 +102,9 @@ func (g *Group) advanceMembership() {
 	}
 }
 
-// leaveJointConfig proposes to leave a joint configuration. etcd/raft normally proposes that by itself whenever it
-// applies an entry, but it does not during a leadership transfer. If the transfer then fails and the group is idle, no
-// further entry is applied, and the group would stay in the joint configuration.
+// leaveJointConfig proposes to leave a joint configuration. etcd/raft normally proposes that by itself when it applies
+// an entry, but not during a leadership transfer. After a failed transfer, an idle group applies no further entry.
+// Without this call it would stay in the joint configuration.
 func (g *Group) leaveJointConfig() {
 	if g.members.isJoint() && g.applied == g.lastIndex && g.transferTicksLeft == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
@@ -112,7 +112,8 @@ func (g *Group) leaveJointConfig() {
 }
 
 // votersHaveLastChange reports whether all reachable voters have the last membership change in their logs. The next
-// change must wait until they do. Otherwise that change, or a lost disk, might leave no member that can be elected.
+// change must wait until they do. If it did not wait, the next change or a lost disk might leave the group unable to
+// elect a leader.
 func (g *Group) votersHaveLastChange() bool {
 	at := g.log.Base().Index
 	if n := len(g.changes); n > 0 {
@@ -222,8 +223,8 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	g.members = m
 	g.changes = append(g.changes, membershipChange{e.GetIndex(), m})
 	g.host.addPeers(&m)
-	// A member that is missing from the new membership was removed, unless its ID is above highestID. In that case it
-	// is a new member, and has not yet applied the entry that adds it.
+	// If the new membership lacks this member, this member was removed. The exception is an ID above highestID: such a
+	// member is new, and the entry that adds it comes later in the log.
 	if m.find(g.id) == nil && g.id <= m.highestID {
 		g.end(ErrRemoved)
 		return nil
@@ -247,9 +248,9 @@ func (g *Group) membersAt(index uint64) members {
 	return m
 }
 
-// TransferLeadership transfers leadership to the named server or, if server is empty, to the reachable voter with the
-// longest log. The group stops accepting proposals and waits until all its entries are committed and its pending read
-// index requests are confirmed, so nothing is rolled back and no response is lost.
+// TransferLeadership transfers leadership to the named server. If server is empty, it picks the reachable voter with
+// the longest log. The group first stops accepting proposals. It then waits for all entries to be committed and all
+// pending read index requests to be confirmed. So nothing is rolled back and no response is lost.
 func (g *Group) TransferLeadership(server string) error {
 	if !g.leads {
 		return ErrNotLeader

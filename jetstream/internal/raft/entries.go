@@ -97,8 +97,8 @@ func (g *Group) processReady() {
 func (g *Group) reportLeaderChange() {
 	st := g.node.BasicStatus()
 	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
-		// A recovering member campaigns only after enough other members have reported logs that are not ahead of its
-		// own, so winning the election ends its recovery.
+		// Winning the election ends a recovery. This member campaigned only after enough other members had reported a
+		// log no newer than its own.
 		g.endRecovery()
 	}
 	if g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == g.term {
@@ -260,8 +260,8 @@ func (g *Group) send(m *pb.Message) {
 		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.targetIndex {
 			g.endRecovery()
 		}
-		// etcd/raft also acknowledges messages that only carry the commit index. Such an acknowledgement reports no
-		// new entries, so it can wait for the next frame.
+		// etcd/raft also acknowledges messages that only carry the commit index. Such an acknowledgement reports no new
+		// entries, so it can wait to be sent with other messages.
 		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
 		if at.Term == g.lastAcked.Term && at.Index <= g.lastAcked.Index {
 			g.host.sendLater(p, x)
@@ -272,9 +272,9 @@ func (g *Group) send(m *pb.Message) {
 	g.host.send(p, x)
 }
 
-// mustSendCommit reports whether a MsgApp without entries, which only carries the commit index, must be sent
-// immediately. That is the case if followers serve reads, if the message commits a membership change, or if the
-// leader is still probing for the point where the follower's log diverges.
+// mustSendCommit reports whether a MsgApp that only carries the commit index must be sent immediately. It must in three
+// cases: followers serve reads; the message commits a membership change; or the leader is still probing the follower's
+// log for a matching entry.
 func (g *Group) mustSendCommit(m *pb.Message) bool {
 	if r, ok := g.machine.(FollowerReader); !ok || r.ServesReads() || g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex {
 		return true
@@ -286,8 +286,8 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 	return !follows
 }
 
-// CompactLog records that the state machine has everything up to index on disk, and compacts the log up to index, or
-// less far if a reachable replica still needs the entries. A replica that needs compacted entries gets a snapshot
+// CompactLog records that the state machine has everything up to index on disk. It compacts the log up to index, but
+// may keep entries that a reachable replica still needs. A replica that needs compacted entries gets a snapshot
 // instead.
 func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())

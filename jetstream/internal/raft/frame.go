@@ -65,7 +65,7 @@ const (
 	partSnapshot                             // the response to partSnapshotRequest, with snapshot data
 	partVerifyPosition                       // asks the receiver whether its journal still contains a position
 	partPositionVerified                     // the positive response to partVerifyPosition
-	partLeftOut                              // the receiver was left out of a rescue, and its data may differ (rescue.go)
+	partLeftOut                              // a rescue has dropped the receiver from the group; its data may differ (rescue.go)
 	partCheckMembership                      // asks whether the sender is still a member; no response means yes
 	partRecovering                           // the sender may have lost entries, and asks where the receiver's log ends
 	partLogEnd                               // the response to partRecovering
@@ -108,8 +108,9 @@ type framePart struct {
 	message     *pb.Message  // for partMessage
 	logPosition journal.Mark // the index and term of a snapshot, or else of the sender's last entry
 	committed   journal.Mark // for partRecovering: the last entry that the sender knows to be committed
-	// known has a different meaning in each of two kinds. In partRecovering: the sender already accepts the receiver as
-	// its leader. In partLogEnd: the sender has the entry that the recovering member knows to be committed.
+	// known is a flag whose meaning depends on the part's kind. In partRecovering, it means that the sender already
+	// accepts the receiver as its leader. In partLogEnd, it means that the sender's log has the recovering member's
+	// last committed entry.
 	known   bool
 	number  uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
 	members members         // for partSnapshot

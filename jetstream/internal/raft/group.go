@@ -15,7 +15,7 @@ import (
 // ErrRemoved is the error with which a group ends on a server that was removed from it.
 var ErrRemoved = errors.New("server was removed from the group")
 
-// Group is a Raft group as one server runs it: that server's member, with its log and its state machine.
+// Group is one server's part of a Raft group: the local member, its log and its state machine.
 type Group struct {
 	host    *Host
 	name    string
@@ -71,7 +71,7 @@ type Group struct {
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
-	newcomer          Member // the last sender whose addition to the group has not been applied here yet
+	newcomer          Member // the last sender that is too new to be in this replica's membership
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -117,7 +117,7 @@ type Progress struct {
 	Member
 	// Lag is the number of entries that the member has not acknowledged.
 	Lag uint64
-	// SilentFor is an upper bound on the time since the last frame from the member's server.
+	// SilentFor is an upper bound on the time since the member's server was last heard from.
 	SilentFor time.Duration
 	// Unreachable is set while the member's server cannot be reached.
 	Unreachable bool
@@ -189,8 +189,8 @@ func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	return g, g.start()
 }
 
-// joinGroup creates this server's member of a group. It does so when x is the first message from a leader that has
-// added this server. It returns nil for any other message, or if this server must not join.
+// joinGroup creates this server's member of a group that has just added this server. x must be the first message from
+// the group's leader. joinGroup returns nil for any other message, or if this server must not join.
 func (h *Host) joinGroup(x *framePart) *Group {
 	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
 		return nil
@@ -279,9 +279,9 @@ func (g *Group) callRaft(f func() error) {
 	}
 }
 
-// end stops the group on this server. The log is kept, unless the member was removed from the group: the log is then
-// emptied, and records only the member's ID and its removal. For ErrLeftOut the log is kept until AbandonMember is
-// called.
+// end stops the group on this server. The log is normally kept. If the member was removed from the group, the log is
+// emptied, and records only the member's ID and its removal. If the error is ErrLeftOut, the log is kept until
+// AbandonMember is called.
 func (g *Group) end(err error) {
 	if g.err != nil {
 		return

@@ -17,16 +17,16 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// QuiescedTicks is how many calls of Tick the host's owner may postpone, and then make at once, while all groups are
-// quiesced. It is far below unreachableTicks, so other servers still consider this server reachable even if its
-// heartbeat is delayed by almost another second.
+// QuiescedTicks is how many calls of Tick the host's owner may postpone while all groups are quiesced. The owner then
+// makes those calls together. The value is far below unreachableTicks: even if the heartbeat is almost another second
+// late, other servers still consider this server reachable.
 const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
 const (
 	electionTicks      = 10 // the election timeout, which is randomized up to twice this value
 	heartbeatTicks     = 1
-	unreachableTicks   = 15 // how long a server may send no frame before it counts as unreachable
+	unreachableTicks   = 15 // how long a server may be silent before it counts as unreachable
 	quiesceTicks       = 20 // how long a group must be idle before it quiesces
 	savePositionsTicks = 10 // how often the journal positions of other servers are persisted
 )
@@ -100,14 +100,14 @@ func (b *Batch) Write() error { return b.journal.Write() }
 // maxQuickBatchBytes is the size up to which a batch counts as quick to write.
 const maxQuickBatchBytes = 256 << 10
 
-// IsQuick reports whether Write has little to write and does not wait for the disk. A batch that is not quick should be
-// written on another goroutine, because no group sends or acknowledges heartbeats while the host's goroutine is busy.
+// IsQuick reports whether the batch is small and needs no sync. Write any other batch on a separate goroutine. Writing
+// it on the host's goroutine would delay the heartbeats of all groups.
 func (b *Batch) IsQuick() bool {
 	return !b.journal.WaitsForDisk() && b.journal.Bytes() <= maxQuickBatchBytes
 }
 
-// Open creates a Host on a journal, and records a new random ID for this run of the server. A run lasts from startup to
-// exit. It does not open the groups that are in the journal; call Restart for each.
+// Open creates a Host on a journal. It does not open the groups in the journal; call Restart for each. Open also
+// records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, staged: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
 	if err := h.startRun(); err != nil {
@@ -260,8 +260,8 @@ func (h *Host) Tick() {
 // all of those ticks.
 func (h *Host) Quiesced() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 
-// Receive handles a frame from another server, and takes ownership of the slice. It drops malformed input and returns
-// an error.
+// Receive handles a frame (a bundle of messages) from another server, and takes ownership of the slice. If the frame is
+// malformed, Receive drops the malformed input and returns an error.
 func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
 		return nil
@@ -299,18 +299,16 @@ func (h *Host) Receive(from string, frame []byte) error {
 	return nil
 }
 
-// markPeerAlive records that a frame has arrived from p. The now argument is the journal position in the frame's
-// header.
+// markPeerAlive records that p has just been heard from. The now argument is the journal position that p reported.
 func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	p.silentTicks = 0
 	if p.run != now.run {
-		// The server is in a new run. Drop the unsent frame, which was meant for its previous run.
+		// The server has restarted. Drop the unsent messages, which were meant for its previous process.
 		p.run, p.out = now.run, nil
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
-		// The server has a new journal, so the members on its old disk are lost, even though the server never timed
-		// out.
+		// The server has a new journal. It never timed out, but its members were lost with the old disk.
 		h.handleServerLost(p)
 	}
 	if before != now.disk {
@@ -321,7 +319,7 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	}
 }
 
-// dispatch passes a part of a frame to the group that it is addressed to.
+// dispatch passes a received message to the group that it is addressed to.
 func (h *Host) dispatch(p *peer, x *framePart) {
 	g := h.Group(x.group)
 	if g == nil {
@@ -335,18 +333,19 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
 		}
-	// The sender addresses a newer member on this server, so the local member must have been removed without learning
-	// of it. Ask the sender about the local member's ID, so that it reports the removal.
+	// The sender addresses a newer member ID than this server has. So the local member must have been removed, and was
+	// never told. Ask the sender to check the local ID; the sender then reports the removal.
 	case g.id < x.to:
 		h.send(p, &framePart{kind: partCheckMembership, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescuedID && g.members.find(x.from) == nil:
-		// The sender was left out of a rescue, and addresses this member by its ID from before the rescue.
+		// A rescue (see Host.Rescue) has dropped the sender from the group. The sender does not know that yet, and
+		// still uses this member's old ID.
 		g.rejectFormerMember(p, x.from)
 	}
 }
 
-// Work does the work that earlier calls have queued. It returns the next batch to write, or nil if there is nothing
-// to write or another batch is still being written.
+// Work processes what earlier calls have queued: it applies committed entries and sends messages. It returns the next
+// batch to write. It returns nil if there is nothing to write, or if another batch is still being written.
 func (h *Host) Work() *Batch {
 	for len(h.dirty) > 0 {
 		g := h.dirty[0]
@@ -386,8 +385,8 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		return
 	}
 	h.opt.Journal.Finish(b.journal)
-	// Advance self.seq only for the groups' records, and only once they are synced. A batch that contains nothing but
-	// peerPositions does not count.
+	// Advance self.seq, the journal position that this server reports to others. Count only synced records of groups. A
+	// batch that only stores peerPositions leaves self.seq unchanged.
 	h.selfSeqIsStale = h.selfSeqIsStale || len(b.groups) > 0
 	if h.selfSeqIsStale && b.journal.WaitsForDisk() {
 		h.self.seq, h.selfSeqIsStale = h.opt.Journal.SyncedSeq(), false

@@ -8,8 +8,8 @@ type Limiter interface {
 	// transit, so the leader sends it again.
 	Accepts(entry []byte) bool
 	// IsFull reports whether another server is known to be short of disk space. The leader does not delay log
-	// compaction for such a server, which could not catch up from the log anyway: it has no space for the entries that
-	// add data, so it would never reach a later entry that frees space.
+	// compaction for such a server, because the server cannot catch up from the log anyway. It would get stuck at the
+	// first entry that adds data, even if a later entry frees space.
 	IsFull(server string) bool
 }
 

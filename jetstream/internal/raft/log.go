@@ -20,8 +20,8 @@ type persistentState struct {
 	vote    uint64
 	commit  uint64 // may lag behind the actual commit index
 	members members
-	// removed is set if this member was removed from the group. Without this flag, a message from a leader that does
-	// not know of the removal would re-create the member with an empty log, and the member would then vote for any
+	// removed is set if this member was removed from the group. An outdated leader may still send it messages. Without
+	// this flag, such a message would re-create the member with an empty log, and the member would then vote for any
 	// candidate.
 	removed bool
 	// recovering is set if this member may have lost entries that it has acknowledged (recovery.go).

@@ -40,15 +40,15 @@ const (
 // members is the membership of a group at one log index.
 type members struct {
 	highestID uint64 // the highest ID that a member ever had
-	// rescuedID is the ID of the member that continued alone in the last rescue, or 0 if the group was never rescued.
-	// Members with lower IDs were left out of the group by that rescue.
+	// rescuedID is the ID of the member that the last Host.Rescue made the group's only member, or 0 if there was no
+	// rescue. That rescue dropped all members with lower IDs.
 	rescuedID uint64
 	list      []Member
 }
 
 var errMalformedMembers = errors.New("list of members is malformed")
 
-// rescuedFlag is added to the encoded member count to indicate that the ID of the rescued member follows the count.
+// rescuedFlag is a bit in the encoded member count. If it is set, the count is followed by members.rescuedID.
 const rescuedFlag = 64
 
 // appendMembers appends the encoding of m to b:

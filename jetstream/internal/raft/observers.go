@@ -18,8 +18,8 @@ func (g *Group) SetDesiredObservers(servers []string) {
 	g.scheduleWork()
 }
 
-// isObserver reports whether a member is a reachable observer, which stays in the group although its server was not
-// passed to SetDesiredServers.
+// isObserver reports whether a member is a reachable observer (see SetDesiredObservers). Such a member stays in the
+// group without being listed in SetDesiredServers.
 func (g *Group) isObserver(m *Member) bool {
 	return slices.Contains(g.desiredObservers, m.Server) && g.host.canReach(m)
 }

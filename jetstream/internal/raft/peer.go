@@ -34,10 +34,12 @@ const (
 	diskLogName          = "$disk"  // the log that stores this journal's disk ID and runs
 	peerPositionsLogName = "$heard" // the log that stores the journal positions of other servers
 
-	// maxRuns is how many of its own runs (from startup to exit) this server remembers. It cannot verify a journal
-	// position from an older run, so to be safe it then treats its journal as reverted.
+	// maxRuns is how many of its own runs this server remembers. A run lasts from startup to exit. If another server
+	// asks about a journal position from a forgotten run, this server cannot verify it. To be safe, it then treats its
+	// journal as reverted.
 	maxRuns = 1000
-	// maxPeerPositions is how many disks of other servers this server remembers a journal position for.
+	// maxPeerPositions limits the number of journal positions that this server remembers for other servers. There is
+	// one position per disk.
 	maxPeerPositions = 1000
 )
 
@@ -97,9 +99,10 @@ func (h *Host) containsPosition(m journalPosition) bool {
 	return m.seq <= end
 }
 
-// acceptRun reports whether to accept a frame from p, given the journal position in the frame's header. If p has
-// restarted or its position has gone backwards, its disk may have been reverted. acceptRun then rejects the frame, and
-// asks p to confirm that its journal still contains the last position recorded here.
+// acceptRun reports whether to accept a frame (a bundle of messages) from p. The now argument is the journal position
+// in the frame's header. If p has restarted or its position has gone backwards, its disk may have been reverted.
+// acceptRun then rejects the frame. It also asks p to confirm that p's journal still contains the last position
+// recorded here.
 func (h *Host) acceptRun(p *peer, now journalPosition) bool {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {
@@ -119,8 +122,8 @@ func (h *Host) acceptRun(p *peer, now journalPosition) bool {
 	return true
 }
 
-// confirmRun accepts a server's new run, after the server has confirmed that its journal contains the position that
-// was recorded for it here.
+// confirmRun starts accepting messages from a server that has restarted. The server has just confirmed that its disk
+// was not reverted: its journal still contains the last position recorded for it here.
 func (h *Host) confirmRun(p *peer, now, known journalPosition) {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {
@@ -214,16 +217,16 @@ func (h *Host) sendFrame(p *peer) {
 	}
 }
 
-// handleServerLost wakes the groups that have a member on a server which became unreachable or restarted. Groups that
-// the server led elect a new leader.
+// handleServerLost is called when the server p has become unreachable or has restarted. It wakes the groups with a
+// member on p. The groups that p led elect a new leader.
 func (h *Host) handleServerLost(p *peer) {
 	for _, g := range slices.Clone(h.groups) {
 		g.handleServerLost(p.name)
 	}
 }
 
-// handleServerBack marks a server as reachable again. It wakes the groups that this server leads and that have a member
-// on p, because those members may have missed entries.
+// handleServerBack marks the server p as reachable again. The members on p may have missed entries, so it wakes those
+// of their groups that the local server leads.
 func (h *Host) handleServerBack(p *peer) {
 	p.unreachable, p.silentTicks = false, 0
 	for _, g := range h.groups {

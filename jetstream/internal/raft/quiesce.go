@@ -208,7 +208,7 @@ func (g *Group) campaignSoon() {
 	}
 }
 
-// receivePart handles a part of a frame that another member has sent to this group.
+// receivePart handles a message of any kind that another member has sent to this group.
 func (g *Group) receivePart(p *peer, x *framePart) {
 	if m := g.members.find(x.from); m != nil && (m.Server != p.name || m.Disk != p.disk) {
 		return
@@ -250,7 +250,8 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 	}
 }
 
-// receiveMessage passes a message to etcd/raft, unless etcd/raft would panic because of it.
+// receiveMessage passes a message from another member to etcd/raft. It first filters out the messages that etcd/raft
+// must not see, such as those that would make it panic.
 func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	if g.recovery != nil && !g.acceptsWhileRecovering(m) {
 		return

@@ -46,8 +46,8 @@ type recovery struct {
 	term         uint64 // the term of that leader
 	targetIndex  uint64 // recovery ends when the log matches the leader's up to this index
 	resetPending bool   // set while a reset of the log is waiting to be written
-	// requestedAt is the last tick at which this member ignored a message and instead asked the sender where its log
-	// ends.
+	// requestedAt is the last tick at which an incoming message made this member ask where the sender's log ends. The
+	// message itself was ignored.
 	requestedAt int
 }
 
@@ -57,9 +57,9 @@ type logEnd struct {
 	receivedAt int // the value of recovery.ticks when the report arrived
 }
 
-// beginRecovery marks all groups in the journal as recovering if the power may have failed since the last run. It
-// also records whether this run may leave entries unsynced, so that the next startup knows to check for a power
-// failure.
+// beginRecovery checks whether the power may have failed since the server last started. If so, it marks all groups in
+// the journal as recovering. It also records whether entries may be left unsynced from now on; the next startup needs
+// that for the same check.
 func (h *Host) beginRecovery() (err error) {
 	if h.bootLog, err = h.opt.Journal.Create(bootLogName); err != nil {
 		return err
@@ -186,11 +186,12 @@ func (g *Group) tickRecovery() {
 	}
 }
 
-// hasLeadersLog reports whether a recovering member has written every entry that its leader had when it responded.
+// hasLeadersLog reports whether a recovering member has written its log up to the end position that the leader
+// reported.
 //
-// Recovery usually ends when the member acknowledges the last of those entries. This check covers a member that sent
-// that acknowledgement before it knew of a leader: an idle leader sends nothing more to acknowledge, so recovery would
-// never end.
+// Recovery usually ends when the member acknowledges the entry at that position. But the member may have acknowledged
+// the entry before it knew of a leader. An idle leader then sends nothing more to acknowledge. Without this check,
+// recovery would never end.
 func (g *Group) hasLeadersLog() bool {
 	d, last := g.recovery, g.log.Last()
 	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.machineIndex) && g.pendingBatch == nil && !g.catchUp.needed
@@ -216,8 +217,8 @@ func (g *Group) requestLogEnd(id uint64) {
 	})
 }
 
-// mayCampaign reports whether this member may campaign. A recovering member may campaign only if it knows of no leader,
-// and enough other members have reported logs that are not ahead of its own.
+// mayCampaign reports whether this member may campaign. A recovering member may do so only under two conditions: it
+// knows of no leader, and enough other members have reported a log no newer than its own.
 func (g *Group) mayCampaign() bool {
 	if g.catchUp.needed || g.recovery == nil {
 		return !g.catchUp.needed
@@ -273,8 +274,8 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 		return known
 	case pb.MsgVote, pb.MsgPreVote:
 		best, ok := g.findLongestLog()
-		// Too few members have reported where their logs end, so do not vote until the timeout. Waiting forever is not
-		// an option: all members that this replica knows of may have left the group.
+		// Too few members have reported where their logs end, so do not vote yet. The wait has a timeout, because the
+		// missing members may all have left the group.
 		if !ok {
 			return d.ticks >= recoveryTimeoutTicks && d.leader == 0
 		}
@@ -287,14 +288,15 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 	}
 }
 
-// serveLogEndRequest responds to a recovering member's partRecovering with the last position of this member's log, and
-// with whether this member leads.
+// serveLogEndRequest tells a recovering member where this member's log ends, and whether this member is the leader. It
+// is the response to partRecovering.
 func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
 	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastPosition()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {
-		// The leader must reset its progress for the member, unless it has already done so or its term began after the
-		// member's power failure. In the second case the member has lost nothing that it acknowledged to this leader.
+		// The leader must forget which entries the member has acknowledged. That is unnecessary if it has already done
+		// so. It is also unnecessary if the leader's term began after the power failure, because the member has then
+		// lost nothing from this term.
 		forgotten := x.known || x.number < st.GetTerm()
 		if !forgotten && !g.members.isJoint() {
 			g.resetProgress(x.from)
@@ -308,8 +310,8 @@ func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
 	g.host.send(p, w)
 }
 
-// hasEntry reports whether the log contains, or has compacted, the entry at position m. An entry that is still in the
-// log must have the same index and term. So it never matches if m.Term is 0, which stands for an unknown term.
+// hasEntry reports whether the log contains the entry at position m, or has compacted it. An uncompacted entry must
+// match both m.Index and m.Term. An m.Term of 0 means "unknown", and matches no uncompacted entry.
 func (g *Group) hasEntry(m journal.Mark) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
@@ -352,16 +354,16 @@ func (g *Group) receiveLogEnd(x *framePart) {
 		if d.leader == x.from {
 			d.leader, d.term = 0, 0
 		}
-		// A nonzero term here means that the sender is a leader whose term is outdated. Feed the local etcd/raft node a
-		// heartbeat in the sender's name, so that the node responds and tells the sender the current term.
+		// A nonzero x.number means that the sender still leads in an outdated term. Give the local etcd/raft node a
+		// heartbeat in the sender's name. The node's response tells the sender the current term.
 		if x.number > 0 {
 			g.stepRaft(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &x.from, To: &g.id, Term: &x.number})
 		}
 	case x.number == d.term:
 	case !x.known:
 		g.saved.unusable = true
-		// The leader lacks an entry that this member knows as committed, so their data may differ. Empty the log. No
-		// leader's log reaches back to index 0, so the leader will send a snapshot.
+		// This member knows of a committed entry that the leader lacks, so their data may differ. Empty the log to
+		// force a snapshot: no leader's log reaches back to index 0.
 		g.resetLogAndReopen(journal.Mark{}, 0)
 	default:
 		d.leader, d.term, d.targetIndex = x.from, x.number, x.logPosition.Index

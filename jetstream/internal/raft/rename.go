@@ -7,15 +7,15 @@ package raft
 // DiskOf returns the ID of a server's current disk, and whether the server can be reached.
 func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
 
-// AddPeer starts exchanging heartbeats with another server. That reveals whether the server is an existing member
-// that has been renamed.
+// AddPeer starts exchanging heartbeats with another server. The heartbeats carry the server's disk ID, which reveals
+// whether it is an existing member under a new name.
 func (h *Host) AddPeer(server string) { h.peer(server) }
 
 // SetDiskName records the current name of the server that has the given disk. The groups use that name from the next
-// tick on. If a server with another name later sends a frame with that disk ID, its name takes over.
+// tick on. The name is replaced if a differently named server later reports the same disk ID.
 //
-// A restarted host needs this call to learn that an offline or lost member was renamed, because the logs keep only the
-// name under which a member was added.
+// The logs keep only the name under which a member was added. So after a restart, only this call can tell the host that
+// an offline or lost member was renamed.
 func (h *Host) SetDiskName(disk uint64, server string) {
 	if h.namesByDisk[disk] != server {
 		h.namesByDisk[disk], h.namesChanged = server, true

@@ -23,9 +23,9 @@ import (
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
 // stays, and the other is left out.
 
-// ErrLeftOut is the error with which a group ends on this server after another member has rescued the group (see
-// Host.Rescue) and continued without this member. It wraps ErrRemoved. Unlike after a plain removal, the state
-// machine's data may differ from the group's, and must not be used in the group again.
+// ErrLeftOut ends a group on this server when another member has taken over the group alone (see Host.Rescue). It wraps
+// ErrRemoved. Unlike after a plain removal, the state machine's data may differ from the group's, and must not be used
+// in the group again.
 var ErrLeftOut = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
 // errRescuing is a group's error while its rescue entry is being written. It suspends the group until then.
@@ -81,8 +81,8 @@ func (g *Group) LostPartner() string {
 	return voters[1-own].Server
 }
 
-// mayHaveMoreVoters reports whether the log contains an unapplied entry that adds a voter. If so, other members may
-// know that the entry is committed, and may have formed a majority without this member.
+// mayHaveMoreVoters reports whether the log contains an unapplied entry that adds a voter. Other members may already
+// have applied such an entry. With the new voter, they may have a majority without this member.
 func (g *Group) mayHaveMoreVoters() bool {
 	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
 	for next, last := g.applied+1, g.log.Last().Index; next <= last; {
@@ -209,9 +209,8 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// endLeftOut ends the group on this server, after another member has rescued the group and continued without this
-// member. It first passes the log's unapplied entries to the state machine, because some of them may have been
-// acknowledged.
+// endLeftOut ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
+// first passes the log's unapplied entries to the state machine: some of them may have been acknowledged.
 func (g *Group) endLeftOut() {
 	from := max(g.applied, g.machineIndex) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {

@@ -30,10 +30,10 @@ type StateMachine interface {
 	// Applied returns index. The argument first is true for the first part of each transfer, even if an earlier
 	// transfer was left unfinished.
 	InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error)
-	// Snapshot and InstallSnapshot may do their work on another goroutine, and return ErrPending meanwhile. Once the
-	// result is ready, Group.Retry repeats the call with the same arguments. There is one exception: a repeated call of
-	// Snapshot for the first part has an empty request instead of a nil one. This tells Snapshot to use the snapshot
-	// that it has already taken, rather than take a new one.
+	// Snapshot and InstallSnapshot may run in the background, and return ErrPending meanwhile. Once the result is
+	// ready, Group.Retry repeats the call with the same arguments. The exception is Snapshot's call for the first part:
+	// the retry passes an empty request instead of nil. Snapshot must then use the snapshot from the first call, not
+	// take a new one.
 
 	// End is called when the group has ended on this server, with the reason.
 	End(err error)
@@ -62,12 +62,13 @@ type ReadIndexer interface {
 	ReadIndexConfirmed(request uint64)
 }
 
-// AsyncMachine is a state machine that has its own goroutine, and queues its group's calls for that goroutine.
+// AsyncMachine is a state machine with its own goroutine. When the group calls one of its methods, it only queues the
+// call for that goroutine to handle.
 type AsyncMachine interface {
-	// Work does the queued work on the calling goroutine, which saves waking the state machine's own goroutine. It does
-	// so only if there is little work and no other goroutine is already doing it.
+	// Work handles the queued calls on the caller's goroutine, to avoid waking the state machine's own. It does so only
+	// if they are quick to handle and no other goroutine is handling them.
 	Work()
-	// Notify wakes the state machine's own goroutine to do the queued work.
+	// Notify wakes the state machine's own goroutine to handle the queued calls.
 	Notify()
 }
 
@@ -90,7 +91,7 @@ type UnsyncedAcker interface {
 // ErrPending is returned by a state machine whose result is not ready yet.
 var ErrPending = errors.New("the state machine returns the result later")
 
-// Transport carries frames to other servers. It may lose frames, but does not reorder them.
+// Transport carries frames (bundles of Raft messages) to other servers. It may lose frames, but does not reorder them.
 type Transport interface {
 	// Send sends a frame without blocking, or drops it. It must not retain the slice after it returns.
 	Send(server string, frame []byte)

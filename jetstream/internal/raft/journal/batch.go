@@ -35,7 +35,7 @@ type purge struct {
 	log          string  // the name of the log
 	firstKept    *record // the first record to keep, or nil
 	writeIndex   int     // if firstKept is nil: the index in Batch.writes of the first record to keep
-	earlierBound uint64  // if this is a retry: the bound that the failed attempt computed
+	earlierBound uint64  // on a retry, the value of bound from the failed attempt
 
 	bound uint64 // records with a lower sequence are removed; set by Batch.Write
 	done  bool   // false if the disk was full, so the purge must be retried
