@@ -65,7 +65,8 @@ func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 		return nil, err
 	}
 	for range again {
-		// For a sequence below the ack floor the stored difference has wrapped around, and the addition wraps back.
+		// The file stores the sequence minus the ack floor, unsigned. For a sequence below the floor that subtraction
+		// has wrapped around, and this addition undoes the wrap.
 		seq := floor.Stream + v.Uint()
 		redelivered[seq] = v.Uint()
 	}
@@ -158,8 +159,8 @@ func (s *Stream) readConsumer(name string) Consumer {
 	return c
 }
 
-// TrimState returns a copy of s without the pending messages below firstSeq, the first sequence that the stream still
-// has. If any are dropped, the ack floor moves up to the last of them or, if no pending message remains, to the last
+// TrimState returns a copy of s without the pending messages below firstSeq, the stream's first sequence. The ack floor
+// moves up to the last dropped message, if there is one. If that leaves nothing pending, the floor moves on to the last
 // delivered message.
 func TrimState(s *store.ConsumerState, firstSeq uint64) *store.ConsumerState {
 	floor, dropped := s.AckFloor, false

@@ -34,8 +34,8 @@ const (
 	aesKeyFileBytes    = aesNonceBytes + seedBytes + tagBytes
 )
 
-// decrypter decrypts files with the secret (the seed) that one key file holds. A nil *decrypter is valid and leaves the
-// data unchanged, for files that are not encrypted.
+// decrypter decrypts the files that belong to one nats-server key file, using the secret seed from that key file. A nil
+// *decrypter stands for no encryption and leaves the data unchanged.
 type decrypter struct {
 	aes         bool // the cipher is AES rather than ChaCha
 	seed, nonce []byte

@@ -21,11 +21,11 @@ import (
 type Log struct {
 	// Term and Index identify the newest entry of the log. They are 0 if the log is empty.
 	Term, Index uint64
-	// Behind lists, in log order, the changes that the stream's blocks lack: those logged after the last stored
-	// message.
+	// Behind lists the changes that are in the Raft log but not yet in the stream's message blocks. They follow the
+	// last stored message, in log order.
 	Behind []Change
-	// Missing is the number of messages that are neither in the blocks nor in the log. The list in the Behind field
-	// skips their sequences.
+	// Missing is the number of messages that are neither in the stream's blocks nor in the Raft log. Log.Behind has
+	// Skip changes for their sequences.
 	Missing uint64
 }
 
@@ -43,7 +43,8 @@ type Change struct {
 	Purge  *store.Purge
 }
 
-// Stored is the input to ReadLog: where a stream's blocks end, and the stream settings that affect replaying its log.
+// Stored tells ReadLog how far a stream's message blocks reach. It also holds the stream settings that affect the
+// replay of the Raft log.
 type Stored struct {
 	// Last is the last sequence in the stream's blocks.
 	Last uint64
@@ -98,8 +99,8 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 // blocks already contain, it discards the changes collected so far.
 type logReader struct {
 	Stored
-	// lastRecords identifies the newest messages in the stream's blocks. Each is dropped from the slice when the reader
-	// reaches it in the log.
+	// lastRecords holds the newest messages in the stream's blocks. The reader looks for them in the Raft log to find
+	// where the blocks end, and drops each from the slice once it is found.
 	lastRecords []store.Record
 
 	log  Log
@@ -132,8 +133,8 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	switch {
 	case s.LastSeq <= r.lastSeq:
 	case s.Messages == 0:
-		// The stream was empty at the snapshot, so the messages that the blocks lack had been removed. Skip their
-		// sequences without counting them as missing.
+		// The snapshot shows an empty stream, so the messages up to its last sequence were removed, not lost. Skip
+		// their sequences without counting them as missing.
 		r.addSkip(s.LastSeq - r.lastSeq)
 	default:
 		r.addMissing(s.LastSeq - r.lastSeq)
@@ -211,9 +212,10 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	return nil
 }
 
-// dropBatch discards the buffered messages of an atomic batch that was never committed because the leader failed. The
-// next argument is the message that follows the batch in the log. If its number shows that the log counted the batch's
-// messages, they are added to r.numRejected, since they got no stream sequences.
+// dropBatch discards the buffered messages of an atomic batch that a failed leader never committed. The next argument
+// is the message that follows the batch in the log. The log numbers its messages, and that numbering may have continued
+// after the batch. In that case the batch used up numbers but no stream sequences, so its messages count toward
+// r.numRejected.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.numRejected += uint64(n)
@@ -222,7 +224,7 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 }
 
 // matchLastRecord reports whether the logged message m is one of r.lastRecords, the newest messages in the stream's
-// blocks. A match reveals the stream sequence of m, from which matchLastRecord corrects r.numRejected.
+// blocks. A match reveals the stream sequence of m. matchLastRecord uses that sequence to correct r.numRejected.
 func (r *logReader) matchLastRecord(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
 		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)

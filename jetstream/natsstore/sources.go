@@ -29,8 +29,8 @@ const (
 	sourcesVersion = 1
 )
 
-// readSources reads sources.db. If the file is damaged, readSources only adds a note to s.Notes, because the positions
-// can also be found in the headers of the sourced messages that the stream still has.
+// readSources reads sources.db, which records how far the stream has read each source. Damage to the file only adds a
+// warning to s.Notes, because the headers of the remaining sourced messages also give those positions.
 func (s *Stream) readSources() {
 	b, err := readFile(s.dir, sourcesFile, maxMetaBytes)
 	if errors.Is(err, fs.ErrNotExist) {

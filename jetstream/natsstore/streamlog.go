@@ -25,8 +25,8 @@ var errMalformedEntry = errors.New("an entry is malformed")
 // loggedMessage is a message in a stream's log.
 type loggedMessage struct {
 	store.Record
-	// number counts the messages in the log up to this one, including those that were later rejected. It therefore
-	// exceeds the stream sequence by the number of earlier rejected messages.
+	// number is the message's position among all messages in the Raft log. Rejected messages get a number but no stream
+	// sequence, so the number can be higher than the sequence.
 	number uint64
 	// checked is set if the leader checked the message ID and the expected subject sequence before logging the
 	// message, as nats-server 2.11 and later do.
@@ -95,8 +95,9 @@ func (f *fieldReader) next(lengthBytes int) (field []byte) {
 	return field
 }
 
-// parsePurge parses a log entry that purges messages. Unless the request sets "keep", the returned purge covers only
-// the sequences that existed when the entry was logged, so that replaying the entry does not remove newer messages.
+// parsePurge parses a log entry that purges messages. Replaying the entry must not remove newer messages, so the result
+// is limited to the sequences that existed when the entry was logged. A purge with the "keep" option gets no such
+// limit.
 func parsePurge(b []byte) (store.Purge, error) {
 	var p struct {
 		Last    uint64 `json:"last_seq"`

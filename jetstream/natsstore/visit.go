@@ -17,12 +17,12 @@ type Visitor struct {
 	Message func(*store.Record) error
 	// Deleted is called with the sequence of a deleted message. That message may have been passed to Message earlier.
 	Deleted func(seq uint64) error
-	// Dead, if set, is called with the messages that are still in a block although an index marks them as
-	// deleted.
+	// Dead, if set, is called for each deleted message whose record is still in a block. Only an index marks these
+	// messages as deleted.
 	Dead func(*store.Record)
 	// Damaged, if set, is called wherever messages were lost to damage. Its argument is the sequence of the last lost
-	// message, or 0 if that is unknown. If Damaged is nil, the lost sequences are instead included in the last sequence
-	// that Block receives, so that they are not reused.
+	// message, or 0 if that is unknown. If Damaged is nil, the Block callback gets a last sequence that covers the lost
+	// messages, so that their sequences are not reused.
 	Damaged func(last uint64)
 	// Block is called after each block, with the number of finished blocks and the stream's last sequence and
 	// time so far.
@@ -40,10 +40,10 @@ func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// reportIndexEnd reports the last sequence of the index x, if x is not nil, once the blocks that x covers have been
-// read. Normally it passes that sequence to the seen callback, which marks it as used. After a power loss, however, x
-// may list a live message beyond the highest sequence in the blocks, which the parameter named last gives. That message
-// is lost, and is reported to v.Damaged if that is set.
+// reportIndexEnd is called after the blocks covered by the index x have been read. The last argument is the highest
+// sequence found in those blocks. Normally reportIndexEnd passes the index's last sequence to the seen callback, which
+// marks the sequence as used. After a power loss, however, the index may end in a live message that the blocks lack.
+// That loss goes to v.Damaged instead, if v.Damaged is set. A nil x is ignored.
 func (v *Visitor) reportIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
@@ -68,8 +68,8 @@ func (s *Stream) Blocks() int {
 // messages are live, and Visit never calls Visitor.Deleted.
 func (s *Stream) Exact() bool { return s.indexUpToDate }
 
-// Visit passes the stream's messages to v, block by block, starting with the block at index firstBlock. Damage is
-// described in s.Notes; visiting a block again does not repeat its notes.
+// Visit passes the stream's messages to v, block by block, starting with the block at index firstBlock. It adds a
+// description of any damage to s.Notes. A second visit to a block adds no duplicates.
 func (s *Stream) Visit(firstBlock int, v *Visitor) error {
 	var last uint64
 	var lastTime int64
@@ -162,8 +162,8 @@ func (s *Stream) visitRecords(number uint64, raw []byte, blockIdx *index, v *Vis
 	return nil
 }
 
-// isDeleted reports whether m is marked as deleted by the stream's index or, if that index does not cover m, by
-// blockIdx, the index of m's block.
+// isDeleted reports whether an index marks m as deleted. It consults the stream's index if that index is up to date or
+// covers m. Otherwise it consults blockIdx, the index of m's block.
 func (s *Stream) isDeleted(m *store.Record, blockIdx *index) bool {
 	if s.indexUpToDate || s.index.covers(m) {
 		return !s.index.isLive(m.Seq)

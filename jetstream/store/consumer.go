@@ -140,8 +140,8 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 	}
 	floor := s.AckFloor.Stream
 	s.advanceFloor()
-	// With AckAll the ack floor is the acknowledged message itself, not the sequence just below the next pending
-	// message.
+	// With AckAll, set the ack floor to the acknowledged message. advanceFloor has put it just below the next pending
+	// message, which may be higher.
 	if all && len(s.pending) > 0 {
 		s.AckFloor.Stream = max(floor, streamSeq)
 	}

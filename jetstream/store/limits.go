@@ -29,8 +29,8 @@ type Arrival struct {
 	Size   uint64 // bytes that the message counts toward MaxBytes
 	Rollup Rollup
 
-	// OnSubject is the number of messages already stored on the new message's subject. The other two fields are sizes
-	// in bytes: Oldest is the size of the oldest of those messages, and none of them is smaller than Least.
+	// OnSubject is the number of messages already stored on the new message's subject. Oldest is the size in bytes of
+	// the oldest of those messages. Least is a lower bound on the size of each of them.
 	OnSubject, Oldest, Least uint64
 }
 

@@ -6,8 +6,9 @@ import "time"
 type State struct {
 	Messages uint64
 	Bytes    uint64 // total size of the messages, as FileMsgBytes or MemoryMsgBytes counts it
-	// Overhead is how much larger Bytes would be if the messages were counted as in a file stream. It is 0 except for a
-	// replicated memory stream, which is kept in a file store but counts sizes as a memory stream does.
+	// Overhead is the number of extra bytes that a file stream would count for the same messages, on top of Bytes. It
+	// is 0 except for a replicated memory stream. Such a stream is kept in a file store but counts sizes as a memory
+	// stream does.
 	Overhead uint64
 	// FirstSeq is the sequence of the first message. If the stream is empty it is LastSeq+1, or 0 if the stream was
 	// never used and has no configured first sequence.

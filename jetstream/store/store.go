@@ -11,8 +11,9 @@ type Stream interface {
 	// Err field set; the other records are stored. If atomic is set, one refused record causes all of them to be
 	// refused. [J-101] Append returns the number of records stored, and an error only if no record could be stored.
 	Append(recs []Record, atomic bool) (stored int, err error)
-	// Skip advances the stream without storing anything, so that the next message gets the sequence nextSeq. It is used
-	// for the gaps in a mirror, and for messages that no consumer is interested in under interest retention.
+	// Skip advances the stream without storing anything, so that the next message gets the sequence nextSeq. Mirrors
+	// use it to reproduce the gaps in their origin. Streams with interest retention use it for messages that match no
+	// consumer.
 	Skip(nextSeq uint64) error
 	// Remove deletes one message and reports whether it existed. If secure is set, the next Commit also overwrites
 	// the message's bytes on disk. [J-14]

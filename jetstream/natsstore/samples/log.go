@@ -19,7 +19,7 @@ func AppendWork(b []byte, group string, index uint64, data string) []byte {
 }
 
 // StoreWork returns a Raft log entry that stores a message, in the format of nats-server before 2.11. Later releases
-// append a byte of flags. prevNumber is the number that the log gave to the previous message.
+// append a byte of flags. nats-server numbers the messages in its log; prevNumber is the number of the previous one.
 func StoreWork(prevNumber uint64, at int64, subject, header, payload string) string {
 	b := binary.LittleEndian.AppendUint64([]byte{4}, prevNumber)
 	b = binary.LittleEndian.AppendUint64(b, uint64(at))
@@ -29,8 +29,8 @@ func StoreWork(prevNumber uint64, at int64, subject, header, payload string) str
 	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
 }
 
-// BatchWork wraps a log entry that stores a message, making it the message at the given position of an atomic batch. If
-// commit is true, it is the batch's last message, which commits the batch.
+// BatchWork returns the Raft log entry for one message of an atomic batch. The message argument is an entry from
+// StoreWork, and position is the message's place in the batch. Set commit for the batch's last message.
 func BatchWork(position byte, commit bool, message string) string {
 	kind := byte(16)
 	if commit {

@@ -23,8 +23,8 @@ func Sum(name string, data []byte) uint64 {
 	return highwayhash.Sum64(data, key[:])
 }
 
-// AppendRecord appends a message record to the block b. The parameter block is the name that keys the checksum: the
-// stream's name, a hyphen and the block's number.
+// AppendRecord appends a message record to b, the contents of a block file. The block argument is the name from which
+// the checksum key is derived: the stream's name, a hyphen and the block's number.
 func AppendRecord(b []byte, block string, seq uint64, at int64, subject, header, payload string) []byte {
 	start := len(b)
 	length := uint32(30 + len(subject) + len(payload))

@@ -14,15 +14,15 @@ import (
 // The conversion needs the number of messages that have headers. That number may be too low for segments that were
 // damaged or written by an earlier version, so nothing but this conversion may rely on it.
 
-// The extra bytes that a file stream counts, compared with a memory stream, for each message and for each header
-// block. [J-25]
+// A file stream counts more bytes for a message than a memory stream does. These are the differences for each message
+// and for each header block. [J-25]
 var (
 	messageOverhead = store.FileMsgBytes(0, 0, 0) - store.MemoryMsgBytes(0, 0, 0)
 	headerOverhead  = store.FileMsgBytes(0, 1, 0) - store.MemoryMsgBytes(0, 1, 0) - messageOverhead
 )
 
 // accountedSize returns how many bytes a message counts toward this stream's state and limits. The size argument is the
-// message's store.FileMsgBytes.
+// result of store.FileMsgBytes for the message.
 func (s *Store) accountedSize(size uint64, hasHeader bool) uint64 {
 	if !s.opt.MemorySizes {
 		return size

@@ -24,11 +24,11 @@ const (
 	paddingBytes = 8
 	// batchReserveBytes is the space reserved in each batch for the frames that are not messages.
 	batchReserveBytes = 4 << 10
-	// smallTailBytes is the size up to which the buffer for the in-memory tail of the log grows only as needed, rather
-	// than in large steps.
+	// smallTailBytes is the size at which the in-memory tail of the log starts to grow in large steps. A smaller tail
+	// grows only as needed.
 	smallTailBytes = 16 << 10
-	// keptTailBytes is the largest capacity at which the tail's buffer is kept for reuse after it has grown for a large
-	// batch.
+	// keptTailBytes limits the memory that the in-memory tail of the log keeps after a large batch. A buffer with a
+	// larger capacity is not reused.
 	keptTailBytes = 8 << 20
 )
 
@@ -93,9 +93,9 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// admitLocked checks one message against the limits, given the stream's current totals, and returns the message's size
-// as a file stream counts it. earlierInBatch is the number of earlier messages in the same batch that have the same
-// subject and are not stored yet.
+// admitLocked checks one message against the limits, given the stream's current totals. It returns the message's
+// store.FileMsgBytes. earlierInBatch counts the messages on the same subject that precede r in its batch and are not
+// stored yet.
 func (s *Store) admitLocked(r *store.Record, have store.Totals, earlierInBatch uint64) (size uint64, err error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
 		return 0, store.ErrTooLarge
@@ -152,7 +152,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 }
 
 // addMessageLocked adds r to the in-memory state as the stream's newest message. The message is at offset off in
-// segment g. The frame argument is its length on disk, and size is its size as a file stream counts it.
+// segment g. The frame argument is the message's length on disk. The size argument is its store.FileMsgBytes.
 func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.Add(id, r.Seq)
@@ -259,8 +259,8 @@ func (s *Store) setNextSeqLocked(next uint64) {
 	}
 }
 
-// prepareToStage makes sure that there is an active segment, and that it has space on disk for staging the given number
-// of bytes. It may do I/O. If it fails, the stream is unchanged. REQUIRES: wmu.
+// prepareToStage makes sure that an active segment exists and has disk space for size more bytes. It may do I/O. If it
+// fails, the stream is unchanged. REQUIRES: wmu.
 func (s *Store) prepareToStage(size int64) error {
 	if err := s.checkWritable(); err != nil {
 		return err
@@ -281,9 +281,9 @@ func (s *Store) prepareToStage(size int64) error {
 	return s.preallocate(size)
 }
 
-// preallocate makes sure that at least the given number of zero bytes follow the log in the active segment's file. It
-// does so only at SyncAlways. At that level a segment file is therefore always longer than the log in it, and recovery
-// can treat a file without trailing zeros as truncated. REQUIRES: wmu.
+// preallocate makes sure that at least size zero bytes follow the log in the active segment's file. It does nothing
+// unless the sync level is SyncAlways. At that level every segment file ends in zeros, so recovery can treat a file
+// without them as truncated. REQUIRES: wmu.
 func (s *Store) preallocate(size int64) error {
 	need := s.active.end + size
 	if s.opt.Sync != SyncAlways || need <= s.allocatedEnd {
@@ -340,9 +340,8 @@ func (s *Store) trimTail() {
 	}
 }
 
-// growTail makes space for the given number of additional bytes in the in-memory tail of the log. It grows the buffer
-// in large steps, because append would copy a busy stream's tail twenty times, each time into fresh memory that causes
-// page faults.
+// growTail makes space for size more bytes in the in-memory tail of the log. It grows the buffer in large steps. The
+// built-in append would copy a busy stream's tail twenty times, and each new buffer would cause page faults.
 func (s *Store) growTail(size int) {
 	need := len(s.tail.buf) + size
 	if need <= cap(s.tail.buf) || len(s.tail.buf) < smallTailBytes {

@@ -119,8 +119,8 @@ func (c *checker) checkSegment(i int, g *segment) error {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	sc := g.codec.Scan(b, format.DataStart)
-	// For the part of the log that the checkpoint covers, checkCheckpoint has reported the missing segments. Any other
-	// gap in that part is a loss that is already on record.
+	// Report a missing segment only if it is newer than the checkpoint. An older one has been reported by
+	// checkCheckpoint, or the store has already recorded its loss.
 	if c.previousSeg != 0 && g.header.Previous > max(c.previousSeg, c.s.checkpoint.segment) {
 		c.reportProblem(Damage{File: format.SegmentName(g.header.Previous), What: "segment is missing"})
 	}
@@ -312,9 +312,9 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	return report, nil
 }
 
-// prepareRepair makes it safe to remove the checkpoint. It fails without changing anything if the stream is in use or
-// cannot be opened. If the newest segment is missing, only the checkpoint knows its sequences, so prepareRepair records
-// their loss in the log and returns the damage. [J-67]
+// prepareRepair lets Repair delete the checkpoint without losing information. If the newest segment is missing, only
+// the checkpoint knows that segment's sequences. prepareRepair then records their loss in the log and returns the
+// damage. It fails without changing anything if the stream is in use or cannot be opened. [J-67]
 func prepareRepair(opt Options) ([]Damage, error) {
 	c, err := newChecker(opt, nil)
 	if err != nil {

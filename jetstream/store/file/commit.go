@@ -24,9 +24,8 @@ const maxUnwrittenBytes = 1 << 20
 // error the stream is read-only. [J-70]
 func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.Sync) }
 
-// CommitAt is like Commit, but uses the given sync level instead of the store's. If the store's level is SyncAlways,
-// the given level must be SyncAlways too, because recovery uses the store's level to decide what a power loss may have
-// dropped.
+// CommitAt is like Commit, but uses the given sync level instead of the store's. A SyncAlways store must not be given a
+// weaker level. Recovery decides from the store's level what a power loss may have dropped.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -84,8 +83,8 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	if level == SyncAsync && s.active.end-s.writtenEnd < maxUnwrittenBytes && len(s.batch.erasures) == 0 {
 		return nil
 	}
-	// The staged frames may have used up the zeros that were preallocated after the log. Restore the padding, because
-	// recovery treats a file without it as truncated.
+	// At SyncAlways a segment file must end in zeros, or recovery treats it as truncated. The staged frames may have
+	// used up the preallocated zeros, so add more if necessary.
 	err := s.recordDiskFull(s.preallocate(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
 		return s.undoUnwritten(err)
@@ -108,7 +107,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 // finishBatchLocked appends the frames that list the batch's removed, erased and lost messages, followed by the
 // commit frame.
 func (s *Store) finishBatchLocked(applied uint64) {
-	// Removals below the stream's first sequence need not be listed: the Floor in the commit frame implies them.
+	// The commit frame records the stream's first sequence (Commit.Floor), so removals below it need not be listed.
 	removed := slices.DeleteFunc(s.batch.removedSeqs, func(seq uint64) bool { return seq < s.firstLiveSeq })
 	if len(removed) > 0 {
 		slices.Sort(removed)
@@ -185,7 +184,7 @@ func (s *Store) undoUnwritten(cause error) error {
 	if err := s.reloadLocked(true); vfs.IsShortage(err) {
 		s.retireAllFiles()
 		s.state = before
-		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedPart has saved what still needs a sync
+		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedPart has listed the ranges that still need a sync
 		s.brokenErr.Store(&err)
 		return wrapShortage(cause)
 	} else if err != nil {
@@ -196,8 +195,8 @@ func (s *Store) undoUnwritten(cause error) error {
 }
 
 // fail makes the stream read-only and returns err wrapped in ErrFailed. The result never matches ErrFull or
-// vfs.IsShortage, even if a shortage caused the failure, because callers take those errors to mean that the batch was
-// undone and the stream is still usable.
+// vfs.IsShortage, even if a shortage caused the failure. Those errors would tell the caller that the batch was undone
+// and the stream is still usable.
 func (s *Store) fail(err error) error {
 	if errors.Is(err, store.ErrFull) || vfs.IsShortage(err) {
 		err = errors.New(err.Error())
@@ -273,8 +272,8 @@ func (s *Store) Sync() error {
 	return s.sync()
 }
 
-// eraseStagedLocked overwrites, in memory, the erased messages that were appended in the current batch, so that their
-// contents never reach the disk. If they were overwritten on disk afterwards, a crash during that write could make
+// eraseStagedLocked handles messages that are appended and erased in the same batch. It overwrites them in memory, so
+// their contents never reach the disk. Overwriting them on disk would be unsafe: a crash during that write could make
 // the whole batch look torn.
 func (s *Store) eraseStagedLocked() {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool {
@@ -305,9 +304,9 @@ func (s *Store) overwriteErased() error {
 	return nil
 }
 
-// finishErasures overwrites the erased messages whose erase frames recovery has replayed, in case a crash interrupted
-// the erasure. It must run before a checkpoint is written: after that the frames are not replayed again, so another
-// crash would leave the data on disk. If the log could not be synced, the erasures are left to the next batch.
+// finishErasures repeats the erasures that recovery found in the log, because a crash may have interrupted them. It
+// must run before the next checkpoint is written. Recovery does not replay the log before a checkpoint, so another
+// crash would leave the erased data on disk. If the log could not be synced, the next batch does the erasures instead.
 func (s *Store) finishErasures() error {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
 	if len(s.unsyncedParts) > 0 {

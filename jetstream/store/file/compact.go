@@ -21,9 +21,9 @@ const defaultMaintainBytes = 16 << 20
 
 // Maintain implements store.Stream.
 //
-// A compaction may drop a message only if the checkpoint on disk already records it as removed, because recovery
-// reads every message whose removal is logged after the checkpoint. Maintain therefore writes a checkpoint whenever
-// it plans a compaction.
+// Recovery replays the removals that were logged after the checkpoint, and has to read each removed message to do so. A
+// compaction may therefore drop only messages that the checkpoint on disk already records as removed. For that reason
+// Maintain writes a checkpoint whenever it plans a compaction.
 func (s *Store) Maintain(budget int64) (bool, error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -83,9 +83,9 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	if !due {
 		return nil, nil
 	}
-	// The checkpoint includes consumer changes that are not committed yet. That is harmless unless they can be rolled
-	// back, which happens only in a replicated stream. A replicated stream therefore waits until it has no such
-	// changes. An unreplicated stream does not wait, because busy consumers would delay its checkpoint forever.
+	// A checkpoint would include the uncommitted consumer changes. That is harmful only in a replicated stream, where
+	// they can be rolled back. A replicated stream therefore waits until it has no such changes. An unreplicated stream
+	// does not wait, because busy consumers would delay its checkpoint forever.
 	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 {
 		return nil, store.ErrUncommitted
 	}
@@ -108,8 +108,9 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 // sequence as a 32-bit offset from the segment's base.
 const maxMergedSeqSpan = 1 << 30
 
-// chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment, because each is small or at
-// least half garbage. A damaged segment is chosen only if other replicas can repair it, and is then returned alone.
+// chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment. Each of them is
+// small or at least half garbage. A damaged segment is chosen only if other replicas can repair it, and is then
+// returned alone.
 func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
 	if g := s.chooseSegmentToRepairLocked(); g != nil {
 		return []*segment{g}
@@ -285,10 +286,10 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 	return true
 }
 
-// copyVoid copies a void frame, the placeholder that overwrites an erased message. This is needed only if the in-memory
-// state still counts the message as live, because damage made recovery end the log before the message's erase frame.
-// The erasure will be applied again from the Raft log. The message must keep its position in the segment until then, so
-// that it can be subtracted from the totals.
+// copyVoid copies a void frame (the placeholder for an erased message) into the new segment. The copy is needed only in
+// one case: damage made recovery end the log before the record of the erasure. The in-memory state then still counts
+// the message as live, until the Raft log applies the erasure again. That step needs the message's position in the
+// segment to subtract the message from the totals.
 func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
 	if v.Seq < c.newSeg.base {
 		return false
@@ -344,8 +345,8 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 		c.hasCommit = true
 		return ok
 	case format.KindRemove:
-		// Removed messages of the compacted segments are not copied, so their removals can be dropped. Keep only the
-		// removals of messages in older segments, whose files may still contain them.
+		// The compaction leaves out the removed messages, so their removal records are no longer needed. Keep only the
+		// removal records for older segments, because those files may still contain the messages.
 		var seqs []uint64
 		ok = format.EachRange(b, func(first, last uint64) bool {
 			for seq := max(first, e.firstLiveSeq); seq <= last && seq < c.newSeg.base; seq++ {
@@ -392,8 +393,9 @@ func (c *compaction) finish() {
 	c.newSeg.header.End = c.newSeg.end
 }
 
-// replaceSegments replaces the old segments with the new segment. It discards the new segment instead if that is out of
-// date: if, during the compaction, an old segment was dropped, was found damaged, or had a message erased.
+// replaceSegments replaces the old segments with the new segment, unless the new segment is out of date. In that case
+// it discards the new segment. Three events during the compaction have that result: an old segment is dropped, damage
+// is found in one, or a message in one is erased.
 func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	s := c.s
 	s.wmu.Lock()

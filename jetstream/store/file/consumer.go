@@ -135,10 +135,10 @@ func (s *Store) stageConsumersLocked() {
 	s.changedConsumers = s.changedConsumers[:0]
 }
 
-// snapshotConsumers stages the whole state of every consumer at the start of a new segment. This makes the consumer
-// frames in older segments obsolete, so those segments can be deleted once their messages are removed. To limit the
-// cost with many consumers, it does nothing until the log has grown by four times the snapshot's estimated size since
-// the previous snapshot. REQUIRES: wmu, a segment just started.
+// snapshotConsumers stages the whole state of every consumer at the start of a new segment. The consumer records in
+// older segments are then obsolete, and no longer prevent the deletion of those segments. With many consumers a
+// snapshot is expensive. It is therefore skipped until the log has grown, since the previous snapshot, by four times
+// the estimated size of a snapshot. REQUIRES: wmu, a segment just started.
 func (s *Store) snapshotConsumers() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 
 // endAtDamage ends the log before the first damaged region of a segment, and reports whether there is such a region.
 //
-// An empty KindLost frame, which marks a segment that was repaired, also counts as damage here. The repair restored
-// the messages from other replicas, but not the other frames of the damaged region. Their effects survive only in a
-// checkpoint, so the log cannot be replayed past this point.
+// An empty KindLost frame also counts as damage here. It marks the place where a segment was repaired. A repair fetches
+// only messages from other replicas, so the other frames of the damaged region are gone. Only a checkpoint still
+// reflects their changes. The log therefore cannot be replayed past this point.
 func (r *recoverer) endAtDamage(g *segment, sc *format.ScanResult, name string) bool {
 	for _, f := range sc.Frames {
 		if f.Kind == format.KindLost && f.Size == format.FrameOverhead {
@@ -42,9 +42,8 @@ func (r *recoverer) endAtDamage(g *segment, sc *format.ScanResult, name string) 
 	return true
 }
 
-// discardLog discards the whole log of a replica whose first segments are missing, so that other replicas send it the
-// whole stream. If the rest of the log were kept, the messages in the missing segments would appear to have been
-// removed.
+// discardLog discards the whole log of a replica whose first segments are missing. The other replicas then send it the
+// whole stream. Keeping the rest of the log would make the missing messages look as if they had been removed.
 func (r *recoverer) discardLog() error {
 	s := r.s
 	r.reportDamage(Damage{File: format.SegmentName(r.segments[0].header.Previous), What: "segment is missing"})

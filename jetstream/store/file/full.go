@@ -32,10 +32,10 @@ func (s *Store) prepareToStageNonMessage() error {
 	return s.recordDiskFull(s.prepareToStage(batchReserveBytes))
 }
 
-// failBatch is called when a change could not be staged, and returns the error to report. It keeps the rest of the
-// batch from being committed without that change, such as an acknowledgement without the removal of its message. After
-// ErrFull the next Commit discards the whole batch, even if the disk has space again by then. Any other error makes the
-// stream read-only.
+// failBatch handles the failure to stage a change, and returns the error to report. The rest of the batch must not be
+// committed without that change. For example, an acknowledgement could be stored without the removal of its message.
+// After ErrFull the next Commit therefore discards the whole batch, even if the disk has space again. Any other error
+// makes the stream read-only.
 func (s *Store) failBatch(err error) error {
 	if errors.Is(err, store.ErrFull) {
 		s.stageErr = err

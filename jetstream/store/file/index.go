@@ -59,8 +59,8 @@ func (x *index) position(page, off int) (format.Position, error) {
 	return format.ParsePosition(p[off:]), nil
 }
 
-// row returns the hash of the ith subject in the index, and the range of posts (message positions) that belong to
-// that subject.
+// row returns the ith row of the index's subject table: the subject's hash, and the range of the subject's entries in
+// the index's array of message positions.
 func (x *index) row(i int) (hash uint64, first, count int, err error) {
 	page, off := x.RowAt(i)
 	p, err := x.page(page)

@@ -39,8 +39,8 @@ func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) mes
 	return f
 }
 
-// recordLostNewestLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject, so that a
-// key-value read reports the loss instead of returning the key's previous value. [J-66]
+// recordLostNewestLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject. A key-value
+// read then reports the loss instead of returning the key's previous value. [J-66]
 func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
 	if s.subjects.Entry(id).Last != seq || seq < s.lostNewestBySubject[name] || len(s.lostNewestBySubject) >= store.LostListed {
@@ -52,8 +52,8 @@ func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 	s.lostNewestBySubject[name] = seq
 }
 
-// dismissLostLocked stops reporting the sequences from first to last as lost, and stages that change in the log. It is
-// called when those messages, or newer ones, are removed, because the loss then no longer matters.
+// dismissLostLocked stops reporting the sequences from first to last as lost, and stages that change in the log. A loss
+// no longer matters once the lost messages, or newer ones, have been removed.
 func (s *Store) dismissLostLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))

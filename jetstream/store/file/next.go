@@ -99,9 +99,9 @@ func (s *Store) locateNext(c *cursor, fromSeq uint64, into *store.Record) (seq u
 	return seq, at, nil
 }
 
-// loadThroughWindow reads a message through the cursor's read-ahead window. If prefetch is set and the message lies
-// just past the previous read in the file, the window is refilled at the message's offset. The window never extends
-// past endOff, because later data is in memory and may not have been written yet.
+// loadThroughWindow reads a message through the cursor's read-ahead buffer (the window). With prefetch set, a miss just
+// past the previous read refills the window, starting at the message. The window never extends past endOff: later data
+// is in memory and may not be in the file yet.
 func (s *Store) loadThroughWindow(c *cursor, g *segment, off, endOff int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
@@ -272,9 +272,9 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// searchPosts does a binary search over one subject's message positions in the index of g. They are the elements
-// [first, first+count) of the index's posting lists. It returns the element number of the first position whose sequence
-// is at least seq.
+// searchPosts finds the first message of one subject whose sequence is at least seq, by binary search in the index of
+// g. The index has an array of message positions, grouped by subject. The subject's elements are [first, first+count),
+// and the result is an index into that array.
 func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
 	var err error
 	i := sort.Search(count, func(i int) bool {

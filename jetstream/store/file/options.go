@@ -56,9 +56,9 @@ type Options struct {
 	// FirstSeq is the sequence of the first message of a new stream. The default is 1.
 	FirstSeq uint64
 	Sync     SyncLevel
-	// Mirror is set if the stream takes its sequences from an origin stream. Normally, recovery skips the sequences
-	// that a crash may have dropped from the end of the log, so that none is reused. For a mirror it does not, because
-	// the origin can resend those messages. [J-92]
+	// Mirror is set if the stream takes its sequences from an origin stream. A crash may drop messages from the end of
+	// the log, and recovery normally skips their sequences to prevent reuse. A mirror skips none, because the origin
+	// can resend those messages. [J-92]
 	Mirror bool
 
 	// Replicated is set if unsynced data can be restored from the stream's Raft log. After a power loss, recovery then
@@ -77,9 +77,9 @@ type Options struct {
 	// can and does not preallocate. DiskFull may be nil. [J-70]
 	DiskFull func() bool
 
-	// Drain pauses the writer of a Replicated store until resume is called. Drain returns once no changes are staged or
-	// uncommitted, or after a timeout. Maintain needs such a pause, so without Drain it makes no progress on a busy
-	// leader.
+	// Drain pauses the writer of a Replicated store until resume is called. Drain returns once all changes are
+	// committed, or after a timeout. Without Drain, a busy leader always has uncommitted changes, and Maintain makes no
+	// progress.
 	Drain func() (resume func())
 
 	// Compress compresses each message's headers and payload with S2, if that saves space.

@@ -103,9 +103,9 @@ func (s *Store) purgeSubjectIDLocked(id subjects.ID, below uint64) {
 	}
 }
 
-// dropBelowLocked removes all messages before the given sequence: it drops whole segments first, reading only their
-// indexes, and then the remaining messages one by one. The removals need no frame, because the Floor in the commit
-// frame implies them.
+// dropBelowLocked removes all messages before the given sequence. It first drops whole segments, reading only their
+// indexes, and then drops the remaining messages one by one. The removals are not logged individually, because the
+// commit frame records the stream's new first sequence.
 func (s *Store) dropBelowLocked(below uint64) {
 	if below >= s.nextSeq {
 		s.dropAllLocked()

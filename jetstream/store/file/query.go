@@ -270,9 +270,9 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	return s.nextSeq
 }
 
-// timeAtLocked returns the sequence and timestamp of the ith message of a segment. ok is false if the message is
-// damaged, or if it was removed, because a removed message's timestamp may have been erased. If a resource shortage
-// prevents the read, it returns the maximum timestamp, so that a search by time does not skip the message.
+// timeAtLocked returns the sequence and timestamp of the ith message of a segment. ok is false for a damaged message.
+// It is also false for a removed message, whose timestamp may have been erased. If a resource shortage prevents the
+// read, timeAtLocked returns the maximum timestamp. A search by time then does not skip the message.
 func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
 	e, err := g.positionAt(i)
 	if err != nil {

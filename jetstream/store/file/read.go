@@ -90,9 +90,9 @@ func (s *Store) missingErrorLocked(seq uint64) error {
 	return store.ErrDeleted
 }
 
-// handleReadError handles a failed read of the message with sequence seq, and marks the message as lost if its frame
-// is damaged. It returns the error to report, or nil if the caller should retry because the segment was replaced or
-// the message was removed in the meantime.
+// handleReadError handles a failed read of the message with sequence seq. It marks a damaged message as lost, and
+// returns the error to report. A nil result tells the caller to retry: the segment was replaced, or the message was
+// removed, during the read.
 func (s *Store) handleReadError(g *segment, seq uint64, off int64, err error) error {
 	if err != nil && !errors.Is(err, format.ErrFrame) {
 		s.mu.RLock()
@@ -222,8 +222,8 @@ func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 	r.buf = r.buf[:got]
 }
 
-// markPosition records the position of a read and leaves the read-ahead window empty. The window is filled only if the
-// next read comes shortly after this position, which shows that the reader is sequential.
+// markPosition records the position of a read and empties the read-ahead buffer. The buffer is filled only for a
+// sequential reader, that is, if the next read comes shortly after this position.
 func (r *readAhead) markPosition(g *segment, off int64) {
 	r.seg, r.off, r.buf = g, off, r.buf[:0]
 }

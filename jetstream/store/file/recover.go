@@ -78,8 +78,8 @@ type recoverer struct {
 	pendingDamage      *Damage
 	damageIsOneMessage bool   // the latest damaged region is exactly one message
 	commitFloor        uint64 // the stream's first sequence (Commit.Floor) in the last commit frame
-	// reindexedSegs lists the segments in the checkpoint whose index had to be rebuilt. After the log has been replayed,
-	// they are checked for messages that the checkpoint counts but the file lacks.
+	// reindexedSegs lists the checkpoint's segments whose index had to be rebuilt. Their files may hold fewer messages
+	// than the checkpoint says, so they are checked after the replay.
 	reindexedSegs   []*segment
 	replayedAny     bool   // at least one frame was replayed
 	tornTailUnacked bool   // incomplete data at the end of the log is known not to have been acknowledged
@@ -94,9 +94,9 @@ func (s *Store) loadState() error {
 	return s.reloadLocked(false)
 }
 
-// reloadLocked rebuilds the in-memory state from disk. Recovery normally skips the sequences that an incomplete batch
-// at the end of the log may have used. It skips none if tornTailUnacked is set, which means that no such batch was
-// acknowledged.
+// reloadLocked rebuilds the in-memory state from disk. The log may end in an incomplete batch. Recovery normally skips
+// that batch's sequences, in case they were acknowledged. A caller sets tornTailUnacked if it knows that they were not;
+// no sequences are skipped then.
 func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	old := s.consumers
 	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
@@ -209,7 +209,7 @@ func (r *recoverer) readHeaders() error {
 			r.segments = append(r.segments, g)
 		}
 	}
-	// Remove the old segments that a compaction replaced but did not delete, because it was interrupted.
+	// An interrupted compaction may have left behind the segments that it replaced. Remove them.
 	kept := r.segments[:0]
 	for _, g := range r.segments {
 		if n := len(kept); n > 0 && g.id <= kept[n-1].header.Last {
@@ -294,8 +294,8 @@ func (r *recoverer) replayAll() error {
 	return nil
 }
 
-// checkForMissingSegment reports damage if a segment is missing just before segment g. The prevEnd argument is the
-// position that the replay has reached. It also advances the stream's next sequence to g.base.
+// checkForMissingSegment reports damage if a segment is missing just before segment g. It also advances the stream's
+// next sequence to g.base. The prevEnd argument is the position that the replay has reached.
 func (r *recoverer) checkForMissingSegment(g *segment, prevEnd logPosition) {
 	s := r.s
 	missing := g.header.Previous > prevEnd.segment
@@ -311,9 +311,9 @@ func (r *recoverer) checkForMissingSegment(g *segment, prevEnd logPosition) {
 	}
 }
 
-// logEndOf returns the offset at which the log ends in the ith segment, as recorded in that segment's header or in the
-// next segment's header. If neither records it, end is 0. In that case known is false if this is the last segment,
-// which may end in a torn batch; in all other cases known is true.
+// logEndOf returns the offset at which the log ends in the ith segment. The offset comes from that segment's header or
+// from the next segment's header; it is 0 if neither records it. The result known is false only for a last segment
+// without a recorded end. Such a segment may end in a torn batch.
 func (r *recoverer) logEndOf(i int) (end int64, known bool) {
 	g := r.segments[i]
 	if g.header.End > 0 {
@@ -377,12 +377,12 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	return nil
 }
 
-// syncReplayedSegment syncs a segment that has just been replayed. A killed process may have left it unsynced, and future
-// acknowledgements and newer segments depend on its contents. If the sync fails, the segment's data is written again
-// by the store's next sync. [J-60]
+// syncReplayedSegment syncs a segment that has just been replayed, because a killed process may have left it unsynced.
+// Future acknowledgements and newer segments will depend on its contents. If this sync fails, the store's next sync
+// rewrites the segment's data. [J-60]
 func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
-	// tornTailUnacked is set for a reload within the running process. Such a reload needs no sync, because
-	// unsyncedParts already lists the unsynced data.
+	// A reload within the running process needs no sync, because unsyncedParts already lists the unsynced data. Only
+	// such a reload sets tornTailUnacked.
 	if r.tornTailUnacked || g.end <= format.DataStart {
 		return
 	}
@@ -391,9 +391,8 @@ func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 	}
 }
 
-// lacksFirstSegments reports whether the start of the log is missing: the first segment on disk had a predecessor that
-// may still have held live messages. It returns false if there is a checkpoint, because missing segments are then
-// detected from the checkpoint's segment list.
+// lacksFirstSegments reports whether segments are missing from the start of the log and may have held live messages.
+// With a checkpoint it returns false, because the checkpoint's segment list then reveals missing segments.
 func (r *recoverer) lacksFirstSegments() bool {
 	if r.s.checkpoint.segment > 0 || len(r.segments) == 0 || r.segments[0].header.Previous == 0 {
 		return false
@@ -444,8 +443,8 @@ func (r *recoverer) finish() {
 	r.report.Clean = !r.replayedAny && !r.report.Rebuilt && len(r.report.Damage) == 0
 }
 
-// checkRebuiltSegment checks a segment whose index was rebuilt. Messages that the checkpoint counts in that segment but that the
-// file lacks are recorded as lost.
+// checkRebuiltSegment compares a segment with the checkpoint after the segment's index was rebuilt. If the file lacks
+// messages that the checkpoint counts, they are recorded as lost.
 func (r *recoverer) checkRebuiltSegment(g *segment) {
 	s := r.s
 	if !slices.Contains(s.segs, g) || !s.lacksMessagesLocked(g) {
