@@ -25,11 +25,12 @@ type Peer struct {
 	BootstrapServer string `json:"founder,omitempty"`
 	// Leaving is set when the server is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// SupportsCompare is set if the server supports comparing replicas, which earlier versions do not.
+	// SupportsCompare is set if the server can compare its replica with the leader's to detect divergence. Earlier
+	// versions cannot.
 	SupportsCompare bool `json:"compares,omitempty"`
 	// SupportsForming is set if the server supports meta.Record.Forming, which earlier versions ignore.
 	SupportsForming bool `json:"confirms,omitempty"`
-	// ProtocolLevel is the version of the protocol between Raft groups that the server supports.
+	// ProtocolLevel is the version of midge's Raft protocol that the server supports.
 	ProtocolLevel int `json:"level,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place Place `json:"place"`
@@ -37,8 +38,8 @@ type Peer struct {
 	ReceivedAt time.Time `json:"-"`
 }
 
-// protocolLevel is the protocol level that this version announces. Level 1 adds support for read index requests, and
-// for the recovery of members that may have lost entries in a power failure.
+// protocolLevel is the version of midge's Raft protocol that this server announces. Level 1 adds read index requests,
+// and the recovery of members that may have lost entries in a power failure.
 const protocolLevel = 1
 
 // Place contains what stream placement needs to know about a server: its cluster, tags, free space and load.

@@ -161,7 +161,8 @@ func (s *State) peersUpToDate() bool {
 	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
 }
 
-// CanCompare reports whether all present servers support comparing replicas.
+// CanCompare reports whether all present servers can compare a follower's replica with the leader's to detect
+// divergence.
 func (s *State) CanCompare() bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsCompare })
 }
@@ -193,8 +194,8 @@ func (s *State) RespondsForLeaderless(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// NextServerToTry returns the server to which a request for a leaderless stream should be forwarded next. The stream's
-// online members are tried in name order, so it is the first one after this server. It returns "" if there is none.
+// NextServerToTry returns the server to which this server should forward a request for a leaderless stream. That is the
+// stream's next online member in name order, after this server (the own argument). It returns "" if there is none.
 func (s *State) NextServerToTry(own string, members []string) string {
 	for _, peer := range s.Present {
 		if peer.Server > own && slices.Contains(members, peer.Server) {
@@ -237,17 +238,16 @@ func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownReques
 	return best
 }
 
-// PlaceWithout returns a new list of servers for a stream, in which each server that satisfies isLeaving is replaced.
-// The replacements come from the stream's current cluster; if that cluster has too few servers, PlaceWithout returns an
-// error. It replaces offline servers too, so only the stream's leader, which is sure to have the data, may call it.
-// [JC-35] [JC-36]
+// PlaceWithout returns a new list of servers for a stream. It replaces the offline servers and those that satisfy
+// isLeaving. The replacements come from the stream's current cluster; it is an error if that cluster has too few. Only
+// the stream's leader may call PlaceWithout, because only the leader is sure to have the data. [JC-35] [JC-36]
 func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
 	return p.placeAmong(p.Candidates(st), st, a, isLeaving)
 }
 
-// replaceLeaving returns a new list of servers for a stream, in which each server that satisfies isLeaving is replaced,
-// or nil if there are no replacements. Unlike PlaceWithout, it keeps offline servers, because its caller, the meta
-// leader, does not know which replicas have the data.
+// replaceLeaving returns a new list of servers for a stream, or nil if there are no replacements. It replaces the
+// servers that satisfy isLeaving. Unlike PlaceWithout, it keeps offline servers: it runs on the meta leader, which does
+// not know which replicas have the data.
 func (p *Placer) replaceLeaving(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listAbsentLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })

@@ -93,8 +93,9 @@ func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConf
 	return r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(new(*q)) })
 }
 
-// errOutdated is the error for a change that is based on an outdated assignment, as happens when the requesting server
-// was paused or partitioned. callLeader does not retry the change, and reports it as ErrClusterNotAvail. [JC-24]
+// errOutdated is the error for a change that is based on an outdated assignment. A paused or partitioned server can
+// request such a change. callLeader does not retry after this error, and returns ErrClusterNotAvail in its place.
+// [JC-24]
 var errOutdated = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
 }
@@ -159,8 +160,8 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return r.assignRecreated(q)
 	}
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Record.TombstoneID != nil && *q.Record.TombstoneID != old.ID {
-		// A stream of this name was deleted after the request was made. A duplicate of this request may have created
-		// that stream, so do not bring it back.
+		// A stream of this name was deleted after the request was made. The deleted stream may be the very one that
+		// this request creates, if the request was sent twice. Refuse, so that it does not come back.
 		return errOutdated
 	}
 	q.Record.TombstoneID = nil
@@ -183,8 +184,8 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Record.ID) {
 		return api.ErrClusterNotAvail
 	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.FoundOnDisk && !q.Record.Created.After(old.Created) {
-		// A stream of this name was deleted, and the new stream's creation time is not later than the deleted one's. So
-		// the creating server's clock is behind, and that server has not seen the deletion yet. [JC-83]
+		// The new stream is no newer than a deleted stream of the same name. This means that the creating server has a
+		// slow clock and has not seen the deletion yet. [JC-83]
 		return api.ErrClusterNotAvail
 	} else if !q.FoundOnDisk {
 		// Account limits apply only to new streams. A stream that was found on a disk is never refused because of them.
@@ -215,9 +216,8 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Record) }))
 }
 
-// checkRetriedChange checks a change that is based on a different revision than the current record's. It returns nil if
-// the change has already been applied, as happens when a request is retried after a lost response. Otherwise it returns
-// an error.
+// checkRetriedChange handles a change whose base revision is not the current one. The change may be a retry after a
+// lost response. checkRetriedChange returns nil if the change has already been applied, and an error otherwise.
 func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error {
 	switch {
 	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
@@ -268,8 +268,8 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	case a == nil || a.ID != q.ID:
 		return nil
 	}
-	// Mark the client's delete request as handled. That request may reach this server too, after the deletion, and must
-	// not get a "not found" response then.
+	// Mark the client's delete request as handled. This server may also receive that request directly, after the
+	// deletion. It must not respond with "not found" in that case.
 	r.Dedupe.Admit(q.Reply, q.Stream, false)
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))

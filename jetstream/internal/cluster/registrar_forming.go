@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// A new stream's group begins with one member, and can never elect a leader if that server is lost before the other
-// members become voters. So a new assignment is marked as "forming". Either the stream's leader confirms the assignment
-// before it serves the stream, or another server withdraws (deletes) the assignment. The meta leader accepts whichever
-// request arrives first.
+// A new stream's group begins with one member. If that server is lost before the other members become voters, the group
+// can never elect a leader. A new assignment is therefore provisional, and is marked as "forming". The stream's leader
+// confirms the assignment before it serves the stream. Alternatively, another server withdraws (deletes) the
+// assignment. The meta leader accepts whichever request arrives first.
 
 // endFormingRequest asks the meta leader to confirm or delete the provisional ("forming") assignment of a new stream.
 type endFormingRequest struct {
@@ -21,16 +21,17 @@ type endFormingRequest struct {
 	Withdraw bool `json:"failed,omitempty"`
 }
 
-// SupportsForming reports whether a new stream on these servers may be marked with meta.Record.Forming. It returns
-// false if any present server runs an earlier version, which would serve the stream without confirming it. It also
-// returns false if one of the given servers is offline, because that server's version is unknown.
+// SupportsForming reports whether a new stream on these servers may get a provisional assignment (meta.Record.Forming).
+// An earlier version of midge would serve the stream without confirming the assignment. So the result is false if any
+// present server runs such a version. It is also false if one of the given servers is offline, because its version is
+// unknown.
 func (s *State) SupportsForming(servers []string) bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsForming }) &&
 		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
 
-// ConfirmFormed clears meta.Record.Forming for the stream with the given ID. It fails if the stream was withdrawn or
-// deleted.
+// ConfirmFormed makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It fails if
+// the stream with the given ID was withdrawn or deleted.
 func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
 	if a := r.Streams.Live(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
@@ -48,9 +49,9 @@ func (r *Registrar) requestEndForming(q *endFormingRequest) *api.Error {
 	return r.callLeader(EndFormingMethod, q, func() *api.Error { return r.endForming(q) })
 }
 
-// endForming confirms or withdraws the assignment of a new stream, on the meta leader. A confirmation needs no lock,
-// because the record is checked inside Node.Change, which also sees uncommitted changes. Several confirmations can
-// therefore be committed together.
+// endForming runs on the meta leader, and confirms or withdraws the assignment of a new stream. A confirmation takes no
+// lock, so several confirmations can be committed together. That is safe because the record is checked inside
+// Node.Change, where uncommitted changes are visible.
 func (r *Registrar) endForming(q *endFormingRequest) *api.Error {
 	if q.Withdraw {
 		// Keep assignStream from running concurrently. It could otherwise read the assignment before the deletion, and

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// reassignInterval is how often the meta leader looks for assignments to removed, renamed or unknown servers. A server
-// with an outdated view of the cluster may have made such assignments.
+// reassignInterval is how often the meta leader looks for streams that are assigned to removed, renamed or unknown
+// servers. Such an assignment can come from a server with an outdated view of the cluster.
 const reassignInterval = 10 * time.Second
 
 // RemoveServer removes a server from the meta group, and reassigns its replicas to other servers. This server must be
@@ -96,10 +96,12 @@ func (r *Registrar) reassignAll() {
 	}
 }
 
-// reassign returns the updated assignment of a stream, or nil if nothing changes. If no server can replace a removed
-// server, the stream has one replica fewer for the time being, but it never loses its last replica. If all of a
-// stream's servers are offline, removed servers are not replaced until one returns, because new replicas would have no
-// source for the data.
+// reassign returns a stream's assignment, updated for removed, renamed and unknown servers. It returns nil if nothing
+// changes.
+//
+// If a removed server has no replacement, the stream has one replica fewer for now. It never loses its last replica.
+// While all of a stream's servers are offline, none is replaced, because a new replica would have no source for the
+// data.
 func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Record {
 	leaves := func(server string) bool { return st.Memberships[server].Removed }
 	entry := *a.Record

@@ -23,9 +23,9 @@ func (ms Memberships) findDisk(disk uint64) meta.Membership {
 	return meta.Membership{}
 }
 
-// findChanges returns the membership records that have to be written to reflect the present servers. Removal applies
-// to a disk rather than a name: a removed server that returns with a new disk is admitted, whereas a removed disk
-// stays removed under any name.
+// findChanges compares the stored memberships with the present servers, and returns the records that need to be
+// written. Removal from the cluster applies to a disk, not to a name. A removed server is admitted again with a new
+// disk, but a removed disk stays removed under any name.
 func (ms Memberships) findChanges(present Memberships) (records []meta.Membership) {
 	for _, server := range slices.Sorted(maps.Keys(present)) {
 		now, old := present[server], ms[server]
@@ -51,9 +51,9 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 
 func (ms Memberships) hasDisk(disk uint64) bool { return ms.findDisk(disk).Server != "" }
 
-// checkName returns an error if the member with the given disk may not use the given server name, because another
-// member has that name. The name of a removed or renamed member may be reused, unless hasStreams is true, which means
-// that streams are still assigned to the name.
+// checkName returns an error if a member has been renamed to another member's name. The disk argument identifies the
+// member, and server is its new name. hasStreams tells whether streams are still assigned to that name. If none are,
+// the name of a removed or renamed member may be reused.
 func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findDisk(disk), ms[server]
 	if own.Server == "" || other.Server == "" || other.Disk == disk || !hasStreams && (other.Removed || other.RenamedTo != "") {

@@ -24,8 +24,8 @@ func (s *State) OtherServers(ownName string) (list []string) {
 // of its cluster. [JC-100]
 func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
-	// Until the meta group is in use, report at least the cluster size that this server expects. This server is the
-	// last element of Present.
+	// The meta group is not usable until a majority of the servers has joined it. Until then, report at least the
+	// cluster size that this server expects. This server is the last element of Present.
 	if n := len(s.Present); !s.Usable && n > 0 {
 		g.Size = max(g.Size, s.Present[n-1].ClusterSize)
 	}
@@ -50,9 +50,9 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	return g
 }
 
-// listLeftOut returns the offline servers that a rescue has dropped from the meta group and that an operator has not
-// removed yet. They must be reported because they may still have assignments, and the nats command removes only servers
-// that it finds in the meta group.
+// listLeftOut returns the offline servers that `midge js rescue` has dropped from the meta group, except those already
+// removed by an operator. These servers may still have streams assigned to them. They must be reported, because the
+// nats command can remove only a server that is listed in the meta group.
 func (s *State) listLeftOut() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Memberships)), func(server string) bool {
 		m := s.Memberships[server]
@@ -77,9 +77,10 @@ func (s *State) Replicas(own string, others []raft.Progress, leader string, incl
 	return list
 }
 
-// AppendLostReplicas appends to replicas the servers that are assigned to the stream but are offline and not members of its
-// group, as happens after a rescue. Operators must see those servers in order to replace them, because the nats
-// command refuses to remove a peer from a stream that lists no replicas.
+// AppendLostReplicas appends the stream's lost replicas to the replicas slice. A replica is lost if its server is still
+// assigned to the stream, but is offline and no longer in the stream's group. This happens after `midge js rescue`.
+// Operators need these entries to replace the servers: the nats command refuses to remove a peer from a stream that
+// lists no replicas.
 func (s *State) AppendLostReplicas(replicas []*api.Replica, a *meta.Assignment) []*api.Replica {
 	if a == nil {
 		return replicas

@@ -21,8 +21,9 @@ func (s *State) HasFullDisk() bool {
 	return false
 }
 
-// LacksSpace reports whether a group on the given servers cannot store messages because of full disks: at least one
-// disk is full, and the servers that are present and have space are not a majority.
+// LacksSpace reports whether full disks keep a group on the given servers from storing messages. A group needs a
+// majority of servers that are present and have disk space. The result is false if no disk is full, even without such a
+// majority.
 func (s *State) LacksSpace(servers []string) bool {
 	able := 0
 	for _, server := range servers {

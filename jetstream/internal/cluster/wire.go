@@ -23,7 +23,7 @@ const (
 
 	// windowBytes is how many bytes may be in flight to a server.
 	windowBytes = 4 << 20
-	// smallFrameBytes is the size up to which a frame is sent even if the window is full.
+	// smallFrameBytes is the size up to which a frame of Raft messages is sent even if the flow control window is full.
 	smallFrameBytes = 8 << 10
 )
 
@@ -37,8 +37,8 @@ type flowControl struct {
 	received uint64 // bytes from the other server since it started, including lost ones
 }
 
-// wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
-// window is full.
+// wrapFrame appends to b a message for the other server, consisting of a header and the given frame of Raft messages.
+// It returns nil if the flow control window is full.
 func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
 	size := uint64(len(frame))
 	if size > smallFrameBytes && w.sent-w.acked > windowBytes {
@@ -63,7 +63,8 @@ type header struct {
 	received uint64 // total bytes of the receiver's frames that the sender has processed or that were lost
 }
 
-// parseMessage splits a message into its header and its frame. The frame aliases b.
+// parseMessage splits a message from another server into its header and its frame of Raft messages. The frame aliases
+// b.
 func parseMessage(b []byte) (h header, frame []byte, err error) {
 	if len(b) < 2 || b[0] != messageVersion || b[1] == 0 || len(b) < messageHeaderBytes+int(b[1]) {
 		return h, nil, errMalformedMessage

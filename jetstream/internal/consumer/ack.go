@@ -71,7 +71,7 @@ func (c *Consumer) handleAck(m *Message) {
 	if !ok {
 		return
 	}
-	// The message counts as undelivered if it was never delivered, or not since the consumer was reset.
+	// The message counts as undelivered if the consumer has not delivered it since its creation or its last reset.
 	undelivered := t.StreamSeq > c.state.State().Delivered.Stream
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
@@ -106,9 +106,9 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 }
 
-// confirmIfRemoved handles the acknowledgement of a message that has not been delivered. If the message was removed from
-// the stream, it can never be delivered, so the acknowledgement is confirmed. Otherwise the client gets no response,
-// because the message will still be delivered.
+// confirmIfRemoved handles the acknowledgement of an undelivered message. It confirms the acknowledgement only if the
+// message was removed from the stream. A message that still exists will be delivered later, so the client gets no
+// confirmation for it.
 func (c *Consumer) confirmIfRemoved(seq uint64, reply []byte) {
 	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
 		c.stream.ConfirmAck(reply)
@@ -163,10 +163,10 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 }
 
-// ackLate handles the acknowledgement of a message that is not pending, for example because it reached max_deliver or
-// was skipped by a reset. The consumer still tells the stream that it no longer needs the message, since a work queue
-// must not keep finished work. On an interest stream, messages before the consumer's start sequence are left alone,
-// because they belong to other consumers.
+// ackLate handles the acknowledgement of a message that is not pending. For example, the message may have reached
+// max_deliver, or a reset may have skipped it. The consumer still releases the message, because a work queue stream
+// must not keep processed messages. On an interest stream, it does not release messages before its start sequence:
+// those belong to other consumers.
 func (c *Consumer) ackLate(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
@@ -187,8 +187,8 @@ func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
 	})
 }
 
-// nak schedules a redelivery, at once or after a delay. It ignores a NAK for a delivery that was made before the
-// consumer was reset, because that message has been delivered again since.
+// nak schedules a redelivery, at once or after a delay. It ignores a NAK for a delivery from before the consumer's last
+// reset, because the message has been delivered again since then.
 func (c *Consumer) nak(t AckTokens, arg []byte) {
 	st := c.state.State()
 	if _, ok := st.GetPending(t.StreamSeq); !ok || t.ConsumerSeq > st.Delivered.Consumer {

@@ -83,8 +83,8 @@ func (c *Consumer) resetIdleTimer() {
 	if c.closed {
 		return
 	}
-	// A consumer without a threshold, or a push consumer with a subscriber, needs no timer. The timer may still be set,
-	// for example if an update has just removed the threshold.
+	// No idle timer is needed if the consumer has no inactive threshold, or is a push consumer with a subscriber. Stop
+	// any timer that is still running, for example from before an update removed the threshold.
 	if t <= 0 || c.cfg.Push() && c.push.hasInterest {
 		c.env.Clock.Stop(&c.idleTimer)
 		return
@@ -168,7 +168,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		c.startSeq = seq
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
-		// Deliver the messages that are the last on their subjects at the time of the reset.
+		// Start again with the last message of each subject, as of this reset.
 		c.lastPerSubjectEnd = c.env.Messages.State().LastSeq
 	}
 	if start != c.startSeq || resume != c.lastPerSubjectEnd {

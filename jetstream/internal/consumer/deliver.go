@@ -47,9 +47,9 @@ type delivery struct {
 	count uint64 // the delivery count; 1 for the first delivery
 }
 
-// needsCommit reports whether a delivery must be replicated before it is sent, so that its delivery count survives a
-// leader change. The count matters for a redelivery, which reports it to the client, and for any delivery if
-// max_deliver is set.
+// needsCommit reports whether a delivery must be replicated before it is sent. Replication lets the delivery count
+// survive a leader change. That matters for redeliveries, because the client sees their count. If max_deliver is set,
+// it matters for every delivery.
 func (c *Consumer) needsCommit(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
 
 // Deliver delivers messages, at most as many as the budget argument allows, and reports whether there may be more.
@@ -79,7 +79,7 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 	return true
 }
 
-// canDeliver reports whether there is a receiver for a message.
+// canDeliver reports whether a client is ready to receive the consumer's next message.
 func (c *Consumer) canDeliver() bool {
 	if c.cfg.Push() {
 		return c.push.ready()
@@ -258,11 +258,12 @@ func (c *Consumer) handleDrained() {
 // InvalidatePendingCount invalidates the pending count after messages were removed.
 func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
 
-// CountAppended updates the cached number of undelivered messages after recs were appended to the stream. If the append
-// also removed messages that may have been undelivered, it invalidates the number instead.
+// CountAppended updates the cached number of undelivered messages after recs were appended to the stream. An append can
+// also remove messages, for example to enforce limits. If a removed message may have been undelivered, CountAppended
+// invalidates the cached number instead.
 //
-// prevLastSeq is the stream's last sequence before the append. numRemoved is how many messages the append removed, and
-// mayHaveRemovedNew is true if they may include some of recs.
+// prevLastSeq is the stream's last sequence before the append. numRemoved is how many messages the append removed.
+// mayHaveRemovedNew is true if the removed messages may include some of recs.
 func (c *Consumer) CountAppended(recs []store.Record, prevLastSeq, numRemoved uint64, mayHaveRemovedNew bool) {
 	if !c.pending.known {
 		return

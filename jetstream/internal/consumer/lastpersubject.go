@@ -44,8 +44,8 @@ func (l *lastSeqs) dropBefore(next uint64) {
 	}
 }
 
-// remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. It marks
-// entries instead of deleting them, because the list may be long and publishers may replace its messages one by one.
+// remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. Deleting the
+// entries instead would be slow: the list may be long, and new publishes may remove its messages one by one.
 func (l *lastSeqs) remove(first, last uint64) (some bool) {
 	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedBit) - int64(want)) })
 	for ; at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {

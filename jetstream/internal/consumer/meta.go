@@ -13,10 +13,10 @@ func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore}
 }
 
-// IsVolatile reports whether the consumer's state is kept only in memory although its stream is on disk. On a
-// replicated stream, mem_storage does not make a consumer volatile, because the next leader needs the consumer. A
-// direct consumer is always volatile: it has no metadata file, so nothing would remove its stored state after a
-// restart. [JC-52]
+// IsVolatile reports whether the consumer keeps its state only in memory although its stream is on disk. Setting
+// mem_storage makes a consumer volatile, except on a replicated stream, where the next leader needs the state. A direct
+// consumer is always volatile. It has no metadata file, so nothing would remove its stored state after a restart.
+// [JC-52]
 func (c *Consumer) IsVolatile() bool {
 	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stateInStore
 }
@@ -36,9 +36,9 @@ func (c *Consumer) StoreState() error {
 	return c.saveInitialState(&was)
 }
 
-// saveInitialState stores a consumer's initial state and its metadata. If an earlier consumer with the same name has left
-// its state on disk, that state is replaced before the metadata is written. Otherwise, after a crash between the two
-// writes, the new consumer would resume from the earlier consumer's position, and skip messages. [J-73]
+// saveInitialState stores a consumer's initial state and its metadata. An earlier consumer with the same name may have
+// left its state on disk. That state is replaced first, and the metadata is written second. In the opposite order, a
+// crash between the writes would make the new consumer resume from the old position and skip messages. [J-73]
 func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(Change{Kind: Reset, State: st})
@@ -59,7 +59,7 @@ func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
 	}
 	next := *c.cfg
 	next.Replicas = stream.Replicas
-	// Keep the new configuration even if saving fails, because it must match the stream's.
+	// Keep the new configuration even if saving fails, because the consumer's replica count must fit the stream's.
 	c.cfg = &next
 	return c.saveMeta()
 }
@@ -103,8 +103,8 @@ func (c *Consumer) saveMeta() error {
 	return c.finishMetaMove()
 }
 
-// saveConfig saves a new configuration, and installs it only if saving succeeds. If the configuration were installed
-// despite a failure, the client's retry would look like an update that changes nothing.
+// saveConfig saves a new configuration, and installs it only if saving succeeds. After a failure the old configuration
+// must stay installed. The client's retry would otherwise look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	old, passing := c.cfg, c.isShortLived()
 	c.cfg = next
@@ -120,8 +120,8 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 // may not survive a power failure.
 func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
-// finishMetaMove removes the consumer's old metadata file, if an update has moved the metadata to the other consumer
-// directory.
+// finishMetaMove removes the consumer's old metadata file. Such a file remains after an update has moved the metadata
+// into or out of the directory for short-lived consumers.
 func (c *Consumer) finishMetaMove() error {
 	if !c.oldMetaMayExist {
 		return nil

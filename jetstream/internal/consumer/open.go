@@ -112,7 +112,7 @@ const (
 )
 
 // Message is an acknowledgement, pull request or flow control response that a client has sent to a consumer. Its slices
-// are valid until the end of the stream's turn.
+// are valid only until the stream has finished its current batch of input.
 type Message struct {
 	Kind                            MessageKind
 	Subject, Reply, Header, Payload []byte

@@ -82,8 +82,8 @@ func (n *pinState) refreshTimeout(c *Consumer, p *pull) {
 }
 
 // addPinHeader adds the Nats-Pin-Id header to the header block of a delivery, and returns the pin id and the new block.
-// If no client is pinned yet, it generates a new id, with which pinIfNew later pins the client. If the delivery needs
-// no pin id, it returns "" and the unchanged block.
+// If no client is pinned yet, it generates a new id; pinIfNew pins the client after the delivery. If the delivery needs
+// no pin id, addPinHeader returns "" and the unchanged block.
 func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
 	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" {
@@ -98,7 +98,8 @@ func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string,
 	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
 }
 
-// pinIfNew is called after a delivery to p with the given pin id. If the id is new, it pins the client that sent p.
+// pinIfNew is called after a delivery to the pull request p. The id argument is the delivery's pin id. If that id is
+// new, pinIfNew pins the client that sent p.
 func (n *pinState) pinIfNew(c *Consumer, p *pull, id string) {
 	if id == n.id {
 		return

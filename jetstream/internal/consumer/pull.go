@@ -131,9 +131,9 @@ func (c *Consumer) handlePull(m *Message) {
 	c.stream.Wake(c)
 }
 
-// checkNoWait returns the status with which to reject a no_wait pull request, or "" to accept it. If no messages are
-// available, the request is rejected unless it has an expiry. If messages are available, it is rejected if the requests
-// already waiting ask for more messages than there are.
+// checkNoWait returns the status with which to reject a no_wait pull request, or "" to accept it. There are two reasons
+// to reject it. Either no messages are available and the request has no expiry (404), or some are available but too few
+// for the requests already waiting (408).
 func (c *Consumer) checkNoWait(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
@@ -370,9 +370,9 @@ func (q *pullQueue) notifyPullsChanged() {
 	}
 }
 
-// EachLongWaitingPull calls f with the reply subject of each pull request that has been waiting since before the
-// previous call of this method. It skips newer requests, and reports whether there were any. The subject is immutable,
-// so f may keep it. [JC-52]
+// EachLongWaitingPull calls f with the reply subject of each long-waiting pull request. A request is long-waiting if it
+// was already queued at the previous call of this method. The result reports whether the queue also has newer requests.
+// The subject is immutable, so f may keep it. [JC-52]
 func (c *Consumer) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
 		if p.seenByLastScan {

@@ -23,7 +23,8 @@ type pushState struct {
 	unwatch        func()      // stops watching the deliver subject's subscriptions; may be nil
 	heartbeatTimer clock.Timer // sends the next heartbeat
 	rateTimer      clock.Timer // resumes delivery when the rate limit allows it
-	// rateUsedUntil is when the bytes sent so far would finish sending at exactly the rate limit, in Unix nanoseconds.
+	// rateUsedUntil is the time, in Unix nanoseconds, up to which earlier deliveries have used up the rate limit. Each
+	// delivery moves it forward by the time that its bytes take to send at that rate.
 	rateUsedUntil int64
 
 	// Flow control.
@@ -59,9 +60,9 @@ func (p *pushState) stop() {
 	}
 }
 
-// checkInterest records whether the deliver subject has a subscriber. Only subscriptions to
-// exactly that subject count, and only those in the deliver group if the consumer has one. Otherwise a wildcard
-// subscriber such as `>` would consume the messages while the intended client is absent. [jetstream-consumers.md 8]
+// checkInterest records whether the deliver subject has a subscriber. Wildcard subscriptions do not count, because a
+// subscriber to `>` would consume the messages in the intended client's absence. If the consumer has a deliver group,
+// only subscriptions in that group count. [jetstream-consumers.md 8]
 func (p *pushState) checkInterest() {
 	c := p.c
 	if c.closed || !c.cfg.Push() {
@@ -111,9 +112,9 @@ func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconf
 // [J-106]
 func (p *pushState) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
-// requestAcks sends a flow control request in order to get pending messages acknowledged, if the ack policy treats flow
-// control responses as acknowledgements. Normally a delivery triggers the request. But the next delivery may be a long
-// time away, or may itself be blocked until those messages are acknowledged.
+// requestAcks sends a flow control request to get the pending messages acknowledged. It applies only to the ack policy
+// that treats flow control responses as acknowledgements. Normally a delivery triggers the request. But the next
+// delivery may not come for a long time, or may itself be waiting for those acknowledgements.
 func (p *pushState) requestAcks() {
 	st := p.c.state.State()
 	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {

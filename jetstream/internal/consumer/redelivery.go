@@ -121,8 +121,8 @@ func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
 // giveUp stops the redelivery of a message that has reached max_deliver.
 func (c *Consumer) giveUp(seq uint64) {
 	n := c.countDeliveries(seq)
-	// Interest and work queue streams keep the message for dead-letter handlers. The stored delivery count marks the
-	// message as still needed, so on those streams the count is kept even after a single delivery.
+	// Decide whether to keep the message's delivery count. Interest and work queue streams need it even after a single
+	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.
 	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
 	if c.propose(Change{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return

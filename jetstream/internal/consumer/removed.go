@@ -55,9 +55,9 @@ func filtersOverlap(filters []string, otherFilter string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, otherFilter) })
 }
 
-// skipRemoved stops waiting for acknowledgements of messages that were removed from the stream. If no message is
-// pending after that, it also advances the consumer to firstSeq, unless firstSeq is 0. The stream must have no message
-// for the consumer before firstSeq.
+// skipRemoved stops waiting for acknowledgements of messages that were removed from the stream. If no message remains
+// pending, it also advances the consumer to firstSeq. The caller must ensure that the stream has no message for this
+// consumer before firstSeq. A firstSeq of 0 leaves the consumer's position unchanged.
 func (c *Consumer) skipRemoved(firstSeq uint64) {
 	for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 		if c.isRemoved(seq) {
@@ -95,8 +95,8 @@ func (c *Consumer) NoteRemoved(seq uint64) {
 	}
 }
 
-// Needs reports whether the stream must keep a message for this consumer. That is the case if the message matches the
-// filters and is undelivered, is unacknowledged or has reached max_deliver.
+// Needs reports whether the stream must keep a message for this consumer. A message that matches the filters is needed
+// in three cases: it is undelivered, it is unacknowledged, or it has reached max_deliver.
 func (c *Consumer) Needs(seq uint64, subj []byte) bool {
 	return c.MatchesSubject(subj) && c.MayNeed(seq)
 }
@@ -119,8 +119,8 @@ func (c *Consumer) MayNeed(seq uint64) bool {
 	return gaveUp
 }
 
-// IsDone reports whether the consumer has finished with a message: the message matches the consumer's filters and is at
-// or after its start sequence, but is no longer needed.
+// IsDone reports whether the consumer was responsible for a message and no longer needs it. A consumer is responsible
+// for the messages that match its filters, from its start sequence onwards.
 func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
 	return c.MatchesSubject(subj) && seq >= c.startSeq && !c.Needs(seq, subj)
 }

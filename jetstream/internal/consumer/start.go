@@ -8,8 +8,8 @@ import (
 )
 
 // findStartSeq returns the first sequence that a consumer with configuration cfg delivers. For the deliver policy
-// last_per_subject, it also stores the stream's last sequence in *lastPerSubjectEnd: after that sequence, the consumer
-// delivers every message. [J-34] [jetstream-consumers.md 6]
+// last_per_subject, it also stores the stream's last sequence in *lastPerSubjectEnd. Up to that sequence, the consumer
+// delivers only the last message of each subject. [J-34] [jetstream-consumers.md 6]
 func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, lastPerSubjectEnd *uint64) uint64 {
 	st := c.env.Messages.State()
 	first, last := max(st.FirstSeq, 1), st.LastSeq

@@ -13,7 +13,8 @@ import (
 )
 
 // Stream is the interface through which a consumer uses its stream. All methods except Receive and Enqueue are called
-// on the stream's goroutine.
+// on the stream's goroutine. That goroutine works in turns: in each turn it handles its queued input, and then commits
+// the resulting changes together.
 type Stream interface {
 	// Config returns the stream's current configuration.
 	Config() *api.StreamConfig
@@ -22,17 +23,18 @@ type Stream interface {
 	// LastCommitted returns the sequence of the last committed message. Later messages must not be delivered yet.
 	LastCommitted() uint64
 
-	// Propose applies a change to a consumer's state as part of the current turn. It returns 1 if the change is an Ack
-	// or GiveUp that affected a pending message, and 0 otherwise.
+	// Propose applies a change to a consumer's state, and includes the change in the stream's next commit. It returns 1
+	// if the change is an Ack or GiveUp that affected a pending message, and 0 otherwise.
 	Propose(state store.Consumer, ch Change) (count uint64)
-	// SyncReusedName keeps a new consumer from inheriting, after a crash, the state of a deleted consumer with the same
-	// name. If that state may still be on disk, it commits the current turn and syncs the store. hasOldState is true if
-	// the caller has seen such a state in the store.
+	// SyncReusedName is called for a new consumer, which may reuse the name of a deleted consumer. If the deleted
+	// consumer's state may still be on disk, SyncReusedName commits the stream's pending changes and syncs the store.
+	// The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller has seen the old
+	// state in the store.
 	SyncReusedName(name string, hasOldState bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerRecord) error
-	// ConfirmAck confirms a client's acknowledgement: it sends an empty message to the given reply subject once all
-	// changes of the current turn are durable.
+	// ConfirmAck confirms a client's acknowledgement by sending an empty message to the given reply subject. The
+	// message is sent only after the stream's next commit is durable.
 	ConfirmAck(reply []byte)
 	// Release removes a message that a consumer has finished with, unless another consumer needs the message. subj is
 	// the message's subject, or nil if the caller does not know it.
@@ -52,15 +54,17 @@ type Stream interface {
 	Advise(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
-	// TraceSeq reports a lifecycle event of the message at seq, if it is traced, once the turn is durable.
+	// TraceSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the stream's
+	// next commit is durable.
 	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
 
-	// Receive queues a client's message. In its next turn, the stream passes the message to the consumer's Handle
-	// method. Receive reports whether the queue had space.
+	// Receive queues a client's message, and reports whether the queue had space. The stream's goroutine later passes
+	// the message to the consumer's Handle method.
 	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
-	// Enqueue runs fn in the stream's next turn.
+	// Enqueue queues fn to run on the stream's goroutine.
 	Enqueue(fn func())
-	// Wake schedules a call of the consumer's Deliver method at the end of this turn or the next.
+	// Wake schedules a call of the consumer's Deliver method. The stream makes the call after it has handled its
+	// current or next batch of input.
 	Wake(c *Consumer)
 	// Delete closes and deletes the consumer. If that fails with a disk error, the consumer keeps running.
 	Delete(c *Consumer) error
@@ -135,5 +139,5 @@ func (ch *Change) Apply(to store.Consumer) (count uint64) {
 	return 0
 }
 
-// propose applies ch to the consumer's state as part of the stream's current turn; see Stream.Propose.
+// propose applies ch to the consumer's state, and includes it in the stream's next commit; see Stream.Propose.
 func (c *Consumer) propose(ch Change) uint64 { return c.stream.Propose(c.state, ch) }

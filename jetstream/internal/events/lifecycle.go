@@ -15,8 +15,8 @@ import (
 // It is also stripped from the messages that publishers send.
 const TraceHeader = "Midge-Trace-Dest"
 
-// spanHeader is the header in which a stored message keeps the context of the span that stored it, if spans are
-// exported. Clients never see this header, and cannot set it. [O-46]
+// spanHeader is a header of stored messages. It holds the context of the span in which the message was stored. It is
+// added only if spans are exported. Clients can neither see nor set it. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
 // lifecycleHeaderPrefix is the common prefix of TraceHeader and spanHeader.

@@ -8,9 +8,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. In that block, the
-// parent span header names the span that stores the message, instead of the previous server's span. The message's later
-// lifecycle events thus become children of the storing span, even after a restart or in a mirror. [O-46]
+// WithSpanHeader returns the header block to store with a message whose trace is exported as spans. It sets the parent
+// span header to the span in which this server stores the message, replacing the previous server's span. Later
+// lifecycle events of the message thus become children of this server's span, even after a restart or in a mirror.
+// [O-46]
 func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent) []byte {
 	e := r.Export()
 	if e == nil {

@@ -18,9 +18,9 @@ import (
 
 // The code in this file is on the hot path: it runs for every published message that has headers.
 
-// Publish holds the values of the headers that a stream interprets in a published message. A field is nil if its
-// header is absent or empty, except that an empty time zone header yields an empty, non-nil ScheduleZone. Header
-// names are case-sensitive. [jetstream-api.md 8.2]
+// Publish holds the values of the headers that a stream interprets in a published message. A field is nil if its header
+// is absent or empty. The exception is ScheduleZone, which is non-nil for an empty header. Header names are
+// case-sensitive. [jetstream-api.md 8.2]
 type Publish struct {
 	MsgID, ExpectedStream, ExpectedLastSeq, ExpectedLastSubjectSeq, ExpectedLastSubjectSeqSubject, ExpectedLastID []byte
 	Rollup, TTL, Increment, Source                                                                                []byte

@@ -23,7 +23,8 @@ type Assignments struct {
 type Assignment struct {
 	*Record
 	StreamConfig *api.StreamConfig // nil if the stream was deleted
-	// ReplacedID is the ID of the deleted stream that had the name before, if this server saw that deletion.
+	// ReplacedID is the ID of the deleted stream that previously had this name. It is set only if this server saw the
+	// deletion.
 	ReplacedID string
 	replacedAt time.Time // when the stream with the ID ReplacedID was deleted
 }

@@ -17,11 +17,11 @@ func appendBounded(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
-// inheritDeletions returns a copy of rec with the IDs of deleted streams that old knows of. old is the record that rec
-// replaces, and may be nil.
+// inheritDeletions returns a copy of rec whose DeletedIDs are carried over from old. The old argument is the record
+// that rec replaces, and may be nil.
 //
-// The copy also inherits a cleared Forming flag from an old record of the same stream, because rec may have been
-// derived from an outdated record.
+// If old describes the same stream and its Forming flag is cleared, the flag is cleared in the copy too. This is needed
+// because rec may be based on an outdated record.
 func (rec *Record) inheritDeletions(old *Record) *Record {
 	next := *rec
 	if next.DeletedIDs = nil; old == nil {

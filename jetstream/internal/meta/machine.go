@@ -19,8 +19,8 @@ func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 	return err
 }
 
-// applyRecords keeps sm.records up to date while writeToStore adds records to the store. writeToStore must pass each
-// record that it adds to onRecord. applyRecords returns the changes that those records contain.
+// applyRecords calls writeToStore, which must add records to the store and pass each of them to onRecord. applyRecords
+// updates sm.records from those records, and returns the changes that they contain.
 func (sm *StateMachine) applyRecords(writeToStore func(onRecord func(*store.Record)) error) (list []change, err error) {
 	var bad error
 	err = writeToStore(func(r *store.Record) {
@@ -68,8 +68,8 @@ func (sm *StateMachine) Lead(uint64) {
 	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 
-// Follow is called when this server is a follower. If the server was the leader, Follow rolls back its uncommitted
-// changes. If the rollback fails, applying the next entry fails too, which stops the meta group on this server.
+// Follow is called when this server is a follower. On a former leader, it rolls back the uncommitted changes. A failed
+// rollback is reported when the next entry is applied, and stops the meta group on this server.
 func (sm *StateMachine) Follow(string) {
 	if !sm.leads {
 		return
@@ -78,13 +78,13 @@ func (sm *StateMachine) Follow(string) {
 	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
 }
 
-// Snapshot returns one part of a snapshot of the state, for a replica that needs entries which have been compacted
-// out of the log.
+// Snapshot returns one part of a snapshot of the state. A replica needs a snapshot if its missing entries have been
+// compacted out of the log.
 func (sm *StateMachine) Snapshot(index uint64, request []byte) ([]byte, error) {
 	return sm.sender.Snapshot(sm.store, index, request)
 }
 
-// InstallSnapshot installs a part that Snapshot has returned on another replica.
+// InstallSnapshot installs one part of a snapshot. The part comes from another replica's Snapshot method.
 func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error) {
 	list, err := sm.applyRecords(func(seen func(*store.Record)) error {
 		request, err = sm.receiver.InstallSnapshot(sm.store, index, part, first, seen)

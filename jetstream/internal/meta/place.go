@@ -129,8 +129,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 				break
 			}
 		}
-		// The uniqueness rule is waived if the placement itself requires such a tag, for example to keep all replicas
-		// in one zone.
+		// Replicas need not have different unique tags if the placement itself requires a tag with that prefix. Such a
+		// placement may, for example, keep all replicas in one zone.
 		if s.UniqueTagPrefix != "" && !slices.ContainsFunc(tags, s.isUniqueTag) {
 			tag, ok := s.uniqueTag()
 			if !ok || taken[tag] {

@@ -48,15 +48,15 @@ type Record struct {
 	// BootstrapServer is the server that has the stream's data when the group is created. Only that server may
 	// bootstrap the group.
 	BootstrapServer string `json:"holder,omitempty"`
-	// Forming is set until the Raft group of a new stream can survive the loss of its bootstrap server. While it is
-	// set, nothing is acknowledged, not even the create request, so the stream may be deleted if that server is lost.
-	// Once Forming is cleared, StateMachine.Put keeps it cleared.
+	// Forming is set until the Raft group of a new stream can survive the loss of its bootstrap server. A forming
+	// stream acknowledges nothing, not even its create request. It can therefore be deleted safely if the bootstrap
+	// server is lost. Once Forming is cleared, StateMachine.Put keeps it cleared.
 	Forming bool `json:"forming,omitempty"`
 	// Migrated is the log position of the nats-server replica from which the group was bootstrapped. It is nil if the
 	// stream was not migrated from a nats-server cluster.
 	Migrated *layout.Migrated `json:"former,omitempty"`
-	// FoundOnDiskAt is when the stream was assigned because a server found it on its disk. It is zero if the stream was
-	// created through this meta group.
+	// FoundOnDiskAt is set if a server found the stream on its disk and had it assigned. It is the time of that
+	// assignment. It is zero if the stream was created through this meta group.
 	FoundOnDiskAt time.Time `json:"found,omitzero"`
 	// Deleted is when the stream was deleted, or zero for a live stream.
 	Deleted time.Time `json:"deleted,omitzero"`
@@ -72,11 +72,11 @@ type Record struct {
 // Precondition holds the conditions that the meta leader checks before it assigns a new stream. They concern the
 // existing record with the same stream name. A Precondition is sent with the proposed record, but is not stored.
 type Precondition struct {
-	// TombstoneID is the ID of the deleted stream that had this name when the new stream was placed, or "" if there was
-	// none. The assignment is refused if the name now has a different tombstone. A nil pointer skips the check.
+	// TombstoneID is the ID in the tombstone that the stream's name had at placement time, or "" if it had no
+	// tombstone. The assignment is refused if the name now has a different tombstone. A nil pointer skips the check.
 	TombstoneID *string `json:"follows,omitempty"`
-	// Recreates is the ID of the lost memory stream that the new stream replaces. The lost stream must still be
-	// assigned.
+	// Recreates is set when the new stream replaces a memory stream whose data was lost. It is the old stream's ID. The
+	// assignment is refused unless the old stream is still assigned.
 	Recreates string `json:"recreates,omitempty"`
 }
 
@@ -131,8 +131,8 @@ const storeIdentity = 1
 // Open opens or creates the meta store.
 func Open(opt Options) (*StateMachine, error) {
 	o := opt.Store
-	// The store is opened without limits. Only the leader sets any: a follower must remove only the messages that the
-	// leader has removed.
+	// Open the store without limits. Only the leader sets limits, because a follower must not remove messages on its
+	// own.
 	o.Identity, o.Limits = storeIdentity, store.Limits{}
 	o.Sync, o.Replicated = file.SyncInterval, true
 	st, err := file.Open(o)
