@@ -11,8 +11,8 @@ type reserveFS struct {
 	reserve *reserve
 }
 
-// retry runs an operation that needs little disk space. As long as the operation fails for lack of space and the
-// reserve is not empty, retry releases some of the reserve and runs the operation again.
+// retry runs an operation that needs little disk space. If the disk is full, retry releases some of the reserve and
+// runs the operation again. It keeps trying until the reserve is empty.
 func (r *reserve) retry(call func() error) error {
 	err := call()
 	for vfs.IsNoSpace(err) && r.release(0) {

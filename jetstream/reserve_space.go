@@ -10,28 +10,30 @@ import (
 // its stream's store. A clustered server therefore checks the free space before it accepts messages.
 
 const (
-	// checkIntervalBytes is how many bytes may be written, or claimed with claimSpace, between two checks of the free
+	// checkIntervalBytes is how many bytes may be written or reserved (see claimSpace) between two checks of the free
 	// space.
 	checkIntervalBytes = 512 << 10
 	// The disk counts as full when the free space falls below a headroom. The headroom is 1/headroomDivisor of the
 	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
-	// failedClaimUpdates is how long the disk counts as full after claimSpace has failed, in calls of update, which are
-	// one second apart. It is longer than a leader takes to resend the Raft entries that this server has refused.
+	// failedClaimUpdates is how many seconds the disk counts as full after claimSpace has failed. The seconds are
+	// counted in calls of reserve.update. The period is longer than a leader takes to resend refused Raft entries.
 	failedClaimUpdates = 4
 )
 
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
-	full       atomic.Bool
-	spareBytes atomic.Int64 // bytes available for messages: the free space, plus whatever the reserve holds above half its Size
+	full atomic.Bool
+	// spareBytes is the space available for messages. It is the free disk space plus part of the reserve file, which
+	// may shrink to half of its configured Size for this purpose.
+	spareBytes atomic.Int64
 	nextCheck  atomic.Int64 // value of reserve.writtenBytes at which the next check is due
 
 	mu                     sync.Mutex // held during a check; guards the fields below
-	claimedBytes           int64      // bytes claimed by claimSpace and not written yet
-	writtenAtLastReduction int64      // value of reserve.writtenBytes when written bytes were last subtracted from claimedBytes
-	fullUpdatesLeft        int        // the disk counts as full for this many more calls of update (seconds); see markFullFor
+	claimedBytes           int64      // bytes that claimSpace has set aside for writes that have not happened yet
+	writtenAtLastReduction int64      // reserve.writtenBytes at the time when claimSpace last reduced claimedBytes
+	fullUpdatesLeft        int        // seconds for which the disk still counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
@@ -51,9 +53,9 @@ func (r *reserve) hasSpaceFor(size int64) bool {
 	return !s.full.Load()
 }
 
-// claimSpace reports whether there is space to write size bytes twice, to the journal and to a store, and claims that
-// space if so. Unlike hasSpaceFor, it can succeed while the disk counts as full, by drawing on the reserve: it is
-// used for entries that a leader has already accepted.
+// claimSpace sets aside space to write size bytes twice, to the journal and to a store. It returns false if there is
+// not enough space. It is used for entries that a leader has already accepted. So, unlike hasSpaceFor, it may draw on
+// the reserve and succeed while the disk counts as full.
 func (r *reserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
@@ -72,8 +74,8 @@ func (r *reserve) claimSpace(size int) bool {
 	return true
 }
 
-// markFullFor makes the disk count as full until update has been called the given number of times, regardless of the
-// free space.
+// markFullFor makes the disk count as full for the given number of seconds, regardless of the free space. The seconds
+// are counted in calls of reserve.update.
 func (r *reserve) markFullFor(updates int) {
 	r.space.mu.Lock()
 	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft, updates)
@@ -81,9 +83,9 @@ func (r *reserve) markFullFor(updates int) {
 	r.checkSpace()
 }
 
-// expireClaims halves the disk space that claimSpace has promised to future writes. The promises must expire because
-// some of those writes never happen, for example if the Raft log rejects an entry. expireClaims also counts down the
-// period set by markFullFor.
+// expireClaims halves the disk space that claimSpace has set aside for future writes. Some of those writes never
+// happen, for example if the Raft log rejects an entry, so the space must not stay set aside forever. expireClaims also
+// counts down the period set by markFullFor.
 func (r *reserve) expireClaims() {
 	r.space.mu.Lock()
 	r.space.claimedBytes /= 2

@@ -9,16 +9,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// When a restore exceeds a storage limit, it retries the check for a random period of one to three times restoreSpaceTimeout.
-// If a stream has just been deleted, this leaves time for its replicas to be removed. Because the period is random,
-// restores that compete for the same space give up one after another, and one of them gets the space.
+// When a restore exceeds a storage limit, it retries the check for a while, because the replicas of a deleted stream
+// may be about to free their space. The retry period is random, from one to three times restoreSpaceTimeout. Competing
+// restores therefore give up one after another, and one of them gets the space.
 const (
 	restoreSpaceTimeout = 250 * time.Millisecond
 	restorePollInterval = 20 * time.Millisecond
 )
 
-// restoreLimits checks the contents of a backup archive against the limits for published messages and new consumers. It
-// implements migrate.Limits.
+// restoreLimits checks the contents of a backup archive. It applies the same limits as for publishing a message or
+// creating a consumer. It implements migrate.Limits.
 type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
@@ -55,8 +55,8 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	return err
 }
 
-// bytesElsewhere returns the bytes that the account has stored in a tier on other servers, plus the bytes that running
-// restores will replicate to those servers.
+// bytesElsewhere returns the account's usage of a tier on other servers, in bytes. The result includes the data that
+// running restores have yet to replicate to those servers.
 func (l *restoreLimits) bytesElsewhere(tier int) int64 {
 	if l.remoteUsage == nil {
 		l.remoteUsage = new(l.account.usageElsewhere())
@@ -94,7 +94,8 @@ func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) err
 	if err := cfg.Prepare(&env, false); err != nil {
 		return err
 	}
-	// Undo the default inactive threshold, which would eventually delete a consumer that was saved without one.
+	// The consumer was saved without an inactive threshold. Remove the default that Prepare has set, or the consumer
+	// would eventually be deleted.
 	if stays {
 		cfg.InactiveThreshold = 0
 	}

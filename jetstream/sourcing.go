@@ -10,10 +10,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Mirrors and sources read their origin stream through consumers that are created with the options "direct" and
-// "sourcing". On a stream with limits retention, such a consumer is ephemeral and has no acknowledgements. On a work
-// queue or an interest stream, it is durable and its flow control responses serve as acknowledgements, so that a
-// message is removed only after the mirroring or sourcing stream has stored it. [ADR-60] [J-106]
+// Mirrors and sources read their origin stream through consumers with the options "direct" and "sourcing". On a stream
+// with limits retention, such a consumer is ephemeral and has no acknowledgements. On a work queue or an interest
+// stream, the consumer is durable, and its flow control responses serve as acknowledgements. The origin therefore keeps
+// each message until the mirroring or sourcing stream has stored it. [ADR-60] [J-106]
 
 // streamID returns an id that distinguishes a stream from earlier ones of the same name.
 func streamID(s *stream.Stream) string {
@@ -71,8 +71,8 @@ func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.C
 	return c.Info(), nil
 }
 
-// resetConsumerTo restarts a consumer at seq. If the consumer feeds a mirror or source, only a request from that mirror
-// or source may skip unacknowledged messages, because no other requester knows which of them have been stored.
+// resetConsumerTo restarts a consumer at seq. If the consumer feeds a mirror or source, only that mirror or source may
+// ask to skip unacknowledged messages. No other requester knows which messages have already been stored there.
 func resetConsumerTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
 		return c.Reset(seq)

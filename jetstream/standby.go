@@ -25,9 +25,9 @@ type Standby struct {
 // There are two policies, singleLeaderPolicy and clusteredPolicy. The meta group cannot make this decision, because the
 // other server may not be a member: it may be a midge that is not clustered, or a nats-server.
 type standbyPolicy interface {
-	initialRole(alone bool) Role                      // returns the role at startup; alone means that no other servers are configured
-	ownClaim() *api.Claim                             // returns the claim that this server announces, or nil if it serves no streams
-	noteClaimLocked(server string, c *api.Claim) bool // records another server's claim; reports whether this server must now stand by
+	initialRole(alone bool) Role                      // returns the role at startup; alone is true if no other servers are configured
+	ownClaim() *api.Claim                             // returns the announcement that this server serves streams, or nil if it does not
+	noteClaimLocked(server string, c *api.Claim) bool // records whether another server serves streams; true means this one must stand by
 	noteStreamOpened()                                // called whenever a stream is opened
 	explain(leader string) string                     // describes why this server stands by, and what to do about it
 }
@@ -38,7 +38,8 @@ type standbyOptions struct {
 	FS     vfs.FS
 	Dir    string // the store directory
 	Log    core.Logger
-	// OnClaimChange is called when the result of Standby.Claim has changed. It must not block.
+	// OnClaimChange is called when this server must tell the other servers again whether it serves streams.
+	// Standby.Claim returns the announcement to send. OnClaimChange must not block.
 	OnClaimChange func()
 }
 
@@ -48,10 +49,10 @@ type standbyState struct {
 	opt      standbyOptions
 	replaced chan struct{} // closed when this server becomes a standby
 
-	mu          sync.Mutex // guards the fields below; held while the record is written
+	mu          sync.Mutex // guards the fields below; held while the standbyRecord is saved to disk
 	record      standbyRecord
 	leader      string            // the server that serves the streams while this one is a standby; otherwise ""
-	leaderClaim api.Claim         // the announcement with which the leader said that it serves streams
+	leaderClaim api.Claim         // the leader's announcement that it serves streams
 	rivals      map[string]*rival // other servers that also serve streams although they should stand by, by name
 }
 
@@ -65,7 +66,7 @@ type standbyRecord struct {
 	// Leader is the server that serves the streams while this server is a standby. It is recorded only once that server
 	// has streams.
 	Leader string `json:"leader,omitempty"`
-	// Claim is the announcement with which Leader said that it serves streams.
+	// Claim is the announcement that was received from Leader, saying that it serves streams.
 	Claim api.Claim `json:"claim,omitzero"`
 }
 
@@ -74,13 +75,13 @@ type Role uint8
 
 // The roles.
 const (
-	RoleUndecided Role = iota // the role depends on whether other servers claim to serve streams
-	RoleLeader                // the server serves streams: it already has some, or it is the only server
+	RoleUndecided Role = iota // the role depends on whether another server announces that it serves streams
+	RoleLeader                // the server serves streams, because it already has some or is the only server
 	RoleStandby               // another server serves the streams
 )
 
-// newSingleLeaderStandby returns the Standby of a server that is not clustered. The server makes no claim to serve
-// streams until InitialRole is called.
+// newSingleLeaderStandby returns the Standby of a server that is not clustered. The server does not announce that it
+// serves streams until InitialRole is called.
 func newSingleLeaderStandby(opt standbyOptions) *Standby {
 	st := &standbyState{opt: opt, replaced: make(chan struct{})}
 	return &Standby{st, &singleLeaderPolicy{standbyState: st, started: time.Now().UTC()}}
@@ -100,8 +101,8 @@ func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alo
 // if this server does not serve streams.
 func (s *Standby) Claim() *api.Claim { return s.policy.ownClaim() }
 
-// NoteClaim records another server's claim to serve streams; c is nil if that server does not serve streams. It reports
-// whether this server has just become a standby, in which case the caller must stop the engine.
+// NoteClaim records another server's announcement that it serves streams; c is nil if that server serves none.
+// NoteClaim returns true if this server has just become a standby. The caller must then stop the engine.
 func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,8 +124,8 @@ func (s *Standby) ClearRecord() {
 	s.saveLocked()
 }
 
-// savedLeader returns the server that served the streams while this server was a standby, according to the saved
-// standbyRecord. It returns "" if the record names no server.
+// savedLeader returns the leader's name from the saved standbyRecord, or "" if the record has none. The leader is the
+// server that served the streams while this server was a standby.
 func (s *Standby) savedLeader() string {
 	var r standbyRecord
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
@@ -134,11 +135,11 @@ func (s *Standby) savedLeader() string {
 	return r.Leader
 }
 
-// healthProblems returns a health problem if this server stands by, and otherwise one for each server that should
-// stand by but does not.
+// healthProblems returns the /healthz findings about standing by. A standby reports its own state. Any other server
+// reports each peer that should stand by but does not.
 //
-// Standing by is only a notice, because it is not a fault and an orchestrator must not replace the server for it. But
-// a health check for a specific account does fail, since the account's streams are not on this server.
+// Standing by is only a notice: it is not a fault, and an orchestrator must not replace the server for it. But a health
+// check for a specific account does fail, since the account's streams are not on this server.
 func (s *Standby) healthProblems(account string) []api.HealthProblem {
 	var list []api.HealthProblem
 	s.mu.Lock()

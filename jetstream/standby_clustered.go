@@ -8,15 +8,15 @@ import (
 )
 
 // clusteredPolicy is the standbyPolicy of a clustered server. Such a server becomes a standby only if a nats-server
-// serves the streams, and only while its own meta group has not been bootstrapped.
+// serves the streams. Once its meta group has been bootstrapped, it no longer becomes a standby.
 type clusteredPolicy struct {
 	*standbyState
 	isMetaBootstrapped func() bool // reports whether the meta group has been bootstrapped
 	hadMeta            bool        // the meta group was already in use in an earlier run of this server
 }
 
-// clusteredSince is the time since which every clustered server claims to have served streams. The earlier claim wins,
-// so using the Unix epoch makes servers that are not clustered yield to clustered servers.
+// clusteredSince is the start time that every clustered server announces in api.Claim.Since. The server with the
+// earlier start time takes precedence. The Unix epoch therefore makes unclustered servers yield to clustered ones.
 var clusteredSince = time.Unix(0, 0).UTC()
 
 func (s *clusteredPolicy) initialRole(alone bool) Role {
@@ -26,8 +26,8 @@ func (s *clusteredPolicy) initialRole(alone bool) Role {
 	return RoleUndecided
 }
 
-// ownClaim returns nil until the meta group has been bootstrapped. Until then, a server that is not clustered may keep
-// serving its streams.
+// ownClaim returns the announcement that this server serves streams. It returns nil until the meta group has been
+// bootstrapped, so that an unclustered server may keep serving its streams until then.
 func (s *clusteredPolicy) ownClaim() *api.Claim {
 	if !s.isMetaBootstrapped() {
 		return nil
@@ -51,7 +51,7 @@ func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy 
 	return false
 }
 
-// noteStreamOpened does nothing: the claim of a clustered server does not depend on its streams.
+// noteStreamOpened does nothing, because a clustered server makes the same announcement with or without streams.
 func (s *clusteredPolicy) noteStreamOpened() {}
 
 func (s *clusteredPolicy) explain(leader string) string {

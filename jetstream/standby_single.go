@@ -25,9 +25,8 @@ type singleLeaderPolicy struct {
 	serving bool      // this server serves streams, or is about to; guarded by mu
 }
 
-// initialRole implements standbyPolicy. It reads the standbyRecord that the previous run saved, and treats an
-// unreadable record like a missing one. If no other servers are configured, it ignores the leader that the record
-// names.
+// initialRole implements standbyPolicy. It reads the standbyRecord of the previous run, and treats an unreadable record
+// as missing. If no other servers are configured, the saved leader is ignored.
 func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,8 +14,8 @@ func (a Accounting) Together(c, other *StreamConfig) bool {
 	return !a.Tiers || max(c.Replicas, 1) == max(other.Replicas, 1)
 }
 
-// Reserved returns how many bytes a stream reserves of the account's storage limit: its max_bytes, which is
-// multiplied by the number of replicas unless the limits are tiered.
+// Reserved returns how many bytes of the account's storage limit a stream reserves. With tiered limits, this is the
+// stream's max_bytes. Without tiers, it is max_bytes times the number of replicas.
 func (a Accounting) Reserved(c *StreamConfig) int64 {
 	if a.Tiers {
 		return max(c.MaxBytes, 0)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// AssetLimits are the limits on streams and consumers that the server applies in every account. Zero means the
-// default. The fields match the limits block of the server's configuration, so that the server can convert that block's
-// struct to this type. [J-125]
+// AssetLimits are the limits on streams and consumers that the server applies in every account. Zero means the default.
+// The fields must match the struct for the configuration's limits block, because the server converts that struct to
+// this type. [J-125]
 type AssetLimits struct {
 	MaxAckPending             int
 	MaxHAAssets               int           // maximum number of Raft groups on this server

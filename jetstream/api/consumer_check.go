@@ -15,8 +15,8 @@ type ConsumerEnv struct {
 	Stream        *StreamConfig
 	MaxAckPending int // the smaller of the server's and the account's limit
 	MaxBatch      int // the server's limit on the messages per pull request
-	// Stays means that the consumer stays however long it is inactive, and so must not get the default inactive
-	// threshold. It is set when a consumer without a threshold is updated.
+	// Stays marks a consumer that is never deleted for inactivity, so it must not get the default inactive threshold.
+	// Stays is set during the update of a consumer that has no threshold.
 	Stays      bool
 	MaxSubject int // maximum subject length, in bytes
 
@@ -127,8 +127,8 @@ func setAckDefaults(c *ConsumerConfig, pedantic bool) *Error {
 }
 
 // setInheritedDefaults sets the defaults that a consumer inherits from the stream's consumer limits and from the
-// server. A push consumer without acks must not have max_ack_pending, so it does not inherit that limit. If it did,
-// key-value watchers could not be created, because they use such consumers. [J-108]
+// server. A push consumer without acks does not inherit max_ack_pending, because that setting is invalid for it.
+// Key-value watchers use such consumers, and could not be created with the inherited limit. [J-108]
 func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	l := env.Stream.ConsumerLimits
 	if c.MaxAckPending == 0 {
@@ -138,8 +138,8 @@ func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 				return ErrPedantic.With("max_ack_pending must be set if it's configured in stream limits")
 			}
 			c.MaxAckPending = l.MaxAckPending
-			// Without acks, max_ack_pending is reported but has no effect, so a value above the server's or the
-			// account's limit is lowered instead of rejected.
+			// Without acks, max_ack_pending has no effect, although it is still reported. So a value above the server's
+			// or the account's limit is lowered instead of rejected.
 			if c.AckPolicy == AckNone && env.MaxAckPending > 0 {
 				c.MaxAckPending = min(c.MaxAckPending, env.MaxAckPending)
 			}

@@ -26,8 +26,7 @@ const maxErrorText = 1024
 var ErrLeaderLost = errors.New("the stream has another leader")
 
 // With returns a copy of the error in which args replace the {placeholders} of the description, in order. If an
-// argument is ErrLeaderLost, With returns ErrClusterNotAvail instead, which signals to clients that the request is
-// valid and can be retried.
+// argument is ErrLeaderLost, With returns ErrClusterNotAvail instead. That error tells clients to retry the request.
 func (e *Error) With(args ...any) *Error {
 	var b strings.Builder
 	rest := e.Description

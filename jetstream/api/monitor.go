@@ -14,7 +14,7 @@ type ServerConfig struct {
 	SyncAlways   bool          `json:"sync_always,omitempty"`
 	Domain       string        `json:"domain,omitempty"`
 	CompressOK   bool          `json:"compress_ok,omitempty"` // the server supports compressed streams; always true
-	UniqueTag    string        `json:"unique_tag,omitempty"`  // tag prefix, such as "az:", in which a stream's servers must differ
+	UniqueTag    string        `json:"unique_tag,omitempty"`  // tag prefix, such as "az:"; no two servers of a stream may share such a tag
 	Strict       bool          `json:"strict,omitempty"`      // unknown fields in requests are rejected
 }
 
@@ -98,8 +98,7 @@ type Jsz struct {
 	LastSync *time.Time `json:"last_sync,omitempty"`
 }
 
-// Leads reports whether the named server is the meta leader according to this page. It also returns true if there is
-// no meta group.
+// Leads reports whether p names the given server as the meta leader. It also returns true if there is no meta group.
 func (p *Jsz) Leads(server string) bool { return p.Meta == nil || p.Meta.Leader == server }
 
 // MetaGroup describes the meta group, which assigns streams to servers. [JC-100]
@@ -177,12 +176,13 @@ type HealthProblem struct {
 type Claim struct {
 	Since   time.Time `json:"since"`            // when the server began to serve streams
 	Streams bool      `json:"streams"`          // the server has at least one stream
-	Shared  bool      `json:"shared,omitempty"` // the server is clustered; clustered servers serve streams side by side
+	Shared  bool      `json:"shared,omitempty"` // the server is clustered, so other clustered servers may serve streams too
 	Foreign bool      `json:"-"`                // the server is a nats-server, not midge
 }
 
-// Before reports whether claim c, made by the server named server, takes precedence over the claim that otherServer
-// made. A server that has streams wins; ties go to the earlier claim, and then to the smaller server name.
+// Before reports whether server takes precedence over otherServer for serving streams. The receiver c is the
+// announcement of the first, and other is that of the second. A server that has streams wins. Ties go to the earlier
+// Since, and then to the smaller server name.
 func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	if c.Streams != other.Streams {
 		return c.Streams

@@ -100,7 +100,7 @@ type SourceInfo struct {
 	Name              string             `json:"name"`
 	External          *ExternalStream    `json:"external,omitempty"`
 	Lag               uint64             `json:"lag"`           // origin messages that are not stored yet
-	Seq               uint64             `json:"seq,omitempty"` // last origin sequence that a source has processed; 0 for a mirror
+	Seq               uint64             `json:"seq,omitempty"` // sequence in the origin stream of the last message processed; 0 for a mirror
 	Active            time.Duration      `json:"active"`        // time since the origin was last heard from, or -1
 	Error             *Error             `json:"error,omitempty"`
 	FilterSubject     string             `json:"filter_subject,omitempty"`

@@ -59,8 +59,8 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 	return c.checkExternal(m.External)
 }
 
-// hasValidConsumer reports whether a mirror or source that reads from a durable consumer is valid: it must have a valid
-// consumer name and deliver subject, and no start position, filter or transforms.
+// hasValidConsumer checks the settings of a mirror or source that reads from a durable consumer. The consumer name and
+// the deliver subject must be valid. A start position, a filter and transforms are not allowed.
 func (s *StreamSource) hasValidConsumer() bool {
 	return ValidName(s.Consumer.Name) && subject.ValidLiteral(s.Consumer.DeliverSubject) &&
 		s.OptStartSeq == 0 && s.OptStartTime == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0
@@ -184,8 +184,8 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 }
 
 // checkCycles rejects a stream that would source from itself, directly or through other streams. It also rejects a
-// stream that would receive the same messages twice, because one of its sources reads from a stream that comes earlier
-// in its list of sources.
+// stream that would receive the same messages twice. For example, the sources [A, B] are rejected if B sources all of
+// A.
 func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
 	for _, s := range c.origins() {
@@ -233,7 +233,8 @@ func (e *StreamEnv) hasMessageLoop(c *StreamConfig) bool {
 	return false
 }
 
-// upstreamFlows returns all flows whose messages can end up in the given flow, directly or through other streams.
+// upstreamFlows traces a flow (a stream and a subject pattern) back through mirrors and sources. It returns all flows
+// whose messages can end up in the given one, directly or through other streams.
 func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
 	found := make(map[flow]bool)
 	for next := []flow{of}; len(next) > 0; {
@@ -258,8 +259,8 @@ func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
 	return found
 }
 
-// originSubjects maps a subject pattern back through the source's filter and transforms. It returns the patterns of the
-// origin stream's subjects that can end up matching the given pattern.
+// originSubjects applies the source's filter and transforms in reverse. Given a subject pattern in the sourcing stream,
+// it returns the corresponding patterns in the origin stream.
 func (s *StreamSource) originSubjects(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {

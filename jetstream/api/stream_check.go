@@ -326,9 +326,9 @@ func (c *StreamConfig) republishLoops() bool {
 	if t == nil || r.Source != r.Destination {
 		return true
 	}
-	// Here the republish source equals the destination, so a republished message keeps the subject that the stream's
-	// transform gave it. There is no loop if the transform applies to all of the stream's subjects and maps them to
-	// subjects that the stream does not capture.
+	// Here the republish source equals the destination, so republishing does not change the subject. The message goes
+	// out on the subject that the stream's transform produced. There is no loop if two conditions hold: the transform
+	// applies to all of the stream's subjects, and the stream captures none of the transformed subjects.
 	covers := func(s string) bool { return t.Source == "" || subject.IsSubset(s, t.Source) }
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return !covers(s) }) || meets(destinationPattern(t.Destination))
 }

@@ -90,8 +90,7 @@ func userMetadata(m map[string]string) map[string]string {
 	return out
 }
 
-// withRequiredLevel returns a copy of the user's metadata in m, plus the API level that the stream or consumer
-// requires.
+// withRequiredLevel returns a copy of the user's metadata in m, with level added as the required API level.
 func withRequiredLevel(m map[string]string, level int) map[string]string {
 	out := userMetadata(m)
 	if out == nil {

@@ -2,9 +2,9 @@ package api
 
 import "strings"
 
-// A subject in a JSON configuration is not limited by max_control_line, but it is later sent in control lines between
-// servers, so the checks in this file limit its length. The checks apply only to requests, not to configurations that
-// are already stored.
+// The checks in this file limit the length of the subjects in a JSON configuration. The max_control_line limit does not
+// apply to JSON, but servers later send these subjects to each other in control lines. The checks apply only to
+// requests, not to stored configurations.
 
 // maxListLen is the maximum number of subjects, sources, transforms or filters in one list. Validation compares each
 // entry with all others, which takes quadratic time.

@@ -91,7 +91,8 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 }
 
 // beginsAsJSON reports whether a JSON object begins after the next skip bytes of r. It only peeks, so skip must be
-// smaller than r's buffer. The caller skips an entry's name and header, which fit for any valid consumer.
+// smaller than r's buffer. The caller passes the size of an entry's name and header, which is small enough for any
+// valid consumer.
 func beginsAsJSON(r *bufio.Reader, skip int) bool {
 	b, err := r.Peek(skip + 1)
 	return err == nil && b[skip] == '{'

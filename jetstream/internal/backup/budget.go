@@ -14,11 +14,12 @@ import (
 // During a restore, an archive's messages count against the storage limits and its consumers against the consumer
 // limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
-	// Decompression costs time, so an archive may expand to at most maxCompressionRatio times the bytes that the client
-	// has sent. Real data stays well below that: S2 shrinks an index by a factor of 40 at most, whereas it shrinks a
-	// megabyte of zeros to 20 bytes. Messages and consumers are exempt from the limit, but they can be recognized only
-	// after decompression. So decompressionAllowance, which fits the largest message or consumer, is added to the
-	// limit.
+	// maxCompressionRatio limits the time spent on decompression: an archive may expand to at most this many times the
+	// bytes received. Real data stays well below the limit. S2 shrinks an index by a factor of 40 at most, but a
+	// megabyte of zeros to 20 bytes.
+	//
+	// Messages and consumers are exempt from the limit, but they can be recognized only after decompression. The limit
+	// is therefore raised by decompressionAllowance, which is enough for the largest message or consumer.
 	maxCompressionRatio    = 128
 	decompressionAllowance = 2 * store.MaxRecordBytes
 
@@ -30,15 +31,15 @@ const (
 	// decompressorBytes is the memory that the S2 reader needs for one block in both compressed and decompressed form.
 	decompressorBytes = 8 << 20
 
-	// consumerOverheadBytes is the fixed overhead of a consumer, in addition to its configuration and state. The same estimate
-	// serves for its memory and for its file headers in a tar archive.
+	// consumerOverheadBytes estimates a consumer's fixed overhead, apart from its configuration and state. It is used
+	// both for the overhead in memory and for the size of the consumer's file headers in a tar archive.
 	consumerOverheadBytes = 4 << 10
 
 	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
 	pendingTextBytes = 96
 )
 
-// Errors for an archive that costs more decompression or memory than a real stream of its size would.
+// These errors reject an archive that needs implausibly much decompression or memory for its size.
 var (
 	ErrTooLarge = fmt.Errorf("snapshot unpacks to more than %d times its size beside its messages and consumers: "+
 		"make a new backup, or copy the stream with a mirror", maxCompressionRatio)
@@ -61,8 +62,8 @@ type budget struct {
 	retainedMemory memoryUsage // held for the whole restore: the S2 reader and the consumers read so far
 }
 
-// memoryUsage is an amount of memory in bytes. The total field counts against the server's Pool. The limited field is
-// the part of the total that also counts against memoryAllowance.
+// memoryUsage is the memory that a restore uses, in bytes. All of it (total) counts against the memory Pool of the
+// server. A part of it (limited) also counts against memoryAllowance, the limit for one restore's metadata.
 type memoryUsage struct{ total, limited int64 }
 
 func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
@@ -132,8 +133,9 @@ func (b *budget) reserveState(n, perMessage int64) error {
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
 func (b *budget) Release() { b.entryMemory = memoryUsage{} }
 
-// addUsage reserves total more bytes from the server's Pool for the file or entry being read. Of these, limited bytes
-// also count against the restore's memoryAllowance. It returns an error if the allowance or the pool is exhausted.
+// addUsage reserves memory from the server's Pool for the file or entry being read. The total argument is the number of
+// bytes to add. The limited argument says how many of them also count against the restore's memoryAllowance. addUsage
+// returns an error if the allowance or the pool is exhausted.
 func (b *budget) addUsage(total, limited int64) error {
 	b.entryMemory.total += total
 	b.entryMemory.limited += limited

@@ -41,8 +41,8 @@ type Visitor struct {
 	// Deleted is called for each message that the archive marks as deleted. It must remove that message from the
 	// restored stream.
 	Deleted func(seq uint64) error
-	// ApplyIndex is called after all messages, if the archive has an index of the messages that the stream still held. It
-	// must call its argument for each restored message, and remove the message if the result is false.
+	// ApplyIndex is called after all messages, if the archive has an index of its undeleted messages. ApplyIndex must
+	// call the live function for each restored message, and remove the message if live returns false.
 	ApplyIndex func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
 	// exceeds the consumer limits.
@@ -97,7 +97,8 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 	if _, err := r.Discard(len(archiveMagic)); err != nil {
 		return err
 	}
-	// first is true for the legacy format, which the first releases of midge wrote. That format has no end marker.
+	// The variable "first" is true if the archive has the legacy format of midge's first releases. That format has no
+	// end marker.
 	first := false
 	for {
 		rd.budget.Release()
@@ -151,10 +152,12 @@ func (rd *reader) readState(text []byte) error {
 // readConsumer decodes the archive entry of a consumer, and passes the consumer to the visitor. isLegacy is true for
 // the format that the first releases of midge wrote.
 func (rd *reader) readConsumer(name string, text []byte, isLegacy bool) error {
-	// Estimate the size of the consumer's state, so that its memory can be reserved before decoding. The state has
-	// entries for pending and for redelivered messages. In JSON, a pending entry has three colons and a redelivered
-	// entry has one, so one message counts up to 4 times. In the legacy format, an entry takes at least 4 bytes and one
-	// message at most 64, so one message counts up to 16 times.
+	// Estimate the size of the consumer's state, so that its memory can be reserved before decoding. The estimate is in
+	// rough units, and perMessage is the most units that one message can account for.
+	//
+	// In JSON, the unit is a colon. A message can have a pending entry (3 colons) and a redelivered entry (1 colon),
+	// which makes 4 units. In the legacy format, the unit is 4 bytes, the size of the smallest entry. A message takes
+	// at most 64 bytes, which makes 16 units.
 	entries, perMessage := bytes.Count(text, []byte(":")), int64(4)
 	if isLegacy {
 		entries, perMessage = len(text)/4, 16

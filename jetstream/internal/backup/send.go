@@ -18,8 +18,8 @@ const (
 	maxChunkBytes         = 1 << 20
 	defaultWindowBytes    = 8 << 20
 	maxWindowBytes        = 32 << 20
-	interestTimeout       = 2 * time.Second        // wait for the client to subscribe to the deliver subject
-	wildcardInterestDelay = 250 * time.Millisecond // wait before a wildcard subscription is accepted instead
+	interestTimeout       = 2 * time.Second        // how long to wait for a subscription to the deliver subject
+	wildcardInterestDelay = 250 * time.Millisecond // how long to wait for a literal subscription before a wildcard one will do
 	chunkAckTimeout       = 5 * time.Second
 )
 

@@ -32,8 +32,8 @@ type Step string
 // leader to the successor.
 const (
 	StepAnnounceTransfer Step = "expect" // announces the leadership transfer; the leader has stopped storing publishes
-	StepReady            Step = "ready"  // the successor has subscribed to the stream's subjects, so it gets publishes too
-	StepMorePublishes    Step = "more"   // carries publishes that the outgoing leader has not stored; more follow
+	StepReady            Step = "ready"  // the successor has subscribed to the stream's subjects, and now receives publishes
+	StepMorePublishes    Step = "more"   // carries publishes that the outgoing leader has not stored; it is not the last batch
 	StepLastPublishes    Step = "last"   // carries the final publishes that the outgoing leader has not stored
 	StepCancel           Step = "cancel" // the transfer failed, and the leader keeps leading
 )
@@ -42,7 +42,7 @@ const (
 type Pulls struct {
 	Term          uint64   `json:"term"`              // the sender's Raft term
 	ReplySubjects [][]byte `json:"replies,omitempty"` // the reply subjects of the waiting pull requests
-	// Collect is set by a new leader, to ask the follower for the reply subjects that it got from an earlier leader.
-	// The follower returns them and then forgets them.
+	// Collect asks the follower to return the reply subjects that it got from an earlier leader. A new leader sets it.
+	// The follower forgets the subjects after returning them.
 	Collect bool `json:"collect,omitempty"`
 }

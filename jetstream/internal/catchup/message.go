@@ -18,11 +18,11 @@ type Request struct {
 	Seq    uint64 `json:"seq"`
 	Offset int    `json:"offset,omitempty"` // where the requested piece begins in the whole response, in bytes
 
-	// ComparedAtIndex, if not zero, is a log index at which each replica compared its Totals with the leader's. The
-	// request then asks for the result of the receiver's comparison.
+	// ComparedAtIndex, if not zero, asks whether the receiver's Totals matched the leader's at this log index. Each
+	// replica made that comparison on reaching the index.
 	ComparedAtIndex uint64 `json:"compared,omitempty"`
-	// Diverged tells the receiver that its replica differs from the majority of replicas. Such a request goes to the
-	// server that was the leader at the time of the comparison.
+	// Diverged tells the receiver that its replica differs from the majority. It is sent to the server that was the
+	// leader when the replicas compared their Totals.
 	Diverged bool `json:"wrong,omitempty"`
 
 	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
@@ -49,8 +49,8 @@ type Response struct {
 const (
 	// fetchPieceBytes is the maximum size of one piece of a response.
 	fetchPieceBytes = 512 << 10
-	// readAheadBytes is the size up to which a response is filled with the messages after the requested one. They are
-	// likely to be needed too, since damage may affect a whole segment.
+	// readAheadBytes is the target size of a response. The requested message is followed by later messages, up to this
+	// size. They are likely to be needed too, since damage may affect a whole segment.
 	readAheadBytes = 64 << 10
 )
 
@@ -94,8 +94,9 @@ type Fetcher struct {
 	buffered []byte
 }
 
-// Fetch reads a message from another replica. It returns store.ErrDeleted if the message was removed, store.ErrLost
-// if it is damaged in all replicas, and store.ErrReplicasUnavailable if a replica that did not respond may have it.
+// Fetch reads a message from another replica. It returns store.ErrDeleted if the message was removed, and store.ErrLost
+// if the message is damaged in all replicas. It returns store.ErrReplicasUnavailable if an unresponsive replica may
+// still have the message.
 func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

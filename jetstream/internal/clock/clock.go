@@ -11,7 +11,7 @@ import (
 // never go backwards. If the wall clock is set back, this clock runs 1/8 slower until the wall clock has caught up.
 // That way timers are not delayed by the whole correction, and timestamps eventually become correct again.
 //
-// A Clock is owned by the stream's goroutine, which advances it at the start of each turn.
+// A Clock is owned by the stream's goroutine, which calls Advance before each round of processing.
 type Clock struct {
 	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
 	lastReadAt  time.Time             // time of the last Read, with a monotonic reading
@@ -24,10 +24,10 @@ type Clock struct {
 // New returns a clock that follows the wall clock. The given function returns the wall-clock time in Unix nanoseconds.
 func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, lastReadAt: time.Now()} }
 
-// Now returns the time at the start of this turn, in Unix nanoseconds.
+// Now returns the time of the last call to Advance, in Unix nanoseconds.
 func (c *Clock) Now() int64 { return c.now }
 
-// Advance updates the time that Now returns. It is called at the start of each turn.
+// Advance updates the time that Now returns. The stream's goroutine calls it before each round of processing.
 func (c *Clock) Advance() { c.now = c.Read() }
 
 // Read returns the time at this moment, in Unix nanoseconds.

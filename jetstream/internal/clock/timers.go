@@ -5,7 +5,7 @@ import "container/heap"
 // Timer runs a function on a stream's goroutine at a set time. A new Timer is stopped, and needs only its Fire field to
 // be set.
 type Timer struct {
-	// Fire is called on the stream's goroutine, with the time at which the current turn began.
+	// Fire is called on the stream's goroutine. Its argument is the value of Clock.Now.
 	Fire func(now int64)
 
 	at      int64 // Unix nanoseconds

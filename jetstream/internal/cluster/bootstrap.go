@@ -63,11 +63,11 @@ func mayJoin(self *Peer, others []*Peer, group string) bool {
 // servers, which is given by size.
 func isUsable(size int, members []raft.Member) bool { return countVoters(members) >= majority(size) }
 
-// isUsedByOthers reports whether another server announces that this server's meta group is in use. An announcement is
-// ignored if it counts more voters than this server knows of.
+// isUsedByOthers reports whether another server announces that this server's meta group is in use (accepts
+// assignments). An announcement is ignored if it reports more voters than this server knows of.
 //
-// Counting voters alone cannot always show that a group is in use: after servers were removed, the remaining voters may
-// be fewer than a majority of the configured cluster size.
+// This check complements isUsable, which only counts voters. After servers were removed, a working group may have fewer
+// voters than a majority of the configured cluster size.
 func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
@@ -122,16 +122,16 @@ func isAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bo
 	return !hadLeader && 1+len(others) >= majority(self.ClusterSize)
 }
 
-// yieldsTo reports whether peer must give up the meta group that it has just bootstrapped, because the server o has
-// bootstrapped a competing one. It assumes that peer is still the only member of its group.
+// yieldsTo reports whether peer must give up its new meta group in favor of a competing group that server o has
+// bootstrapped. It assumes that peer is still the only member of its group.
 func (peer *Peer) yieldsTo(o *Peer) bool {
 	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.NumVoters > 1 || o.NumVoters == 1 && o.Server < peer.Server)
 }
 
-// mustJoinLargerMeta reports whether this server must leave its meta group for a larger one, when both groups are in
-// use. That happens when two systems each bootstrapped a meta group before they were linked.
+// mustJoinLargerMeta reports whether this server must leave its working meta group for a larger working one. Two such
+// groups exist if two systems each bootstrapped a meta group before they were linked.
 //
-// A larger group without a leader is ignored, because it may never elect one: most of its members may have lost their
+// A larger group without a leader is ignored, because it may never elect one. Most of its members may have lost their
 // data and then formed this server's group.
 func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 	return self.MetaUsable && slices.ContainsFunc(others, func(o *Peer) bool {
@@ -150,13 +150,13 @@ func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaPrefix
 const (
 	// metaPollInterval is how often AwaitMeta checks the state of the meta group.
 	metaPollInterval = time.Second / 10
-	// metaTimeout is how long AwaitMeta waits at most if its server argument is not empty.
+	// metaTimeout is the longest time that AwaitMeta waits when it is given a server name.
 	metaTimeout = time.Minute
 )
 
-// AwaitMeta waits until the meta group has a leader. If the server argument is not empty, it also waits until that
-// server has been present long enough for its streams to be assigned. It gives up after a timeout. It returns false
-// only if stop is closed; a timeout returns true.
+// AwaitMeta waits until the meta group has a leader. Given a server name, it also waits for that server to be online
+// for a few seconds, so that the server's streams can be assigned. AwaitMeta gives up after a timeout, but still
+// returns true. It returns false only if stop is closed.
 func (node *Node) AwaitMeta(server string, stop <-chan struct{}) bool {
 	tick := time.NewTicker(metaPollInterval)
 	defer tick.Stop()

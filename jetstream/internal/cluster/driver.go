@@ -17,17 +17,18 @@ import (
 )
 
 const (
-	// maxEvents is how many events may be queued for the groups' goroutine before frames from other servers are
-	// dropped. Events that originate on this server are never dropped, because a caller waits for each of them.
+	// maxEvents limits the queue of events for the Raft groups. When the queue is this long, Raft messages from other
+	// servers are dropped. Local events are never dropped, because a caller waits for each of them.
 	maxEvents = 64 << 10
 	// diskFullRetryDelay is the pause before a write to a full disk is retried.
 	diskFullRetryDelay = time.Second
 	// maintainInterval is how often the journal frees disk space.
 	maintainInterval = time.Second
-	// maxInlineFrameBytes is the size up to which a frame is processed on the goroutine that received it.
+	// maxInlineFrameBytes is the largest frame (batch of Raft messages) that is processed directly on the goroutine
+	// that received it.
 	maxInlineFrameBytes = 64 << 10
-	// maxInlineWrites is how many journal batches in a row the goroutine that runs the groups may write itself, if they
-	// are quick to write. Further batches go to the journal's goroutine.
+	// maxInlineWrites limits how many journal batches in a row are written directly by the goroutine that runs the
+	// groups. Only quick batches are written this way. All others go to the journal's goroutine.
 	maxInlineWrites = 4
 )
 
@@ -143,8 +144,8 @@ func (d *driver) flowControlFor(server string) *flowControl {
 	return w
 }
 
-// receive queues a message from another server, and takes ownership of the slice. If willCallWork is true, the caller
-// must call Work soon, which saves waking another goroutine.
+// receive queues a message from another server, and takes ownership of the slice. By setting willCallWork, the caller
+// promises to process the queue soon by calling Work. That saves waking another goroutine.
 func (d *driver) receive(message []byte, willCallWork bool) error {
 	h, frame, err := parseMessage(message)
 	if err != nil || d.isOverrun() {
@@ -163,8 +164,8 @@ func (d *driver) receive(message []byte, willCallWork bool) error {
 	return nil
 }
 
-// isOverrun reports whether the event queue is too long to accept frames from other servers. Dropping frames is safe,
-// because the senders retransmit their content.
+// isOverrun reports whether the event queue is too long to accept Raft messages from other servers. Dropping those
+// messages is safe, because the senders retransmit them.
 func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
 // call runs f on the calling goroutine, with exclusive access to the Raft groups. f must not block.
@@ -182,11 +183,11 @@ func (d *driver) call(f func()) error {
 	return nil
 }
 
-// Work implements core.Worker. It lets the goroutine that received frames process them itself, if no other goroutine
+// Work implements core.Worker. It processes the queued Raft messages on the calling goroutine, unless another goroutine
 // is running the groups.
 func (d *driver) Work() {
 	if !d.runMu.TryLock() {
-		// Another goroutine is running the groups, and will see the new frames too.
+		// Another goroutine is running the groups, and will process the new messages too.
 		return
 	}
 	if d.stopped {
@@ -196,8 +197,8 @@ func (d *driver) Work() {
 	d.endTurn(raft.AsyncMachine.Work)
 }
 
-// loop runs on a background goroutine. It drives the groups' clock, and processes the events that other goroutines have
-// queued but not run themselves.
+// loop runs on a background goroutine. It drives the groups' clock, and processes any queued events that no other
+// goroutine has processed.
 func (d *driver) loop() {
 	defer d.ticker.Stop()
 	for {
@@ -228,8 +229,8 @@ func (d *driver) tickGroups() {
 		d.host.Tick()
 		d.opt.tick()
 		if !d.host.Quiesced() {
-			// The ticker may be slowed down, with several ticks for each wake-up. An active group must not get ticks in
-			// a burst, so skip the remaining ones.
+			// A slowed-down ticker delivers several ticks at once, which is safe only while all groups are idle. A
+			// group is active now, so skip the remaining ticks.
 			return
 		}
 	}
@@ -250,8 +251,8 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn does all pending work of the groups and releases runMu. It then calls its argument to wake each state machine
-// that has work.
+// endTurn lets the Raft groups process everything that is pending, and releases runMu. It then calls the wake function
+// for each state machine that was passed to scheduleWake.
 func (d *driver) endTurn(wake func(raft.AsyncMachine)) {
 	b := d.workOnGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
@@ -299,8 +300,8 @@ func (d *driver) scheduleWake(l raft.AsyncMachine) {
 	}
 }
 
-// writeBatches is the journal's goroutine. It writes each batch that it receives on d.writes, and then any batches that
-// the groups produce once that write has finished.
+// writeBatches is the journal's goroutine. It writes each batch that it receives on d.writes. After each write it runs
+// the groups, and also writes their next batch if they have one.
 func (d *driver) writeBatches() {
 	for b := range d.writes {
 		for b != nil {
@@ -313,8 +314,8 @@ func (d *driver) writeBatches() {
 			}
 			wake := raft.AsyncMachine.Work
 			if b = d.workOnGroups(); b != nil {
-				// This goroutine has another batch to write. So only signal the state machines, instead of doing their
-				// work here.
+				// This goroutine has another batch to write, so it has no time to run the state machines itself. Signal
+				// their own goroutines instead.
 				wake = raft.AsyncMachine.Notify
 			}
 			d.unlockAndWake(wake)
@@ -327,7 +328,8 @@ func (d *driver) writeBatches() {
 func (d *driver) writeBatch(b *raft.Batch) error {
 	err := b.Write()
 	if errors.Is(err, store.ErrFull) {
-		// Retry once immediately. The retry may succeed, because the store then allocates no more space than it needs.
+		// Retry once immediately. After a failure the store allocates only the space that it needs, so the retry may
+		// succeed.
 		err = b.Write()
 	}
 	defer d.stalledSince.Store(nil)

@@ -103,8 +103,8 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.syncMeta()
 	}
 	if node.group != nil && node.group.Leads() && !node.self.MetaUsable {
-		// The leader of a meta group that is not in use yet announces itself as the bootstrap server. This also
-		// restores the announcement after a restart.
+		// Until the meta group accepts assignments, its leader announces itself as the bootstrap server. Setting the
+		// field here ensures that it is set again after a restart.
 		node.self.BootstrapServer = node.opt.Server
 	}
 	for _, o := range others {
@@ -127,8 +127,8 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }
 
-// warnNotAdded logs a warning if this server has been unable to join the meta group for leaderlessTimeoutSeconds,
-// because the group has no leader to add it.
+// warnNotAdded warns that this server cannot join the meta group, because the group has no leader to add it. The
+// warning is logged after leaderlessTimeoutSeconds.
 func (node *Node) warnNotAdded(others []*Peer) {
 	var members []string
 	for _, o := range others {
@@ -159,7 +159,7 @@ func (node *Node) leaveMeta(why error) {
 	node.driver.host.Forget(name)
 }
 
-// handleMetaEnded is called when the meta group has ended on this server.
+// handleMetaEnded is called when the meta group has stopped running on this server.
 func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 	if node.meta != sm {
 		return
@@ -198,7 +198,7 @@ func (node *Node) syncMeta() {
 		}
 		node.driver.events.Push(func() {
 			if node.meta == sm {
-				// The error can be ignored: it means that the group has ended.
+				// The error can be ignored: it means that the group has stopped on this server.
 				_ = g.CompactLog(at)
 			}
 		})

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// Every JetStream server that is present becomes a voter of the meta group, unless an operator has removed it. A
-// removed server that is still running follows the group without a vote, because it has to learn which replicas to
-// give up, and it still serves the streams that exist only on it. [JC-37]
+// Every JetStream server that is online becomes a voter of the meta group, unless an operator has removed it. A removed
+// server that is still running follows the group without a vote. It has to learn which replicas to give up, and it
+// still serves any stream that has no other replica. [JC-37]
 
 // Memberships contains the meta group's record of each server, by server name. The map must not be modified.
 type Memberships map[string]meta.Membership
@@ -103,7 +103,8 @@ func (node *Node) manageMembers() {
 		return
 	}
 	var voters, observers []string
-	// Only the leader fills in the lists. A follower's lists would be outdated by the time it became the leader.
+	// Only the leader computes the voters and observers. On a follower they stay empty, because they would be outdated
+	// by the time the follower became the leader.
 	if node.group.Leads() {
 		present := node.describePresent()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
@@ -113,8 +114,8 @@ func (node *Node) manageMembers() {
 	node.group.SetDesiredObservers(observers)
 }
 
-// describePresent returns a membership record for each present server that is not in another meta group, including
-// this server. A record's Disk is 0 if the server's disk ID is not known yet.
+// describePresent returns a membership record for this server and for each other server that is online. It skips
+// servers that belong to another meta group. A record's Disk is 0 if the server's disk ID is not known yet.
 func (node *Node) describePresent() Memberships {
 	present := make(Memberships)
 	for _, o := range append(node.others.present(time.Now()), &node.self) {
@@ -173,8 +174,8 @@ func (node *Node) recordMembers(present Memberships) {
 				node.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
 			}
 			if err := sm.PutMembership(r); err != nil {
-				// Only log the error: the other records are staged and have to be proposed, so this function must not
-				// fail.
+				// Log the error instead of returning it. The other records are already part of this change, and must
+				// still be proposed.
 				node.opt.Log.Warnf("JetStream cluster: %v", err)
 			}
 		}
@@ -183,7 +184,7 @@ func (node *Node) recordMembers(present Memberships) {
 	node.proposePending()
 }
 
-// listMembers returns the members of the meta group. It leaves out removed servers that are only learners by now.
+// listMembers returns the members of the meta group, except for removed servers that have already lost their vote.
 func (node *Node) listMembers() []raft.Member {
 	return slices.DeleteFunc(node.group.Members(), func(m raft.Member) bool {
 		return m.Role == raft.Learner && node.memberships[m.Server].Removed

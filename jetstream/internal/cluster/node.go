@@ -194,7 +194,7 @@ func (node *Node) countServers() {
 	}
 }
 
-// usableFileName is the name of the file that records which meta group is in use.
+// usableFileName is the file that stores the name of the meta group, once a majority of the servers has joined it.
 const usableFileName = "usable"
 
 // wasUsable reports whether the named meta group was in use before this server restarted. Such a group remains in use
@@ -256,8 +256,8 @@ func (node *Node) openJournal() error {
 		if err == nil {
 			err = raft.ErrJournalReverted
 		} else if !vfs.IsShortage(err) {
-			// There is no marker file, so open the journal. A read that failed for lack of resources does not get here,
-			// because it leaves open whether the file exists.
+			// There is no marker file, so open the journal. The condition excludes a read that failed for lack of
+			// resources, because the marker might then exist after all.
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrJournalReverted)) && !quarantined {
@@ -333,8 +333,8 @@ func (node *Node) Close() error {
 	return errors.Join(err, node.driver.host.EndRun(), node.journal.Close())
 }
 
-// Receive queues a message from another server, and takes ownership of the slice. If willCallWork is true, the caller
-// must call Work soon, which saves waking another goroutine.
+// Receive queues a message from another server, and takes ownership of the slice. By setting willCallWork, the caller
+// promises to process the queue soon by calling Work. That saves waking another goroutine.
 func (node *Node) Receive(message []byte, willCallWork bool) error {
 	return node.driver.receive(message, willCallWork)
 }
@@ -361,9 +361,8 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 	return nil
 }
 
-// MarkUnreachable records that the connections to another server are closed. Each group that was led by that server
-// starts an election immediately. If that server is still running, its next announcement makes it present again within
-// a second.
+// MarkUnreachable records that the connections to another server are closed. Each group led by that server starts an
+// election immediately. If the server is still running, its next announcement marks it as online again within a second.
 func (node *Node) MarkUnreachable(server string) {
 	node.driver.events.Push(func() {
 		delete(node.others, server)
@@ -415,8 +414,8 @@ func (node *Node) TransferLeadership(server string) error {
 }
 
 // proposePending proposes the waiting changes that have not been proposed yet. It iterates over a clone of
-// node.pendingChanges, because the group may call finishChanges during a proposal, and finishChanges may remove any
-// change, including the one being proposed.
+// node.pendingChanges, because the group may call finishChanges during a proposal. That call can remove any change from
+// the slice, including the one being proposed.
 func (node *Node) proposePending() {
 	for _, c := range slices.Clone(node.pendingChanges) {
 		if c.index != 0 {
@@ -466,8 +465,8 @@ func (node *Node) finishChanges(index uint64, err error) {
 		return true
 	})
 	if len(node.pendingChanges) > 0 {
-		// Propose the remaining changes later, because this runs in a state machine callback, which must not call the
-		// group.
+		// Propose the remaining changes later. This function runs in a state machine callback, and such a callback must
+		// not call back into the Raft group.
 		node.driver.events.Push(node.proposePending)
 	}
 }
