@@ -35,13 +35,13 @@ type Killed struct{ Pages int }
 // Error implements error.
 func (Killed) Error() string { return "process is killed (injected)" }
 
-// pageBytes is the size of a memory page, for writes that Killed interrupts.
+// pageBytes is the size of a memory page. A write that fails with a Killed error stops at a page boundary.
 const pageBytes = 4096
 
 // Faults wraps a file system and injects errors into chosen calls. It numbers all calls consecutively, whatever their
-// kind, and invokes Hook before each. If Hook returns an error, the call fails with that error. A write that fails is
-// partly performed: half of its bytes are written or, for a Killed error, the number of pages that the error specifies.
-// A hook may block to simulate a stalled disk.
+// kind, and invokes Hook before each. If Hook returns an error, the call fails with that error. A failing write still
+// writes half of its bytes. With a Killed error, it writes Killed.Pages pages instead. A hook may block to simulate a
+// stalled disk.
 type Faults struct {
 	FS
 	// Hook returns the error to inject into a call, or nil to let the call proceed. If Hook is nil, no call fails.

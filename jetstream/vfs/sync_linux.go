@@ -45,8 +45,8 @@ func fdatasync(fd uintptr) syscall.Errno {
 	return errno
 }
 
-// The Go runtime has committed to keeping the following two functions and their signatures, because other packages
-// link to them (go.dev/issue/67401).
+// The following two functions are internal to the Go runtime. The Go team has promised to keep them and their
+// signatures, because other packages link to them (go.dev/issue/67401).
 
 //go:linkname entersyscallblock runtime.entersyscallblock
 func entersyscallblock()

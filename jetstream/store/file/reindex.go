@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// reindexLocked rebuilds a sealed segment's index from the segment's file. Messages that the state counts as live but
-// that the file lacks are recorded as lost.
+// reindexLocked rebuilds a sealed segment's index from the segment's file. Any live message that is missing from the
+// file is recorded as lost.
 func (s *Store) reindexLocked(g *segment) error {
 	if err := s.rebuildIndexLocked(g); err != nil {
 		return err
@@ -23,7 +23,7 @@ func (s *Store) reindexLocked(g *segment) error {
 	return nil
 }
 
-// lacksMessagesLocked reports whether a segment's index lists fewer live messages than g.numLive says it has.
+// lacksMessagesLocked reports whether a segment's index lists fewer live messages than the expected number, g.numLive.
 func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.numPositions() {
@@ -48,9 +48,9 @@ var errMissingMessages = errors.New("index and messages are damaged")
 
 // rebuildIndexLocked scans a sealed segment and writes a new index for it.
 //
-// If the stream is replicated and the segment lacks messages, a new index would make those messages look as if they
-// had been removed. So rebuildIndexLocked deletes the index and marks the store as broken instead. When the replica is
-// reopened, recovery ends the log at the segment without an index, and the other replicas send the rest.
+// A replicated stream needs special care if the segment lacks messages: a new index would make them look removed. In
+// that case rebuildIndexLocked only deletes the old index and marks the store as broken. When the replica is reopened,
+// recovery finds the segment without an index and ends the log there. The other replicas then send the rest.
 func (s *Store) rebuildIndexLocked(g *segment) error {
 	ents, names, err := s.scanMessagesLocked(g)
 	if err != nil {
@@ -81,8 +81,7 @@ func (s *Store) rebuildIndexLocked(g *segment) error {
 }
 
 // scanMessagesLocked scans a sealed segment's file and returns the positions and subjects of its messages, including
-// erased messages. It writes to s.scratchRecord, which is normally guarded by wmu, even if the caller holds only mu (as
-// reindex does).
+// erased messages. It overwrites s.scratchRecord. The caller must hold mu exclusively, but need not hold wmu.
 func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID, error) {
 	b := make([]byte, max(0, g.end-format.DataStart))
 	n, err := s.files.ReadAt(g.file, b, format.DataStart)
@@ -108,9 +107,8 @@ func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID
 	return ents, ids, nil
 }
 
-// markMissingLostLocked finds the messages that a segment should contain but that its rebuilt index lacks, and records
-// them as lost. Their subjects are unknown, so the message counts of all subjects are recomputed from the remaining
-// messages.
+// markMissingLostLocked records as lost the live messages that are missing from a segment's rebuilt index. The subjects
+// of those messages are unknown, so it recomputes the message counts of all subjects from the remaining messages.
 func (s *Store) markMissingLostLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}

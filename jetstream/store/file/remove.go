@@ -26,8 +26,8 @@ type messageInfo struct {
 }
 
 // readMessageInfoLocked reads a live message and returns the information needed to remove it. It may read from disk
-// while mu is held. It reads ahead in windows of 64 KiB, because most removals enforce the stream's limits and so take
-// the oldest messages in order. REQUIRES: wmu.
+// while mu is held. It reads 64 KiB ahead, because most removals are caused by limits and take the oldest messages in
+// order. REQUIRES: wmu.
 func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
@@ -225,8 +225,8 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 	return 0, false
 }
 
-// removeLocked removes one message and adds it to the batch's list of removals. If alreadyLogged is set, another frame
-// of the batch implies the removal, so it is not added to the list.
+// removeLocked removes one message and adds it to the batch's list of removals, which the commit writes to the log. The
+// caller sets alreadyLogged if another log record implies the removal; the message is then left off the list.
 func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error) {
 	f, err := s.readMessageInfoLocked(seq)
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
@@ -316,10 +316,11 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 		return true, nil
 	}
 	if seq == s.firstLiveSeq && s.limits.MaxAge > 0 {
-		// Lost messages before this one are at least as old, so treat them as expired too.
+		// Any lost messages with lower sequences are at least as old as this message, so treat them as expired.
 		s.dismissLostLocked(1, seq)
 	}
-	f, err := s.removeLocked(seq, secure) // a secure removal is logged by its erase frame instead
+	// If secure is true, removeLocked does not log the removal, because the erase record written below does.
+	f, err := s.removeLocked(seq, secure)
 	switch {
 	case errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrLost):
 		return false, nil

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// A message that is damaged on one replica still counts in that replica's totals, so that every replica would make the
-// same decisions as leader. Reading such a message fetches it from another replica, and Maintain rewrites the damaged
-// segment with the fetched messages. A message that no replica has stays recorded as lost.
+// A damaged message still counts in its replica's totals. All replicas thus have the same totals, and any of them would
+// make the same decisions as the leader. A read of a damaged message fetches it from another replica, and Maintain
+// rewrites the damaged segment with the fetched messages. A message that no replica has stays recorded as lost.
 
 // RepairFrom sets the function that reads a damaged message from other replicas. The function must fail with
 // store.ErrLost if no other replica has the message either. RepairFrom must be called before the store is used.
@@ -42,8 +42,9 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 }
 
 // LoadCommitted reads a message from this server's files on behalf of another replica. It returns store.ErrNotFound if
-// the message is not committed yet, or if the message was removed and the removal is possibly uncommitted. In a store
-// that has failed, every removal is treated as uncommitted, because it may have happened only in memory.
+// the message is not committed yet. For a removed message, it also returns store.ErrNotFound while the removal might be
+// uncommitted. After a failure of the store, that applies to every removal, because a removal may have happened only in
+// memory.
 func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -110,9 +111,9 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	return nil
 }
 
-// fetchMissing fetches from other replicas the live messages that could not be copied from the damaged segment g, and
-// writes them to the new segment. It stops before the sequence given by the below argument. A message that no replica
-// supplies is recorded as lost.
+// fetchMissing fills in the live messages that could not be copied from the damaged segment g. It fetches them from
+// other replicas and writes them to the new segment. It handles only sequences lower than the below argument. A message
+// that no replica supplies is recorded as lost.
 func (c *compaction) fetchMissing(g *segment, below uint64) {
 	s := c.s
 	for len(c.remainingSeqs) > 0 && c.remainingSeqs[0] < below {
@@ -134,9 +135,9 @@ func (c *compaction) fetchMissing(g *segment, below uint64) {
 	}
 }
 
-// acceptRepair reports whether the repaired segment should replace the old segment g. It returns false if some messages
-// are still missing and the repair has fetched none. If the repair has fetched only some, acceptRepair saves a copy of
-// the old file before it returns true.
+// acceptRepair reports whether the repaired segment should replace the old segment g. A complete repair is always
+// accepted. An incomplete repair is accepted only if it has fetched at least one message; acceptRepair then first saves
+// a copy of the old file.
 func (c *compaction) acceptRepair(g *segment) (bool, error) {
 	if len(c.unrepairedSeqs) == 0 {
 		return true, nil
@@ -155,9 +156,9 @@ func (s *Store) clearLostLocked(first, last uint64) {
 	s.batch.lost.Remove(first, last)
 }
 
-// finishRepairLocked removes the repaired messages from the list of lost messages. If the repair is complete, it also
-// recomputes the segment's byte count, because only an estimated size was subtracted for each message that was
-// removed while damaged.
+// finishRepairLocked removes the repaired messages from the list of lost messages. After a complete repair, it also
+// recomputes the segment's byte count. The count may be inexact, because removing a damaged message subtracts only an
+// estimate of its size.
 func (c *compaction) finishRepairLocked() {
 	s, g, sum := c.s, c.newSeg, uint64(0)
 	if s.fetch == nil || !c.repairing {
@@ -178,8 +179,8 @@ func (c *compaction) finishRepairLocked() {
 	}
 }
 
-// createPlaceholder creates an empty file for a segment that is missing or whose header is damaged, so that the
-// segment can be repaired: the segment's index still lists the messages, and other replicas supply their contents.
+// createPlaceholder creates an empty file in place of a segment that is missing or has a damaged header. The segment
+// can then be repaired: its index still lists the messages, and other replicas supply their contents.
 func (r *recoverer) createPlaceholder(g *segment) {
 	s := r.s
 	r.reportDamage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})

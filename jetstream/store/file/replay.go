@@ -37,15 +37,16 @@ func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) 
 	s.loggedSinceSnapshot += g.end - from
 }
 
-// replayErasuresFirst replays the erase frames of a batch before its purge frames, although the erase frames come
-// later in the log. Otherwise a purge could read a message that was only half overwritten when the process was killed,
-// and mistake it for a damaged message. The result is the number of frames before the batch's commit frame.
+// replayErasuresFirst replays a batch's erase frames ahead of their place in the log, so that they precede the batch's
+// purge frames. The reason is that a killed process may have left an erased message half overwritten. A purge would
+// read that message and mistake it for a damaged one. The result is the number of frames before the batch's commit
+// frame.
 func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
 			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
 			if ok && v.Seq < r.s.nextSeq && !r.maybeLost.Has(v.Seq) {
-				// The frame is replayed a second time in log order, which has no effect.
+				// The normal replay reaches this frame again later. Applying it twice is harmless.
 				r.replayErase(&v)
 			}
 		}
@@ -53,9 +54,9 @@ func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	return n
 }
 
-// recordDamagedRegion records a damaged region of a segment. If the segment has an index that predates the damage, the
-// lost sequences are taken from that index (an index built after the damage does not list them). Without such an index
-// they are determined later, from the next frame that contains a sequence.
+// recordDamagedRegion records a damaged region of a segment, and looks up the lost sequences in the segment's index.
+// The index lists them only if it was built before the damage. If the lookup finds none, resolvePendingDamage later
+// derives them from the next frame that contains a sequence.
 func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) {
 	s := r.s
 	g.damaged = true
@@ -86,9 +87,9 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 	}
 }
 
-// isOneMessage reports whether a damaged region is a single message, judging by the frame header at its start. That
-// header is reliable even if the process was killed during an erasure, because the void frame has the same length as
-// the message that it overwrites.
+// isOneMessage reports whether a damaged region is a single message, judging by the frame header at its start. An
+// interrupted erasure does not change the length in that header, because the filler (a void frame) is as long as the
+// erased message.
 func (r *recoverer) isOneMessage(d format.Span) bool {
 	at := d.Off - format.DataStart
 	if at < 0 || at+format.FrameHead > int64(len(r.buf)) {
@@ -159,8 +160,9 @@ func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 			return false
 		}
 		next := binary.LittleEndian.Uint64(b)
-		// The skip frame does not record where the skip began. So if a damaged region precedes it, the lost sequences
-		// cannot be told from the skipped ones, unless the region was exactly one message.
+		// A skip frame records only where the skipped sequences end. After a damaged region, it is therefore unknown
+		// which sequences were lost and which were skipped. The exception is a region of exactly one message, which has
+		// lost exactly one sequence.
 		if r.pendingDamage != nil && r.damageIsOneMessage {
 			r.resolvePendingDamage(s.nextSeq + 1)
 		}
@@ -203,9 +205,9 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	return true
 }
 
-// applyVoid replays a void frame, the filler that has overwritten an erased message. It adds the message's position to
-// the segment and marks the message as removed, so the later erase frame has no effect. The position is added so that
-// the segment's index is the same whether it is built before or after the erasure.
+// applyVoid replays a void frame, the filler that has overwritten an erased message. It marks the message as removed,
+// so the erase frame later in the log has no effect. It still adds the message's position to the segment, so that an
+// index built now equals one built before the erasure.
 func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	s := r.s
 	if v.Seq < s.nextSeq || v.Seq-g.base > 1<<31 {
@@ -236,7 +238,8 @@ func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
 	if r.maybeLost.Has(v.Seq) {
 		r.maybeLost.Remove(v.Seq, v.Seq)
-		// Mark the message as removed, because a power loss may undo the partial overwrite and make it readable again.
+		// The message is unreadable, probably because it was partly overwritten. Mark it as removed, because a power
+		// loss could undo the overwrite and bring the message back.
 		r.markLostAsRemoved(store.SeqRange{First: v.Seq, Last: v.Seq})
 		return
 	}
@@ -252,7 +255,8 @@ func (r *recoverer) replayErase(v *format.Void) {
 	if err == nil && off == 0 && g.id > s.checkpoint.segment {
 		return // a compaction dropped the message, so the replay has not counted it
 	}
-	// After a restart, overwrite the message again, because the previous process may have ended before it did so.
+	// After a restart, overwrite the message again. The previous process may have ended between logging the erasure and
+	// overwriting the message.
 	if err == nil && off > 0 && !r.tornTailUnacked {
 		s.batch.erasures = append(s.batch.erasures, erasure{seg: g, off: off, void: *v})
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A replicated stream is changed only by committed Raft entries. The leader applies each change in memory immediately,
-// like an unreplicated stream, but ends a batch by calling Changes instead of Commit. The result is proposed to the
-// Raft group, and the followers pass it to Apply. The leader writes nothing to its files until Raft has committed the
-// batch and WriteCommitted is called, so Rollback only has to reload the state from the files. Followers make no
-// decisions of their own: the changes even list the messages that a limit removes.
+// The files of a replicated stream are changed only by committed Raft entries. The leader applies each change in memory
+// immediately, like an unreplicated stream. But it ends a batch by calling Changes instead of Commit, and proposes the
+// result to the Raft group. The followers pass that result to Apply. Once Raft has committed the batch, the leader
+// writes it with WriteCommitted. Until then the files are untouched, so Rollback only has to reload the state from
+// them. Followers make no decisions of their own: the changes even list the messages that a limit removes.
 
 // uncommittedBatch is a batch that has been proposed, and that Raft has not committed yet.
 type uncommittedBatch struct {
@@ -173,8 +173,8 @@ func (s *Store) rollback() error {
 	if err := s.shortageError(); err != nil || s.applied >= committed || !s.opt.Replicated {
 		return err
 	}
-	// The reloaded state lacks changes that Raft has committed. Mark the store as failed, so that the replica must be
-	// reopened: only then does the Raft group learn that this replica has lost those changes.
+	// The reloaded state lacks changes that Raft has committed. Mark the store as failed, which forces the replica to
+	// be reopened. Only reopening tells the Raft group that this replica has lost those changes.
 	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
@@ -216,8 +216,9 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	return s.writeBatch(s.batch.start, s.opt.Sync)
 }
 
-// prepareForChanges makes sure that size bytes of changes can be staged. The parameter next is the stream's next sequence
-// after the changes; if it is too far from the active segment's base, a new segment is started.
+// prepareForChanges makes sure that the active segment can take encoded changes of the given size in bytes. The next
+// argument is the stream's next sequence after the changes. If that sequence is too far above the active segment's base
+// sequence, a new segment is started.
 func (s *Store) prepareForChanges(next uint64, size int64) error {
 	if s.active != nil && next-s.active.base > math.MaxInt32/2 {
 		if err := s.sealActive(); err != nil {
@@ -269,8 +270,8 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 }
 
 // removeRangeLocked removes the messages with sequences in [first, last]. Most of them may already be missing, if the
-// replica has installed a snapshot of a later state. It stages no frame, because the caller stages the leader's frame
-// for the range.
+// replica has installed a snapshot of a later state. It does not log the removal, because the caller logs the leader's
+// record of it.
 func (s *Store) removeRangeLocked(first, last uint64) bool {
 	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		if _, err := s.removeLocked(seq, true); err != nil && last-seq > 64 {

@@ -15,8 +15,8 @@ import (
 // clean although they are not on disk: they can still be read, and a second sync would succeed without writing them.
 // The store therefore writes the data again before it retries the sync.
 
-// unsyncedPart is a part of a segment that is not known to be on stable storage, and must be written again before it is
-// synced.
+// unsyncedPart is a part of a segment that may not be on stable storage. It must be written again before it is synced,
+// because a failed sync can make the kernel treat unwritten pages as clean.
 type unsyncedPart struct {
 	name     string // name of the segment's file
 	codec    format.Codec

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// MaxGap is the longest run of unused sequences that one segment should span; after a longer gap, callers start a new
-// segment. Long gaps waste memory, because once a message is removed, a segment keeps a bitmap with one bit for every
-// sequence in its range.
+// MaxGap is the longest run of unused sequences that one segment should span. After a longer gap, callers start a new
+// segment. Long gaps waste memory, because a segment tracks removals in a bitmap with one bit for every sequence, used
+// or not.
 const MaxGap = 1 << 16
 
 // EndSegment makes the next change start a new segment. It does nothing while changes are uncommitted.

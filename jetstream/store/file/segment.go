@@ -47,8 +47,8 @@ type segment struct {
 	damaged bool
 	// needsRepair is set if the stream is replicated and one of the segment's messages could not be read on this replica.
 	needsRepair bool
-	// overheadBytes is the size of the data, other than live messages, that the last compaction had to keep in the
-	// segment. It does not count as space that another compaction could free.
+	// overheadBytes is the number of bytes that the last compaction had to keep in the segment in addition to the live
+	// messages. They do not count as space that another compaction could free.
 	overheadBytes int64
 	// numErased counts the messages that were overwritten in place. A compaction compares the count before and after
 	// copying the segment, to detect a concurrent erasure.
@@ -84,8 +84,8 @@ func (g *segment) markRemoved(seq uint64) {
 	g.removedBits[d>>6] |= 1 << (d & 63)
 }
 
-// markAllRemoved marks every sequence up to lastSeq as removed. It leaves the higher bits clear, because the segment may
-// be active and receive more messages.
+// markAllRemoved marks every sequence up to lastSeq as removed. It leaves the bitmap clear for later sequences, because
+// the segment may be active and receive more messages.
 func (g *segment) markAllRemoved() {
 	if g.lastSeq < g.base {
 		return

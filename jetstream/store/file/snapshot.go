@@ -21,9 +21,9 @@ import (
 // because a segment stores sequences as 32-bit offsets from its base.
 const maxSnapshotSpan = 1 << 28
 
-// Snapshot is the state of a stream at one log index, to be sent to a replica that is behind. Messages are read on
-// demand, so a message that is removed after the snapshot was taken is missing from it. This is harmless: the replica
-// later applies the entry that removes the message, which then has no effect.
+// Snapshot is the state of a stream at one Raft log index, to be sent to a replica that is behind. Its messages are
+// read from the store only when they are sent, so the snapshot lacks any that were removed in the meantime. This is
+// harmless, because the receiving replica would remove them anyway when it applies the later Raft entries.
 type Snapshot struct {
 	s         *Store
 	state     format.Commit // the stream's applied index, sequences and last timestamp
@@ -33,8 +33,8 @@ type Snapshot struct {
 }
 
 // Snapshot returns a snapshot of the current state. It fails with ErrUncommitted while there are uncommitted changes.
-// It fails with ErrLost if this replica has a damaged message, because the snapshot should then come from a replica
-// that has the message intact.
+// It fails with ErrLost if this replica has a damaged message. A replica with intact messages should then provide the
+// snapshot.
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -68,9 +68,9 @@ func (s *Store) checkCanSnapshot() error {
 // Next returns the stream's next sequence at the time of the snapshot.
 func (x *Snapshot) Next() uint64 { return x.state.Next }
 
-// Removed returns the encoded ranges of sequences in [from, below) that have no message. One call may cover only a
-// part of that interval; the result next is the sequence at which to continue. The receiving replica passes the ranges
-// to ApplyRemoved.
+// Removed finds the sequences that have no message, and returns them as encoded ranges. It searches the interval [from,
+// below), but may stop early; the result next is the sequence at which to continue. The receiving replica passes the
+// ranges to ApplyRemoved.
 func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
@@ -105,9 +105,9 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 // store's locks.
 const maxScannedMessages = 1 << 15
 
-// BeginSnapshot prepares the store for installing a snapshot, by durably setting the applied index to 0. It must be
-// called before any replica state that is kept outside the store is deleted. If that state were deleted first, a crash
-// could leave a replica that resumes from its old index but lacks the state.
+// BeginSnapshot prepares the store for installing a snapshot, by durably setting the applied index to 0. A replica also
+// keeps state outside the store, and must call BeginSnapshot before it deletes that state. In the opposite order, a
+// crash between the two steps would make the replica resume from its old index without that state.
 func (s *Store) BeginSnapshot() error {
 	if err := s.ApplyRemoved(nil); err != nil {
 		return err
@@ -115,9 +115,9 @@ func (s *Store) BeginSnapshot() error {
 	return s.Sync()
 }
 
-// ApplyRemoved is a step in installing another replica's snapshot. It removes the messages in the sequence ranges that
-// Snapshot.Removed has encoded in gone. It also sets the applied index to 0, which marks the installation as
-// unfinished.
+// ApplyRemoved is a step in installing another replica's snapshot. It removes the messages that the other replica no
+// longer has. The gone argument holds their sequence ranges, as encoded by Snapshot.Removed. ApplyRemoved also sets the
+// applied index to 0, which marks the installation as unfinished.
 func (s *Store) ApplyRemoved(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -156,9 +156,8 @@ func (s *Store) applyRemovedLocked(gone []byte) error {
 // Messages returns the messages from fromSeq on, encoded as changes, and the sequence at which to continue. It stops
 // after about maxBytes bytes, but a single large message may exceed that. The result is valid until the next call.
 //
-// While there are uncommitted changes, Messages fails with ErrUncommitted if it reaches a gap in the sequences,
-// because the removal that left the gap may be rolled back. Existing messages never change, so they can always be
-// sent.
+// Messages fails with ErrUncommitted if it reaches a gap in the sequences while the store has uncommitted changes. The
+// gap may come from a removal that will be rolled back. Existing messages never change, so they can always be sent.
 func (x *Snapshot) Messages(fromSeq uint64, maxBytes int) (changes []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()

@@ -52,7 +52,7 @@ type Store struct {
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
 	builder       indexBuilder       // builds the index files of segments
 	compressBuf   []byte             // buffer for compression
-	scratchRecord store.Record       // used only while mu is locked exclusively, so reindex needs no wmu
+	scratchRecord store.Record       // buffer for decoding a message; requires mu locked exclusively, but not wmu
 	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
 
 	diskFull bool  // the disk was found full, so the next checkpoint frees as much space as it can
@@ -68,7 +68,7 @@ type Store struct {
 	maintainCalls int // number of Maintain calls so far; guarded by maintainMu
 
 	loggedTotal       int64 // bytes logged since Open
-	loggedAtIdleCheck int64 // loggedTotal when the store last checked whether it is idle
+	loggedAtIdleCheck int64 // total bytes written to the log as of the last check for idleness
 
 	// recovering is set while the log is being replayed. A message that is missing during the replay is not yet
 	// considered lost, because a later frame may show that it was removed.
@@ -99,7 +99,7 @@ type state struct {
 
 	lost                seqSet            // sequences of the messages that were lost to damage
 	lostBytes           uint64            // size of the lost messages on disk
-	lostNewestBySubject map[string]uint64 // for each subject whose newest message is lost, its sequence
+	lostNewestBySubject map[string]uint64 // maps a subject to the sequence of its newest message, if that message is lost
 
 	consumers        map[string]*consumer
 	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
@@ -111,7 +111,7 @@ type state struct {
 	checkpoint            logPosition // end of the log that the last checkpoint covers
 	loggedSinceCheckpoint int64       // bytes of log after the checkpoint
 	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
-	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; never reused
+	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; new segments are numbered above it
 	everUsed              bool        // set once the stream has stored a message or skipped a sequence
 	// lastRepairSegmentID is the number of the segment whose repair was last attempted. Only segments with higher numbers
 	// are tried next, so resetting it to 0 retries all damaged segments.
@@ -185,8 +185,9 @@ func Open(opt Options) (*Store, error) {
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
-	// For a replica of a memory stream, set the limits without enforcing them. The replica may compute a larger size
-	// for the same messages than its leader does (see accounting.go), and must not remove messages because of that.
+	// This file store holds a replica of a memory stream, so set the limits without enforcing them. The replica may
+	// count the same messages as larger than the leader does (see accounting.go). Enforcing the limits could then
+	// remove messages that the leader keeps.
 	if opt.MemorySizes && opt.Replicated {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
@@ -273,8 +274,8 @@ func (s *Store) withReadLock(f func()) {
 	f()
 }
 
-// Close implements store.Stream. After a failed commit it writes nothing, and leaves it to the next recovery to
-// decide which data is valid. In that case it returns an error only if more changes were staged after the failure.
+// Close implements store.Stream. If an earlier commit has failed, Close writes nothing, and the next recovery decides
+// which data is valid. Close does not report that failure again, unless more changes were staged after it.
 func (s *Store) Close() error {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()

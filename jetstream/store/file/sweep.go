@@ -33,9 +33,9 @@ func (g *segment) holdsRemoved() bool {
 	return uint64(len(g.positions)) > g.numLive
 }
 
-// Sweep continues the pass w by rewriting about defaultMaintainBytes bytes of segments. It returns true when the pass
-// is complete: the messages that were removed before the pass began are then gone from all files, except damaged
-// files. Sweep may be called again after an error.
+// Sweep performs the next step of the pass w: it rewrites about defaultMaintainBytes bytes of segments without their
+// removed messages. It returns true when the pass is complete. At that point, only damaged files can still contain a
+// message that was removed before the pass began. Sweep may be called again after an error.
 func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -57,8 +57,8 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 		unchanged := slices.Contains(s.segs, g)
 		next, size := g.lastSeq+1, g.end
 		s.mu.RUnlock()
-		// If the segment was not replaced, it either turned out to be damaged or had a message erased during the
-		// rewrite. The next call plans again.
+		// A compaction leaves the segment unchanged if it finds damage, or if a message is erased during the rewrite.
+		// Stop here; the next call of Sweep makes a new plan.
 		if unchanged {
 			break
 		}

@@ -15,15 +15,15 @@ func trailingZeros(b []byte) int64 {
 	return int64(len(b) - n)
 }
 
-// findLogEnd finds the end of the log in the last segment, which is the end of the last intact batch, and works out how
-// many sequences recovery must skip. Data after the end was never acknowledged, so it is not applied. It can stay on
+// findLogEnd finds the end of the log: the end of the last intact batch in the last segment. It also works out how many
+// sequences recovery must skip. Data after the end was never acknowledged, so it is not applied. That data can stay on
 // disk, because the next batch starts a new segment. [J-65] [J-67]
 func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, name string) {
 	n := countCommittedFrames(sc.Frames)
 	if n > 0 && r.isBatchTorn(sc, n-1) {
-		// The commit frame reached the disk before other parts of its batch, so drop that batch. With SyncAlways only
-		// the last batch can be torn like this: the previous batch was synced first, so any invalid part of that batch
-		// is damage.
+		// The commit frame reached the disk before other parts of its batch, so drop that batch. With SyncAlways, each
+		// batch is synced before the next is written, so only the last batch can be torn. Invalid data in an earlier
+		// batch then counts as damage.
 		n = countCommittedFrames(sc.Frames[:n-1])
 		for g.syncLevel() != SyncAlways && n > 0 && r.isBatchTorn(sc, n-1) {
 			n = countCommittedFrames(sc.Frames[:n-1])
@@ -63,9 +63,9 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 	sameBoot := r.isSameBoot(g)
 	switch {
 	case cut:
-		// The file lacks the zeros that followed the log when it was written. Either the file was truncated, losing
-		// acknowledged messages, or the final batch was not synced and reached the disk without those zeros. Skip as
-		// many sequences as the rest of the segment could have held. [J-67]
+		// The store writes zero padding after the log, but this file has none. There are two possible causes. The file
+		// may have been truncated, losing acknowledged messages. Or an unsynced final batch may have reached the disk
+		// without its padding. To be safe, skip as many sequences as the rest of the segment could have held. [J-67]
 		skip += capacity
 	case g.syncLevel() != SyncAlways && !sameBoot:
 		// The system may have lost power. Messages that were acknowledged before they were synced may be missing, and
@@ -94,9 +94,10 @@ func (r *recoverer) isSameBoot(g *segment) bool {
 // data ends at a page boundary.
 const memoryPageBytes = 4096
 
-// endsInInterruptedWrite reports whether the log looks as if the process was killed in the middle of a write: it ends at a page
-// boundary, inside a frame. Nothing in that batch was acknowledged, so its sequences can be reused. In contrast, a
-// batch that was fully written and damaged later may have been acknowledged; such a batch ends with its commit frame.
+// endsInInterruptedWrite reports whether the log ends inside a frame, at a page boundary. This is the sign of a process
+// that was killed in the middle of a write. Nothing in the interrupted batch was acknowledged, so its sequences can be
+// reused. In contrast, a fully written batch may have been acknowledged. Even if it is damaged later, it still ends
+// with its commit frame.
 func (r *recoverer) endsInInterruptedWrite(end int64, rest format.Span) bool {
 	if rest.Size == 0 {
 		rest.Off = end
@@ -113,8 +114,8 @@ func (r *recoverer) endsInInterruptedWrite(end int64, rest format.Span) bool {
 	return rest.Off+int64(n) > border && (format.Frame(head).Kind() != format.KindCommit || n == format.CommitSize)
 }
 
-// isTruncated reports whether a segment's file was truncated. It was if the file lacks the zero padding after its
-// contents, or if it ends in the middle of a frame.
+// isTruncated reports whether a segment's file was truncated. A truncated file either lacks the zero padding after its
+// contents, or ends in the middle of a frame.
 func (r *recoverer) isTruncated(rest format.Span, end, size int64) bool {
 	if size-end < paddingBytes {
 		return true

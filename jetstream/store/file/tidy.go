@@ -43,6 +43,6 @@ func (s *Store) CloseIdleFiles() {
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
 	if s.syncedEnd == s.writtenEnd {
 		s.files.CloseIdle()
-		s.files.CloseIdle() // the first call spares recently used files; the second closes them too
+		s.files.CloseIdle() // called twice, because one call leaves recently used files open
 	}
 }

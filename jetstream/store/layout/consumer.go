@@ -20,7 +20,7 @@ type ConsumerRecord struct {
 	Text []byte
 }
 
-// Write writes or removes the consumer's file in a stream's directory.
+// Write writes the consumer's metadata file under the stream directory dir. If n.Text is nil, it removes the file.
 func (n *ConsumerRecord) Write(fs vfs.FS, dir string) error {
 	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
@@ -58,7 +58,8 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerRecord)) error {
 // ErrInMemory is returned by ReadConsumer for an in-memory consumer, whose state was lost when its server stopped.
 var ErrInMemory = errors.New("it was in memory")
 
-// ReadConsumer reads a consumer's metadata file and checks that the consumer can be opened from it.
+// ReadConsumer reads a consumer's metadata file. It returns ErrInMemory if the consumer's state did not survive the
+// restart, and another error if the file belongs to a different consumer.
 func ReadConsumer(fs vfs.FS, dirName, name string) (*ConsumerMeta, error) {
 	meta, _, err := readConsumer(fs, dirName, name)
 	switch {

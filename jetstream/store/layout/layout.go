@@ -78,7 +78,8 @@ func digest(name string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// AccountDir returns the name of an account's directory, given the names of all existing account directories.
+// AccountDir returns the name of an account's directory. The names argument lists the existing account directories, so
+// that AccountDir can avoid a name that differs from one of them only in case.
 func AccountDir(names []string, account string) string {
 	name, apart := FileName(account), DistinctFileName(account)
 	if !slices.Contains(names, name) && slices.ContainsFunc(names, func(other string) bool { return other == apart || strings.EqualFold(other, name) }) {
@@ -197,8 +198,9 @@ func ClassifyDir(fs vfs.FS, dir string) DirContent {
 	return HoldsOthers
 }
 
-// IsEffectivelyEmpty reports whether dir contains only what a power loss can leave behind while a stream is being
-// created or removed: empty subdirectories and unfinished metadata files. The names argument lists the entries of dir.
+// IsEffectivelyEmpty reports whether dir contains nothing but a stream's empty subdirectories and unfinished metadata
+// files. A power loss can leave these behind during the creation or removal of a stream. The names argument lists the
+// entries of dir.
 func IsEffectivelyEmpty(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
 		if metafile.IsUnfinished(fs, dir, n) {
@@ -302,9 +304,9 @@ func ConsumerFileName(fs vfs.FS, dirName, consumer string) (string, error) {
 	return name, nil
 }
 
-// ShortLivedThreshold is the longest inactive threshold for which an ephemeral consumer counts as short-lived. Such a
-// consumer would expire while its machine restarts after a power loss, so its file is not synced. The file survives
-// the end of the process, but may not survive a power loss.
+// ShortLivedThreshold is the longest inactive threshold for which an ephemeral consumer counts as short-lived. The file
+// of such a consumer is not synced, so it survives the end of the process but may not survive a power loss. That is
+// acceptable, because the consumer would expire during the reboot anyway.
 const ShortLivedThreshold = time.Minute
 
 // IsShortLived reports whether a consumer is ephemeral and has an inactive threshold of at most ShortLivedThreshold.

@@ -15,9 +15,9 @@ func StreamID(account, stream string, created time.Time) string {
 	return token.HashName(account+" "+stream+" "+strconv.FormatInt(created.UnixNano(), 10), 8)
 }
 
-// Migrated describes how up to date a replica was in the nats-server cluster from which it was migrated. The stream's
-// migrated replicas compare these records to choose whose data the stream continues from. The record stays in the
-// replica's metadata until that choice is made.
+// Migrated describes how up to date a replica was in its former nats-server cluster. After the migration, the stream's
+// replicas compare these records to choose the replica whose data they all adopt. The record stays in the replica's
+// metadata until that choice is made.
 type Migrated struct {
 	// Replicas is how many replicas the stream had.
 	Replicas int `json:"replicas"`

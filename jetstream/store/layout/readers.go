@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReadersFile is the file that lists the consumers that an account still has to delete from origin streams, where its
-// mirrors and sources created them to read messages. The file is in Dir, outside the stream directories, and is named
-// after the account's directory.
+// ReadersFile is a file that lists the consumers that an account still has to delete. The account's mirrors and sources
+// created these consumers on their origin streams, in order to read messages. The file is in Dir, outside the stream
+// directories, and is named after the account's directory.
 type ReadersFile struct {
 	FS         vfs.FS
 	Dir        string

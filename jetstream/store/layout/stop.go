@@ -31,8 +31,9 @@ func (d *SyncTrackingFS) recordFailure(err error) error {
 	return err
 }
 
-// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at the
-// next startup. It writes nothing if a directory sync has failed, or if there are no streams and so no syncs to skip.
+// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at
+// the next startup. It writes no marker if a directory sync has failed. A store_dir without streams needs no marker and
+// gets none.
 func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
 	if !d.syncFailed.Load() && len(ListAccounts(d, path.Join(storeDir, "jetstream"))) > 0 {
 		// An error is harmless: without the marker, the next startup is only slower.

@@ -133,8 +133,8 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// checkLimits checks whether a message may be stored under the limits, and returns its accounted size. numPending is
-// the number of earlier messages in the same batch that have the same subject and are not stored yet.
+// checkLimits checks whether the limits allow a message to be stored, and returns the size that it counts toward them.
+// The numPending argument counts the batch's earlier messages on the same subject, which are not stored yet.
 func (s *Store) checkLimits(r *store.Record, have store.Totals, numPending uint64) (uint64, error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > 1<<16-1 {
 		return 0, store.ErrTooLarge

@@ -51,8 +51,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	}
 	cur, curErr := readGeneration(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := readGeneration(fs, path.Join(dir, name+format.MetaOldSuffix))
-	// Fail if a resource shortage prevents reading one of the two files, because it is then unknown which file is safe
-	// to overwrite.
+	// Fail if a resource shortage prevents reading one of the two files. Both must be read to know which is safe to
+	// overwrite.
 	if err := cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)); err != nil {
 		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
 	}

@@ -79,8 +79,8 @@ func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
-// recognizeOwnFile reports whether a file's name and first bytes show that midge wrote it. It returns every read error,
-// including those that isOwnFile treats as a file that is not midge's.
+// recognizeOwnFile reports whether a file's name and first bytes show that midge wrote it. Unlike isOwnFile, it returns
+// every read error, even for a missing file or a denied permission.
 func recognizeOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	if isStoreFile(trimLostPrefix(base)) {
@@ -158,8 +158,8 @@ func removeOwnFile(fs vfs.FS, name string) (bool, error) {
 	return made, nil
 }
 
-// hasMagic reports whether a file begins with the given magic bytes. It also reports true if one of those bytes is
-// damaged, or if the file is empty or begins with zeros, as it may after a power loss.
+// hasMagic reports whether a file begins with the given magic bytes, allowing for one damaged byte. It also reports
+// true for a file that is empty or begins with zeros, because a power loss can leave a file in that state.
 func hasMagic(fs vfs.FS, name string, mark [8]byte) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {

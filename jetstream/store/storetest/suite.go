@@ -151,8 +151,8 @@ func testAtomic(t *testing.T, o Options) {
 	}
 }
 
-// testDiscardNew checks that lowering the limits of a DiscardNew stream removes no messages, and that the overfull
-// stream then accepts only rollups that replace existing messages. [J-12] [J-25] [J-28]
+// testDiscardNew checks that lowering the limits of a DiscardNew stream removes no messages. The stream is then over
+// its limits, and must accept only rollups that replace existing messages. [J-12] [J-25] [J-28]
 func testDiscardNew(t *testing.T, o Options) {
 	s := o.Open(t, "full", store.Limits{DiscardNew: true}, 1)
 	defer closeStore(t, s)

@@ -109,8 +109,8 @@ func (m *Match) updateLiterals(t *Table) {
 	m.numTested = t.Len()
 }
 
-// switchToList switches to storing the matching IDs explicitly. It stores the IDs from 0 to end-1, which are all known
-// to match.
+// switchToList makes m store its matching IDs in a list; until now, every tested ID has matched and none was stored.
+// The list starts with the IDs from 0 to end-1, which are all known to match.
 func (m *Match) switchToList(end ID) {
 	m.storesIDs, m.numMatching = true, 0
 	for id := range end {

@@ -8,15 +8,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Encoding of one batch's changes, as the leader sends them to the other replicas. A 1 marks a single byte, and all
-// other numbers are uvarints. The floor is the stream's first sequence.
+// Encoding of one batch's changes, as the leader sends them to the other replicas. In the layout below, a field
+// followed by 1 is one byte long, and the other numeric fields are uvarints. The floor is the stream's first sequence.
 //
 //	version 1 | stream | next sequence | floor | last time | frames: (length of the body, kind 1, flags 1, body)...
 //
 // The frames are the same as in the log, except that they are not encrypted and have no offset-dependent checksum.
 const changesVersion = 1
 
-// ErrChanges is the error for changes that cannot be applied.
+// ErrChanges means that a replica cannot apply the encoded changes from its leader: they are malformed or belong to
+// another stream.
 var ErrChanges = errors.New("changes are malformed, or of another stream")
 
 // AppendChangesHead appends the header of encoded changes. The header contains the stream's ID and the stream's state

@@ -116,8 +116,8 @@ func nonceAt(n *[nonceBytes]byte, off uint64) []byte {
 // offset, so the nonce is used for nothing else.
 const keyCheckOffset = 1 << 63
 
-// Seal encrypts data that is kept outside a stream's store but reveals something about the stream's messages. With
-// NoCipher it returns data unchanged.
+// Seal encrypts a standalone piece of data. It is for data that is kept outside a stream's store but could reveal
+// something about the stream's messages. With NoCipher it returns data unchanged.
 func Seal(c Cipher, key, data []byte) ([]byte, error) {
 	if c == NoCipher {
 		return data, nil

@@ -35,7 +35,7 @@ type Kind byte
 const (
 	KindMessage   Kind = 1 + iota // one message
 	KindRemove                    // removed sequences
-	KindPurge                     // removal of all messages below a sequence that match a filter
+	KindPurge                     // removal of the messages that match a filter and are below a given sequence
 	KindSkip                      // sequences that were skipped without storing a message
 	KindConsumer                  // changes of one consumer's state
 	KindConsumers                 // start of a snapshot of all consumers; one KindSnapshot per consumer follows
@@ -53,7 +53,7 @@ const (
 	flagTTL       = 1 << iota // message: has a TTL field
 	flagS2                    // message: headers and payload are compressed
 	flagEncrypted             // the body is encrypted, except for the prefix given by unencryptedBytes
-	FlagLiteral               // purge: the subject is literal, even if it contains wildcard characters
+	FlagLiteral               // in a purge frame: wildcard characters in the filter match only themselves
 	knownFlags    = flagTTL | flagS2 | flagEncrypted | FlagLiteral
 )
 

@@ -57,7 +57,7 @@ func (p Position) Off() int64 { return int64(uint32(p)) }
 // posting list: the positions of its messages, each of which is called a post.
 type IndexRow struct {
 	Hash         uint64
-	First, Count uint32 // index of the subject's first post, and the number of its posts
+	First, Count uint32 // start and length of the subject's list of message positions in the posts section
 }
 
 // IndexHeader identifies the segment that an index belongs to, and gives the number of items in each section of the

@@ -11,7 +11,7 @@ const (
 	SegmentSuffix = ".seg"
 	IndexSuffix   = ".idx"
 	MetaSuffix    = ".meta"
-	MetaOldSuffix = ".meta.old" // the second file of a piece of metadata; it may hold the newer generation
+	MetaOldSuffix = ".meta.old" // second of the two files that writes alternate between; despite its name, it may be the newer
 	TempSuffix    = ".tmp"      // a file that is still being written
 )
 
