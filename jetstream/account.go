@@ -48,7 +48,7 @@ type account struct {
 	tiers       Tiers // limits by replica count, or nil; if set, the limits field is a copy of the R1 tier
 	streams     map[string]*stream.Stream
 	offline     map[string]error     // streams that are not served, and why
-	ignoredDirs []string             // one note for each ignored directory: its path, a space, and the reason
+	ignoredDirs []string             // the directories that midge leaves alone, each as its path, a space, and the reason
 	subs        []*core.Subscription // subscriptions made by subscribeAPI
 }
 
@@ -121,8 +121,9 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 	}
 }
 
-// CheckStorageLimits implements stream.Host. With tiered limits, a message is counted once, however many replicas it has. [J-25]
-// [JC-65]
+// CheckStorageLimits returns an error if storing size more bytes would exceed a limit of the server or the account.
+// With tiered limits, a message counts only once, regardless of the number of replicas. It implements stream.Host.
+// [J-25] [JC-65]
 func (acc *account) CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error {
 	return acc.checkStorage(c, size, func(tier int) int64 { return acc.storedElsewhere(tier, c.Storage) })
 }
@@ -231,7 +232,7 @@ func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 		}
 	}
 	created := time.Now().UTC()
-	// The previous stream of this name may have been created on a server whose clock is ahead of this server's.
+	// A deleted stream of this name may have a creation time in the future, if its server's clock was ahead.
 	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) {
 		// The new stream must have a later creation time than the old stream, because direct gets compare creation
 		// times to tell which of the two is newer (see core.Position). [JC-83]

@@ -190,8 +190,8 @@ func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *
 	return r.withConsumerVia((*stream.Stream).Call, fn)
 }
 
-// withConsumerVia looks up the stream and the consumer that the request names, and calls fn with them through the run
-// argument. That argument is Stream.Call if fn makes changes, and Stream.Inspect if it only reads.
+// withConsumerVia looks up the stream and the consumer that the request names, and calls fn with them. The run argument
+// executes fn on the stream's goroutine. Pass Stream.Call if fn makes changes, and Stream.Inspect if fn only reads.
 func (r *request) withConsumerVia(run func(*stream.Stream, func()) error, fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	s, err := r.findStream(2)
 	if err != nil {

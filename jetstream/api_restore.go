@@ -123,8 +123,8 @@ func (rs *restore) recoverPanic(part func() error) (err error) {
 	return err
 }
 
-// build creates the stream from the archive and fills in info. If it fails, it leaves nothing behind. The upload
-// takes as long as the client likes, so build does not keep the account locked: other streams can be created and
+// build creates the stream from the archive and fills in info. If it fails, it leaves nothing behind. The client
+// controls how long the upload takes, so build does not keep the account locked. Other streams can be created and
 // changed meanwhile.
 func (rs *restore) build(info *api.StreamInfo) error {
 	acc, name := rs.account, rs.config.Name
@@ -202,8 +202,8 @@ func (rs *restore) admitConfig(c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// awaitReplicas waits briefly for the other servers to get their replicas of the restored stream, so that the replicas
-// already count against the account's limits when the account starts its next restore.
+// awaitReplicas waits briefly for the other servers to get their replicas of the restored stream. This ensures that the
+// replicas count against the account's limits before its next restore starts.
 func (rs *restore) awaitReplicas() {
 	acc := rs.account
 	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {

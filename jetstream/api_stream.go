@@ -52,7 +52,8 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	if r.target = s; made {
-		// Defer the advisory until the stream has been described, because the new stream may itself store the advisory.
+		// Publish the advisory only after the response has been filled in. The new stream may itself store the
+		// advisory, and the response would then count that message.
 		defer r.publishStreamAdvisory(q.Name, "CREATED", "create")
 	}
 	// Wait without holding changeMu. The other servers need their own changeMu to create a replica, and they may be
@@ -97,7 +98,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
-	if s == nil && q.Replicas > 1 && len(servers) == 0 { // no servers were chosen, because the stream existed; it has since been deleted
+	if s == nil && q.Replicas > 1 && len(servers) == 0 { // the stream existed when the request was routed, so no servers were chosen; it is now deleted
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
@@ -129,8 +130,8 @@ func (e *Engine) admitOnMetaLeader(account string, c *api.StreamConfig) *api.Err
 }
 
 // checkAccountLimits returns an error if one more stream would exceed the account's limits. It skips the check if the
-// stream's name is already assigned: the assignment may come from an earlier attempt of the same request, and it
-// already counts against the limits.
+// stream's name is already assigned, for example by an earlier attempt of the same request. Such an assignment already
+// counts against the limits.
 func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	if acc.assignment(c.Name).IsLive() {
 		return nil
@@ -281,8 +282,8 @@ func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, serve
 		servers, from = here.Members, nil
 	}
 	err := acc.assignToServers(s, here, c, servers, from)
-	// An abandoned creation makes the reconciler withdraw the stream's assignment. That must not happen when a lost
-	// memory stream is being recreated, because the recreation is tried again.
+	// Recording the create as abandoned makes the reconciler withdraw the stream's assignment. A lost memory stream
+	// must keep its assignment, because its recreation will be tried again.
 	if pre.Recreates == "" {
 		acc.recordAbandonedCreate(s, err)
 	}
@@ -309,9 +310,9 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// The update itself may close the stream, to move it from memory to disk (see retryOnDisk). Clear r.target, so that
-	// this is not taken for an interruption after which the request is retried. Nothing else can close the stream while
-	// changeMu is held.
+	// The update itself may close the stream, to move it from memory to disk (see retryOnDisk). A request is normally
+	// retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because nothing else
+	// can close the stream while changeMu is held.
 	r.target = nil
 	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
@@ -375,7 +376,8 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		}
 		return failed
 	}
-	// A replicated stream has no subscriptions during an election, so update them on the stream's goroutine.
+	// A replicated stream drops its subscriptions during an election. To avoid a race with an election, resubscribe on
+	// the stream's goroutine.
 	if acc.replica(s) == nil {
 		err = s.Resubscribe()
 	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil {
@@ -423,8 +425,8 @@ func (acc *account) removeStream(s *stream.Stream) error {
 		s.StopSources()
 		s.StopServing()
 		if err := s.Call(s.DeleteConsumers); errors.Is(err, stream.ErrStreamGone) {
-			// Errors other than ErrStreamGone come from the disk and do not matter, because the files are removed
-			// anyway.
+			// Only ErrStreamGone is returned. Other errors come from the disk and do not matter, because the files are
+			// removed anyway.
 			return err
 		}
 	}

@@ -48,11 +48,12 @@ type clusterEngine struct {
 	// handleRequest is request.handle. Calling that method directly would create an initialization cycle with the
 	// endpoints variable.
 	handleRequest func(r *request)
-	// serveForwarded is Engine.serveForwarded. Calling that method directly would also create an initialization cycle.
+	// serveForwarded is Engine.serveForwarded. Calling that method directly would create an initialization cycle with
+	// the endpoints variable.
 	serveForwarded func(p *core.Publisher, f *forwardedRequest)
 
-	// startedWithoutMeta is set if the server started without the meta group's files and was not a standby before. Only such a
-	// server may replace an older assigned stream with a stream from its own disk.
+	// startedWithoutMeta is set if the server started without the meta group's files and was not a standby before. Only
+	// then may a stream on this server's disk replace an older stream that is already assigned.
 	startedWithoutMeta bool
 
 	workers group.Group
@@ -61,7 +62,7 @@ type clusterEngine struct {
 	obstacles atomic.Pointer[[]cluster.Obstacle] // why this server lacks replicas assigned to it; sent to other servers
 
 	remoteUsage       rpc.RemoteUsage
-	recoveryPostponed atomic.Bool  // the streams on disk may not be opened yet; see isRecoveryPostponed
+	recoveryPostponed atomic.Bool  // the streams on disk must stay closed for now; see isRecoveryPostponed
 	recoveryPending   atomic.Bool  // the postponed streams are not all open yet, so no new replicas are opened
 	caughtUp          atomic.Bool  // the meta group and all replicas have caught up since startup; see healthTimeout
 	allAssigned       atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
@@ -287,13 +288,13 @@ func (ce *clusterEngine) maintain() {
 		}
 		ce.remoteUsage.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listObstacles()))
-		// This call is made only for its side effect of updating metaLeaderSeenAt.
+		// metaProblems is called only for its side effect of updating metaLeaderSeenAt.
 		ce.engine.metaProblems()
 		for _, rep := range ce.replicas.All() {
 			ce.maintainReplica(rep)
 		}
 		if ce.draining.Load() {
-			// A server in lame duck mode may have won an election since its last transfer.
+			// Repeat the transfer: a server in lame duck mode may have won another election in the meantime.
 			ce.transferAllLeaderships()
 		}
 		current := ce.isMetaCurrent()
@@ -347,17 +348,18 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 		return
 	}
 	err := acc.assign(s, s.Config())
-	// A refusal alone proves no conflict: the stream may have an assignment that has not arrived here yet.
+	// The meta leader may report the name or a subject as taken although there is no conflict: this stream may have an
+	// assignment that has not arrived here yet. So check for the conflict locally too.
 	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
 		return // the stream is now assigned, or the assignment will be requested again later
 	}
 	acc.takeOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
 
-// recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. If the
-// stream were not recreated, its old assignment would keep the name taken. A stream with interest retention is deleted
-// instead: its consumers are lost too, and without consumers every message published to it would be dropped. The caller
-// holds changeMu.
+// recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. Without
+// it, the old assignment would reserve the name for a stream that does not exist. The caller holds changeMu.
+//
+// A stream with interest retention is deleted instead. Its consumers are lost too, so it would drop every message.
 func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	ce, c := acc.engine.cluster.Load(), a.StreamConfig
 	var err *api.Error
@@ -369,8 +371,8 @@ func (acc *account) recreateInMemory(a *meta.Assignment) error {
 			_, err = acc.addStream(c, nil, meta.Precondition{})
 		}
 	}
-	// Wait until this server sees a new assignment, so that the reconciler does not act on the old one again. If the
-	// meta leader refused the request because of a concurrent change, that change ends the wait.
+	// Wait until this server sees a new assignment, so that the reconciler does not act on the old one again. The wait
+	// also ends after a refusal caused by a concurrent change, because that change replaces the assignment too.
 	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: c.Name}, a)
 	if err != nil && acc.assignment(c.Name) == a {
 		return err
@@ -401,9 +403,9 @@ func (e *Engine) isClusterConfigured() bool {
 	return e.opts.ClusterSize > 0 || e.opts.CountServers != nil
 }
 
-// assignRecoveredStream assigns a recovered stream before it is served, provided that there is a meta leader and the stream
-// has no assignment. If several servers have each migrated a replica of the same stream, this ensures that only one
-// of them serves it.
+// assignRecoveredStream requests an assignment for a stream that was found on disk, before the stream is served.
+// Several servers may each have migrated a replica of the same stream, and the assignment ensures that only one of them
+// serves it. The request is skipped if the stream needs no new assignment, or if there is no meta leader.
 func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || acc.assignment(s.Name) != nil && !ce.supersedesAssigned(acc.name, s) {
@@ -418,17 +420,17 @@ func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	return nil
 }
 
-// isRecoveryPostponed reports whether this server has postponed opening the streams on its disk. A former standby may
-// have streams with the same names as the streams of the server that was active. The active server's streams take
-// precedence, so the former standby waits until they are assigned.
+// isRecoveryPostponed reports whether this server has postponed opening the streams on its disk. A former standby and
+// the formerly active server may have streams with the same names. The active server's streams take precedence, so the
+// former standby waits until those streams are assigned.
 func (e *Engine) isRecoveryPostponed() bool {
 	ce := e.cluster.Load()
 	return ce != nil && ce.recoveryPostponed.Load()
 }
 
-// recoverPostponedStreams waits until the meta group exists, and then opens the streams on disk that were left closed
-// at startup. If this server was a standby, the leader argument names the server that served the streams at that time.
-// In that case recoverPostponedStreams also waits until the streams of that server are assigned.
+// recoverPostponedStreams opens the streams on disk that were left closed at startup. It first waits until the meta
+// group exists. On a former standby, it also waits until the streams of the formerly active server are assigned. The
+// leader argument names that server.
 func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	e := ce.engine
 	if !ce.node.AwaitMeta(leader, ce.stop) {

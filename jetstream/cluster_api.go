@@ -34,9 +34,9 @@ func (r *request) streamName() string {
 	return r.tokens[2]
 }
 
-// claimResponse reports whether this server responds to the request. If it is already clear that the request fails, the
-// second result is the error to respond with. The server that the client is connected to also arranges for the request
-// to be repeated if no server responds. [JC-23]
+// claimResponse reports whether this server responds to the request. The second result is the error to respond with, if
+// the request is already known to fail. On the client's own server, claimResponse also arranges to repeat the request
+// in case no server responds. [JC-23]
 func (r *request) claimResponse() (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
@@ -50,9 +50,9 @@ func (r *request) claimResponse() (bool, *api.Error) {
 	}
 	r.needsRepeater = false
 	scope := r.streamName()
-	// Duplicates are detected by reply subject and scope. The scope is normally the stream's name. For a create request
-	// it is the list of online servers, so that a repeated request is executed again if that list has changed: the
-	// server that was chosen for the stream may have left.
+	// Two requests are duplicates if they have the same reply subject and the same scope. The scope is normally the
+	// stream's name. For a create request it is the list of online servers, because the server chosen for the stream
+	// may leave. The list then changes, and a repeated request is executed again.
 	if scope == "" && r.endpoint.typ == "stream_create" && !r.MustRespond {
 		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
@@ -63,8 +63,8 @@ func (r *request) claimResponse() (bool, *api.Error) {
 // maxHeldRequests is the maximum number of requests that may be waiting for a leader.
 const maxHeldRequests = 1000
 
-// electionWait returns how long a request waits for a leader that has been missing since the given time. It returns
-// 0 if an election should have ended by now.
+// electionWait returns how long a request may wait for an election. The since argument is the time at which the leader
+// was lost. The result is 0 if the election should have ended by now.
 func electionWait(since time.Time) time.Duration {
 	if time.Since(since) > cluster.ElectionTimeout {
 		return 0
@@ -72,8 +72,8 @@ func electionWait(since time.Time) time.Duration {
 	return cluster.ElectionTimeout
 }
 
-// holdRequest delays a request for at most maxWait, until findServer returns the server that should handle it. It
-// reports whether it held the request: a request is held only once, and the number of held requests is bounded.
+// holdRequest delays a request until findServer returns the server that should handle it, but no longer than maxWait.
+// It returns false if the request cannot be held: either it was held before, or too many requests are being held.
 func (ce *clusterEngine) holdRequest(r *request, maxWait time.Duration, findServer func() (server string, known bool)) bool {
 	if r.wasHeld || maxWait == 0 || ce.numHeldRequests.Load() >= maxHeldRequests {
 		return false
@@ -176,9 +176,9 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	return api.ErrClusterNotAvail // the reconciler is about to open the stream on this server
 }
 
-// awaitOldStreamRemoval delays a create request until this server has removed the deleted stream of the same name,
-// which the request would otherwise find. If the wait times out, it returns true to end the request, and the error to
-// respond with.
+// awaitOldStreamRemoval delays a create request until this server has removed the deleted stream of the same name.
+// Without the wait, the request would mistake the deleted stream for an existing one. After a timeout, the results are
+// true (the request is finished) and the error for the client.
 func (r *request) awaitOldStreamRemoval(name string) (bool, *api.Error) {
 	for deadline := time.Now().Add(rpc.Timeout); r.ReplacesStreamID != "" && !r.account.isDeletionReconciled(name, r.ReplacesStreamID); {
 		if time.Now().After(deadline) || !r.account.sleep(time.Millisecond) {
@@ -208,9 +208,9 @@ func (acc *account) isDeletionReconciled(name, id string) bool {
 	return stored.ID != id
 }
 
-// deleteUnreachableStream deletes the assignment of a stream that is not open on this server, and reports whether there was
-// such an assignment. Either the stream's server has lost the stream, or that server is offline and will remove the
-// stream when it returns. [JC-49]
+// deleteUnreachableStream deletes the assignment of a stream that is not open on this server. It reports whether there
+// was such an assignment. This happens when the stream's server has lost the stream or is offline. An offline server
+// removes the stream when it returns. [JC-49]
 func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.account.stream(name) != nil {

@@ -19,8 +19,8 @@ import (
 // backlogMethod requests the stream.Backlog of a stream. The body is a meta.Key.
 const backlogMethod = "backlog"
 
-// routeTimeout bounds the delay of a backlog request. The request is delayed until the messages that this server has
-// already forwarded have reached the stream's leader.
+// routeTimeout is the longest that a backlog request waits before it is sent. The request waits so that it does not
+// overtake the messages already forwarded to the stream's leader.
 const routeTimeout = time.Second
 
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.

@@ -29,25 +29,26 @@ type forwardingInfo struct {
 	Servers []string `json:"servers,omitempty"`
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which the receiver may still have.
 	ReplacesStreamID string `json:"replaces,omitempty"`
-	// TombstoneKnown is set if ReplacesStreamID is valid, even if empty; older versions of midge do not fill it in.
-	// With TombstoneKnown, the meta leader refuses the new stream if the name has a deletion record (tombstone) with
-	// a different ID, because such a record shows that the new stream has already been created and deleted.
+	// TombstoneKnown is set if the sender has filled in ReplacesStreamID, possibly with "". Older versions of midge do
+	// not. If it is set, the meta leader compares ReplacesStreamID with the ID in the name's deletion record
+	// (tombstone). A different ID shows that the new stream has already been created and deleted, so the meta leader
+	// refuses to create it again.
 	TombstoneKnown bool `json:"vacant,omitempty"`
 	// StreamName is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
 	StreamName string `json:"about,omitempty"`
 	// MayBeDuplicate is set if the leader may have received the request already.
 	MayBeDuplicate bool `json:"again,omitempty"`
-	// HeldForStreamID is the ID of the stream that the request has waited for, because the stream had no leader or its
-	// server was unavailable. It is "" if the request has not waited.
+	// HeldForStreamID is set if the request was delayed because its stream had no leader or no available server. It is
+	// the ID of that stream.
 	HeldForStreamID string `json:"held_for,omitempty"`
 	// StandIn is set if the receiver must respond in place of the stream's leader. The stream has no leader, and the
 	// sender's replica has not caught up yet.
 	StandIn bool `json:"stand_in,omitempty"`
 }
 
-// precondition returns the condition that must hold for the meta leader to assign the stream that the forwarded request
-// creates.
+// precondition returns the condition that the meta leader checks before it assigns the new stream. It applies to
+// forwarded create requests.
 func (f *forwardingInfo) precondition() meta.Precondition {
 	if !f.TombstoneKnown {
 		return meta.Precondition{}
@@ -89,8 +90,8 @@ func (acc *account) eachConfig(f func(c *api.StreamConfig) bool) {
 	}
 }
 
-// findConfig returns the configuration of the named stream, on whichever server the stream is, or nil if there is no
-// such stream.
+// findConfig returns the configuration of the named stream, or nil if there is no such stream. The stream may be on any
+// server.
 func (acc *account) findConfig(name string) *api.StreamConfig {
 	if s := acc.stream(name); s != nil {
 		return s.Config()

@@ -38,12 +38,12 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	if !slices.Equal(servers, a.Members) {
 		from = &meta.Origin{Members: a.Members, Placement: s.Config().Placement}
 	} else if acc.isMoving(s, a) {
-		from = a.PlacementBeforeMove // the move can still be canceled after an unrelated update
+		from = a.PlacementBeforeMove // keep the previous placement, so that the move can still be canceled after this update
 	}
 	if err := acc.assignToServers(s, a, next, servers, from); err != nil {
 		return err
 	}
-	// If the stream is scaled down to one replica because the other replica was lost, it has no leader. Let the
+	// A stream of two replicas has no leader once one replica is lost. If the update scales it down to one, let the
 	// surviving replica lead on its own; see shrinksToSurvivor.
 	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads {
 		if rep.ContinueAlone() != nil || !rep.AwaitLeading(rpc.Timeout) {
@@ -111,8 +111,8 @@ func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 // isMoving reports whether a stream's replicas do not match its assignment yet.
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
-	// In these two cases, an assignment that names a Raft group means that work remains: the group has yet to be
-	// bootstrapped (no replica here), or to be dissolved (scaled down to one server).
+	// A stream without a local replica has not bootstrapped its Raft group yet, and a stream scaled down to one server
+	// must dissolve its group. In both cases, work remains if the assignment names a group.
 	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 {
 		return a.Group != ""
 	}
@@ -211,8 +211,8 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	a := acc.assignment(s.Name)
-	// Scaling is not a move. Returning to the previous servers would leave the stream with another number of replicas
-	// than its configuration states.
+	// Only a move can be canceled, not a change in the number of replicas. After such a change, the number of previous
+	// servers would not match the stream's configuration.
 	if a == nil || a.PlacementBeforeMove == nil || len(a.PlacementBeforeMove.Members) != len(a.Members) || !acc.isMoving(s, a) {
 		return api.ErrStreamReconfigureNotInProgress
 	}

@@ -18,11 +18,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// An orphan is a replica whose assignment and Raft log are both lost, for example because only the stream directories
-// were restored from a backup. A replica's store contains only committed entries, so the most advanced orphan of a
-// stream has everything that the other orphans have. Once it is certain that no more advanced orphan can appear, the
-// server with the most advanced one assigns the stream again and bootstraps a new Raft group. The other servers
-// quarantine their orphans and catch up from the new group. [JC-98]
+// An orphan is a replica that has lost both its assignment and its Raft log. This happens, for example, when only the
+// stream directories are restored from a backup.
+//
+// A replica's store contains only committed entries, so the most advanced orphan of a stream has everything that the
+// other orphans have. Its server waits until no more advanced orphan can appear. That server then assigns the stream
+// again and bootstraps a new Raft group. The other servers quarantine their orphans and catch up from the new group.
+// [JC-98]
 
 // orphansMethod asks a server for its orphans of the given streams. The body is an orphanRequest, the response an
 // orphanReport.
@@ -158,7 +160,7 @@ func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanRep
 	return servers
 }
 
-// reportOrphans tells another server for which of the requested streams this server has an orphan (orphansMethod).
+// reportOrphans handles orphansMethod. It tells another server which of the requested streams are orphans here.
 func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Error) {
 	e := ce.engine
 	// Load the account if necessary, which also opens its streams.
@@ -242,9 +244,9 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	if !errors.Is(acc.offlineError(name), errNotAssigned) || !o.canBeAssigned(acc.assignment(name)) || !e.isStarted() {
 		return
 	}
-	// Save the stream without its old group name, because a replica whose group differs from its assignment would be
-	// quarantined. The new group gets a different name, because a server may yet return with the log of the old
-	// group.
+	// Save the stream without its old group name. Otherwise the name would differ from the one in the new assignment,
+	// and the replica would be quarantined. The old name cannot be reused, because a server may yet return with the old
+	// group's log.
 	s := stream.New(acc.streamEnv, o.config, o.Created, path.Join(acc.directory(), name))
 	entry := &meta.Record{
 		ID: streamID(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, StoreIdentity: o.identity,

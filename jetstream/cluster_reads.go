@@ -36,12 +36,13 @@ const (
 	// unassignedServerDelay is how long the search for an up-to-date replica waits before it also asks the servers that
 	// are not in the stream's assignment.
 	unassignedServerDelay = 200 * time.Millisecond
-	// interestTimeout bounds the wait for the subscription to a forwarded get's reply subject.
+	// interestTimeout is how long a forwarded direct get waits for the subscription to its reply subject to reach this
+	// server.
 	interestTimeout = 500 * time.Millisecond
 )
 
-// heldReads contains the direct gets that are waiting for an up-to-date replica. The gets in one queue share a
-// goroutine, and share the requests that it sends to other servers.
+// heldReads contains the direct gets that are waiting for an up-to-date replica. Each queue has one goroutine, which
+// searches for a replica on behalf of all gets in the queue.
 type heldReads struct {
 	mu     sync.Mutex // guards the fields below
 	queues map[readQueueKey][]*stream.DirectGet
@@ -52,8 +53,8 @@ type heldReads struct {
 // own, so that the other gets for the stream do not wait for that request.
 type readQueueKey struct {
 	meta.Key
-	// needsMetaLeader is set if the get and the local replica disagree on when the stream was created. The stream has then
-	// been recreated, and the meta leader must be asked which creation time is current.
+	// needsMetaLeader is set if the get's position and the local replica have different creation times for the stream.
+	// That means the stream was recreated. The meta leader must be asked which creation time is current.
 	needsMetaLeader bool
 }
 
@@ -74,8 +75,9 @@ func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	return true, !running
 }
 
-// popAll removes and returns all direct gets in a queue, and deletes the queue if it had none. The done argument is the
-// number of previously popped gets that the caller has finished; they stop counting against maxHeldReads.
+// popAll removes and returns all direct gets in a queue. It deletes a queue that was already empty. The done argument
+// is the number of gets that the caller has finished since its last call. Those gets stop counting against
+// maxHeldReads.
 func (h *heldReads) popAll(k readQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -121,8 +123,8 @@ func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, ge
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
-		// In these two cases the stream's leader has responded with its latest position. No replica is further ahead,
-		// so replace the get's required position with the leader's.
+		// The found position comes from the stream's leader if the meta leader had to be asked, or if it is lower than
+		// the get requires. No replica is ahead of the leader, so require only the leader's position.
 		if found != nil && (k.needsMetaLeader || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
@@ -168,8 +170,8 @@ type reachedPosition struct {
 	Position core.Position `json:"position"`
 }
 
-// findReplica returns the first server that has reached a position, which may be this one. It returns nil if
-// the stream is deleted or no server is found in time.
+// findReplica searches for a replica that has reached the position given by the needs argument. It returns the first
+// such server, possibly this one, and its position. It returns nil if the stream is deleted or the search times out.
 func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reachedPosition {
 	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
 	defer cancel()
@@ -207,9 +209,9 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 	}
 }
 
-// listCandidates returns the servers that may have a replica of a stream, each with the delay before it is asked.
-// Servers outside the stream's assignment are included, because this server's copy of the assignment may be as
-// outdated as its replica.
+// listCandidates returns the servers that may have a replica of a stream. It maps each server to the delay before that
+// server is asked. Servers outside the stream's assignment are included, because this server may know only an outdated
+// assignment.
 func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
 	own, st := ce.engine.opts.ServerName, ce.node.State()
 	servers := make(map[string]time.Duration)
@@ -251,10 +253,12 @@ func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canc
 	return a, nil
 }
 
-// reportPosition tells another server whether the local replica has reached a position (positionReachedMethod). A
-// leader whose leadership a majority has confirmed always responds with success, because it has every acknowledged
-// message. That matters for an index that no replica can reach: core.LatestPosition, or an index that was lost when `midge js
-// rescue` was used.
+// reportPosition handles positionReachedMethod: it tells another server whether the local replica has reached a
+// position.
+//
+// The leader has every acknowledged message, so it always responds with success once a majority has confirmed its
+// leadership. This lets a get proceed even if no replica can reach the requested index. Examples are
+// core.LatestPosition and an index that was lost in `midge js rescue`.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
@@ -273,8 +277,8 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 	return &reachedPosition{ce.engine.opts.ServerName, at}, nil
 }
 
-// requestCreationTime asks the meta leader for the creation time of the stream that k currently names. It returns false
-// if there is no such stream, or if the canceled function returns true before a response arrives.
+// requestCreationTime asks the meta leader for the creation time of the current stream with key k. It returns false if
+// there is no such stream. It also gives up and returns false as soon as canceled() is true.
 func (ce *clusterEngine) requestCreationTime(k meta.Key, canceled func() bool) (created int64, ok bool) {
 	for ; !canceled(); <-time.After(readRetryInterval) {
 		leader, known := ce.registrar.Leader()

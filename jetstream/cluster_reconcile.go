@@ -17,9 +17,9 @@ import (
 // This file observes the local state of a stream, and executes the steps that reconcile.Next chooses to make that
 // state match the stream's assignment.
 
-// streamsPerLock is how many streams are reconciled each time the account's changeMu is acquired. If it were 1, the
-// reconciler would compete for the lock with every create request of a burst. It would then be slow to open the
-// replicas that create requests on other servers are waiting for.
+// streamsPerLock is how many streams are reconciled each time the account's changeMu is acquired. With one stream at a
+// time, the reconciler would compete for the lock with every create request. Under many creates it would be slow to
+// open new replicas, and the creates on other servers would have to wait for them.
 const streamsPerLock = 32
 
 // reconcilePass is one run of the reconciler over a batch of streams of one account.
@@ -34,8 +34,8 @@ type reconcilePass struct {
 	quarantinedDirs *[]layout.QuarantinedStream      // the quarantined directories on disk; nil until needed
 }
 
-// reconcileStreams implements reconcile.Loop's Reconcile. It may wait for the account's resolver and
-// for the meta leader.
+// reconcileStreams makes the named streams match their assignments. It is the Reconcile function of reconcile.Loop. It
+// may wait for the account resolver and for the meta leader.
 func (ce *clusterEngine) reconcileStreams(account string, streams []string) (results []reconcile.Result) {
 	if ce.recoveryPending.Load() {
 		return slices.Repeat([]reconcile.Result{{State: reconcile.Starting, Why: "the server waits for the meta group"}}, len(streams))
@@ -67,7 +67,7 @@ func (p *reconcilePass) reconcileLocked(results []reconcile.Result, streams []st
 }
 
 // reconcileStream runs the actions that reconcile.Next chooses until the stream matches its assignment. It stops early
-// if it has to wait, or if an action comes up a second time.
+// if Next says to wait, or chooses the same action a second time.
 func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 	k := meta.Key{Account: p.accountName, Stream: name}
 	var taken []reconcile.Action

@@ -34,8 +34,8 @@ func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bo
 	return ce != nil && ce.regrouper.HoldBack(acc.name, dir, m)
 }
 
-// startMigratedStream starts a stream that was migrated from a nats-server cluster, using the replica on this server that
-// was chosen as its starting point. The other servers then get their replicas from this one.
+// startMigratedStream starts a stream that was migrated from a nats-server cluster. This server's replica was chosen as
+// the stream's starting point, and the other servers catch up from it.
 func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	c := b.Replica
 	acc := ce.engine.account(c.Account)
@@ -82,10 +82,11 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
 	return err
 }
 
-// assignMissingReplicas adds servers to a stream's assignment if the stream has fewer replicas than configured and more
-// servers have become available. It runs on the stream's leader. For a migrated stream, it also clears the bootstrap
-// server in the assignment once a second replica has caught up, so that the group is never bootstrapped again. The
-// caller holds changeMu. [JC-37]
+// assignMissingReplicas adds available servers to the assignment of a stream that has fewer replicas than configured.
+// It runs on the stream's leader. The caller holds changeMu. [JC-37]
+//
+// For a migrated stream, it also clears the assignment's bootstrap server once a second replica has caught up. This
+// keeps the group from ever being bootstrapped again.
 func (acc *account) assignMissingReplicas(rep *replica.Replica, a *meta.Assignment) {
 	if a.Group != rep.Group() {
 		return

@@ -11,10 +11,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// This file removes the leftover files of deleted streams and purged accounts that belong to no open stream:
-// quarantined directories, and the directories of offline streams. [J-14] [JC-63]
+// This file removes what deleted streams and purged accounts leave on disk: quarantined directories, and the
+// directories of offline streams. It does not handle the files of open streams. [J-14] [JC-63]
 
-// findLeftoverDirs returns the quarantined and offline directories of streams that the given assignment records as deleted.
+// findLeftoverDirs returns the directories that deleted streams have left behind, both quarantined and offline ones.
+// The want argument is the assignment that records the deletions.
 func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (list []layout.StoredStream) {
 	if want == nil || want.IsLive() && want.ReplacedID == "" && len(want.DeletedIDs) == 0 {
 		return nil
@@ -41,8 +42,9 @@ func (p *reconcilePass) hasLeftoverFiles(k meta.Key, want *meta.Assignment) bool
 	return len(p.findLeftoverDirs(k, want)) > 0 || p.hasStaleReadersFile(want)
 }
 
-// hasStaleReadersFile reports whether a purged account still has a layout.ReadersFile (the list of consumers that its
-// mirrors and sources have created), although the account has neither JetStream nor streams any more.
+// hasStaleReadersFile reports whether a purged account has left its layout.ReadersFile behind. That file lists the
+// consumers created by the account's mirrors and sources. It is stale once the account has neither JetStream nor
+// streams.
 func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
 	if want == nil || !want.IsPurge() || p.account != nil {
 		return false

@@ -59,9 +59,9 @@ func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig
 // createTimeout bounds the wait for the other replicas of a new stream when their servers are online but slow.
 const createTimeout = 15 * time.Second
 
-// awaitFirstLeader waits until the Raft group of a new stream has formed and has a leader. It gives up after
-// rpc.Timeout, or after createTimeout if a majority of the stream's servers is online and reports no obstacle to
-// creating a replica. After an error, the client may create the stream again.
+// awaitFirstLeader waits until the Raft group of a new stream has formed and has a leader. It normally gives up after
+// rpc.Timeout. The limit is extended to createTimeout while a majority of the stream's servers is online and reports no
+// problem with creating a replica. After an error, the client may create the stream again.
 func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeading(raft.TickInterval); {
@@ -87,9 +87,9 @@ func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	return nil
 }
 
-// startGroup bootstraps the Raft group of an open, unreplicated stream, and returns when the group has been written
-// to disk. Only then is the group's name saved in the stream's directory, so a restart before that point bootstraps
-// the group again. After any error other than errNoResponse, the stream is closed.
+// startGroup bootstraps the Raft group of an open, unreplicated stream. It waits until the group is on disk, and then
+// saves the group's name in the stream's directory. If the server restarts before the name is saved, it bootstraps the
+// group again. After any error other than errNoResponse, the stream is closed.
 func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
 	rep, existed, err := acc.bootstrapGroup(s, entry)
 	if err != nil {
@@ -168,8 +168,8 @@ func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
 	acc.engine.cluster.Load().replicas.Remove(rep)
 }
 
-// quarantineDir renames the directory with the given stream name, so that the name can be used again. It is called when
-// that directory contains a different stream of the same name, or an obsolete replica. The caller holds changeMu.
+// quarantineDir renames the directory of the named stream, so that the name can be used again. It is called for an
+// obsolete replica, or when a different stream needs the name. The caller holds changeMu.
 func (acc *account) quarantineDir(name string) error {
 	dir, err := layout.Quarantine(acc.engine.opts.FS, path.Join(acc.directory(), name))
 	if err != nil {
@@ -241,9 +241,9 @@ func (acc *account) dissolveGroup(rep *replica.Replica, a *meta.Assignment) erro
 	return err
 }
 
-// createEmptyReplica creates a new, empty replica of a stream. If the parameter isMember is false, the replica waits for the
-// Raft group to add it. If it is true, this server is still a member of the group, and the new replica takes the
-// place of its previous replica. The caller holds changeMu.
+// createEmptyReplica creates a new, empty replica of a stream. The isMember argument says whether this server is still
+// a member of the stream's Raft group. If so, the new replica takes the place of the server's previous replica. If not,
+// the new replica waits to be added to the group. The caller holds changeMu.
 func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error {
 	if r := acc.engine.reserve; r.isFull() && !r.claimSpace(newReplicaBytes) {
 		return errDiskFull
@@ -395,7 +395,8 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	if ce.isBootstrapServerLost(rep, ce.assignments.Get(k.Account, k.Stream)) {
 		ce.reconciler.Retry(k)
 	}
-	// No event signals a change in a group's membership, so the leader has the reconciler check every second.
+	// No event signals a change in a group's membership. So the leader's server runs the reconciler every second to
+	// look for one.
 	who := rep.Leadership()
 	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isPartnerRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
 		ce.reconciler.Retry(k)

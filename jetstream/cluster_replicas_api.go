@@ -20,9 +20,9 @@ func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
 		ce.node.State().RespondsForLeaderless(ce.engine.opts.ServerName, a.Members) && !rep.IsPlaceholder()
 }
 
-// forwardToReplicas forwards a request to the servers that have a replica of a stream, so that the stream's leader
-// responds. It is for requests that are not routed to the leader by their subject, such as STREAM.CREATE for an
-// existing stream. It returns false if this server is the leader.
+// forwardToReplicas forwards a request to all servers that have a replica of a stream, so that the leader responds. It
+// is needed when the request's subject does not select the leader, as with STREAM.CREATE for an existing stream. It
+// returns false if this server is the leader.
 func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name)); rep != nil && rep.Leadership().Leads {
@@ -92,7 +92,7 @@ func (acc *account) leads(s *stream.Stream) bool {
 	return rep == nil || rep.Leadership().Leads
 }
 
-// countLedStreams returns how many streams this server serves.
+// countLedStreams returns how many streams this server leads. Its unreplicated streams count too.
 func (e *Engine) countLedStreams() (n int) {
 	for _, acc := range e.accountList() {
 		for _, s := range acc.sortedStreams() {

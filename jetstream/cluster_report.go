@@ -44,8 +44,8 @@ func (e *Engine) countGroups() int {
 	return 0
 }
 
-// metaProblems returns the health problems of the meta group. After startup, it also reports a problem while assigned
-// replicas are not open yet, because they cannot report problems of their own. [JC-96] [JC-102]
+// metaProblems returns the health problems of the meta group. Just after startup, it also reports a problem until the
+// assigned replicas are open. A replica cannot report its own problems before it is open. [JC-96] [JC-102]
 func (e *Engine) metaProblems() []api.HealthProblem {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -78,9 +78,9 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}
 }
 
-// healthTimeout returns how long a problem may last before /healthz reports it. After startup the timeout is zero until
-// the meta group and all replicas have caught up once, because a rolling upgrade uses /healthz to wait until the server
-// has caught up. [JC-96]
+// healthTimeout returns how long a problem may last before /healthz reports it. The timeout is zero from startup until
+// the meta group and all replicas have caught up. A rolling upgrade relies on this: it waits for /healthz to pass
+// before it restarts the next server. [JC-96]
 func (ce *clusterEngine) healthTimeout() time.Duration {
 	if !ce.caughtUp.Load() {
 		return 0

@@ -17,9 +17,9 @@ import (
 //	an unreplicated stream    its server; while that is offline, the meta leader
 //	anything else             the meta leader; without one, the server that the client is connected to
 
-// standInDelay is the minimum time that a server waits before it responds on behalf of a stream's missing leader or
-// server. The missing server may only be unreachable from here and still respond, and the delay lets its response reach
-// the client first. [JC-21]
+// standInDelay is the minimum time that a server waits before it responds in place of a stream's missing leader or
+// server. The missing server may be running, and merely unreachable from here. The delay lets its response reach the
+// client first. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
 // requestView is the information from which a server decides whether to respond to a request.
@@ -46,7 +46,7 @@ type requestView struct {
 	ownerOnline         bool   // the server that the stream is assigned to is online
 	openStreamID        string // the ID of the stream that is open on this server, or ""
 	starting            bool   // this server waits for the meta group before it serves its streams
-	mayOpenLater        bool   // the stream is not open here, but that may be temporary, or the assignment may be outdated
+	mayOpenLater        bool   // the stream is not open here, but may still be opened or turn out to be assigned elsewhere
 	offline             bool   // the stream is on this server's disk but could not be opened
 	migrationWaitReason string // why the stream's migration from a nats-server cluster is waiting, or ""
 }
@@ -103,7 +103,7 @@ func leaderlessError(v *requestView) *api.Error {
 	case v.leadership == nil:
 		return api.ErrStreamOffline
 	case v.assignment.Forming:
-		return api.ErrClusterNotAvail // the create may yet be undone, so no client may see that the stream exists
+		return api.ErrClusterNotAvail // hide the stream from clients, because its creation may yet be undone
 	case v.endpoint == "stream_info" && v.isPlaceholder:
 		return api.ErrStreamOffline // this replica has not caught up, so its info would show an empty stream
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
@@ -131,7 +131,7 @@ func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 // chooseForLocal chooses the action for a request about an unreplicated stream that is assigned to this server.
 func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 	switch {
-	case v.starting: // the stream may have been deleted, in which case another server responds
+	case v.starting: // this server does not know yet whether the stream was deleted; if it was, another server responds
 		return actionHoldForStart, api.ErrStreamOffline
 	case v.openStreamID != "", v.offline, v.endpoint == "stream_delete": // allow a delete even if the stream's files are gone, to free its name
 		return actionRespond, nil
@@ -168,8 +168,10 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 }
 
 // shouldRespond reports whether this server responds to the request, and with which error. Unlike claimResponse, it
-// does not check for duplicates. It holds the request if chooseAction says so. If it returns false, the caller must not
-// use the request any more, because another goroutine may own it.
+// does not check for duplicates.
+//
+// shouldRespond may also hold (delay) the request and pass it to another goroutine. So the caller must not use the
+// request after a result of false.
 func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 	if r.MustRespond {
 		return true, nil
@@ -259,8 +261,9 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 	})
 }
 
-// forwardToStandIn forwards a request about a leaderless stream to the stream's next online server in name order, which
-// may have the data that this server lacks. It reports whether it forwarded the request.
+// forwardToStandIn forwards a request about a leaderless stream to another of the stream's servers, which may have the
+// data that this server lacks. It picks the next online server in name order. It reports whether it forwarded the
+// request.
 func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
 	next := ce.node.State().NextServerToTry(r.engine.opts.ServerName, a.Members)
 	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil

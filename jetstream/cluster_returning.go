@@ -10,10 +10,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// An unreplicated stream may be deleted while its server is offline. If the server served the stream after its restart,
-// the messages that it acknowledged would be lost when it learned of the deletion. So a restarted server does not serve
-// its unreplicated streams until it has caught up with the meta group. The wait is bounded, because these streams must
-// work even without a meta leader. If a stream does store messages after its deletion, it is quarantined rather than
+// An unreplicated stream may be deleted while its server is offline. After a restart, that server could acknowledge new
+// messages for the stream, and lose them on learning of the deletion. So a restarted server does not serve its
+// unreplicated streams until it has caught up with the meta group. The wait is bounded, because these streams must work
+// even without a meta leader. If a stream does store messages after its deletion, it is quarantined rather than
 // removed. [JC-49]
 
 const (
@@ -42,7 +42,8 @@ func (ce *clusterEngine) isStarting() bool {
 }
 
 // serveRecoveredStream subscribes a recovered, unreplicated stream to its subjects, unless the stream has been deleted.
-// While this server cannot know that yet, the stream is added to withheldStreams instead. The caller holds changeMu.
+// Until this server has caught up with the meta group, it may not know of a deletion. During that time the stream is
+// added to withheldStreams instead. The caller holds changeMu.
 func (acc *account) serveRecoveredStream(s *stream.Stream) error {
 	if ce := acc.engine.cluster.Load(); ce != nil && ce.restartCatchUp.withholdsStreams.Load() {
 		acc.withheldStreams = append(acc.withheldStreams, s)
@@ -87,9 +88,9 @@ func (acc *account) serveWithheldStreams() {
 	acc.withheldStreams = nil
 }
 
-// hasMessagesAfterDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
-// It returns false for a mirror, which has no messages of its own, and after an account purge, which must leave
-// nothing behind.
+// hasMessagesAfterDeletion reports whether an unreplicated stream stored messages on disk after it was deleted. The
+// result is always false for a mirror, because a mirror has no messages of its own. It is also false after an account
+// purge, because a purge must leave nothing behind.
 func (p *reconcilePass) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignment) bool {
 	id := streamID(s)
 	if want == nil || !want.RecordsDeletionOf(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.accountName, s.Created) {

@@ -38,9 +38,11 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	return a != nil && ce.node.State().LacksSpace(a.Members)
 }
 
-// avoidFullDisks keeps a replicated stream working while some disks are full. If a majority of the stream's servers has
-// space, a leader with a full disk transfers the leadership to one of them. If no majority has space, a leader that
-// cannot commit its entries gives up the leadership, because those entries would block a purge.
+// avoidFullDisks keeps a replicated stream working while some disks are full. It acts on the stream's leader.
+//
+// If a majority of the stream's servers has space, a leader with a full disk transfers the leadership to one of them.
+// Otherwise the leader may be unable to commit its entries. It then gives up the leadership, because the uncommitted
+// entries would block a purge.
 func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 	st := ce.node.State()
 	switch {

@@ -30,8 +30,8 @@ func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	if err != nil {
 		return false
 	}
-	// A replica is obsolete even if the newer stream has itself been deleted since, because the replica's Raft group
-	// no longer exists.
+	// A replica is superseded by any newer stream of the same name, even a deleted one. The newer stream proves that
+	// the replica's Raft group no longer exists.
 	return streams.IsSuperseded(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
 }
 

@@ -68,9 +68,9 @@ func (acc *account) unconfirmedStream(name string) *stream.Stream {
 	return nil
 }
 
-// resolveUnconfirmedStream either serves or discards an unconfirmed stream. If the stream conflicts with no other stream, it
-// is assigned and served, because it may simply be older than the meta group. This server must have caught up with
-// the meta group, and the caller holds changeMu.
+// resolveUnconfirmedStream either serves or discards an unconfirmed stream (one found on disk without an assignment).
+// Such a stream may simply be older than the meta group. So it is assigned and served unless it conflicts with another
+// stream. This server must have caught up with the meta group. The caller holds changeMu.
 func (acc *account) resolveUnconfirmedStream(k meta.Key, want *meta.Assignment) error {
 	ce, s := acc.engine.cluster.Load(), acc.unconfirmedStream(k.Stream)
 	if want == nil || want.ID != streamID(s) {
@@ -124,9 +124,11 @@ func (ce *clusterEngine) withdrawAbandonedCreate(k meta.Key, want *meta.Assignme
 	return nil
 }
 
-// isBootstrapServerLost reports whether a new stream's Raft group cannot finish forming because its bootstrap server is
-// offline or has lost its disk. It returns false for a replica that has had messages: the group did form, and the
-// assignment is outdated, for example because the meta group was restored from a backup.
+// isBootstrapServerLost reports whether the server that bootstraps a new stream's Raft group is offline or has lost its
+// disk. The group then cannot finish forming.
+//
+// The result is false for a replica that has had messages, because they prove that the group did form. In that case the
+// assignment is outdated, for example after the meta group was restored from a backup.
 func (ce *clusterEngine) isBootstrapServerLost(rep *replica.Replica, a *meta.Assignment) bool {
 	switch who := rep.Leadership(); {
 	case a == nil || !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages():

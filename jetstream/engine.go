@@ -35,7 +35,7 @@ type Engine struct {
 
 	migration *migrate.Startup // migrates the streams that a nats-server has stored
 
-	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload changes these, not opts
+	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload updates this field and leaves opts unchanged
 
 	// The bytes that all accounts together have stored, by storage type.
 	memoryBytes, diskBytes atomic.Int64
@@ -292,9 +292,9 @@ func (e *Engine) Disable(name string) {
 	}
 }
 
-// disabledAccountDelay is how long the reconciler waits before it looks at an account whose JetStream was disabled. The
-// account may have been deleted, and an immediate lookup could fetch its JWT again from a server that has not yet
-// processed the deletion.
+// disabledAccountDelay is how long the reconciler ignores an account after its JetStream was disabled. The account may
+// have been deleted, and other servers may not know that yet. An immediate lookup could fetch the account's JWT from
+// one of them again.
 const disabledAccountDelay = 5 * time.Second
 
 // account returns the JetStream state of an account, or nil if it has no JetStream.

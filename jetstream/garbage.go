@@ -5,9 +5,9 @@ import (
 	"runtime/metrics"
 )
 
-// garbageCollector returns memory to the operating system a few seconds after a burst of allocations. The
-// runtime collects only when the heap has doubled or after two minutes, and then releases pages slowly. Until
-// then an idle server would keep all the memory that, say, a mirror needed to catch up.
+// garbageCollector returns memory to the operating system a few seconds after a burst of allocations. The Go runtime
+// collects only when the heap has doubled or after two minutes, and then releases pages slowly. Without this type, an
+// idle server would long keep the memory of past work, such as a mirror's catch-up.
 type garbageCollector struct {
 	samples           [4]metrics.Sample
 	allocated         uint64 // total bytes allocated by the process, as of the last sample
@@ -21,9 +21,9 @@ const (
 	// minHeapGrowth is how much the heap must have grown, in bytes, before memory is released. A large heap must also
 	// have grown by a quarter, since collecting it takes longer.
 	minHeapGrowth = 32 << 20
-	// A burst is over when the bytes allocated between two samples drop to quietAllocBytes, or to 1/quietPeakDivisor of the
-	// burst's peak. The second condition allows for the other work of a server. Under a steady load, a burst never
-	// counts as over.
+	// These constants define the end of a burst of allocations. The burst is over when the bytes allocated between two
+	// samples drop to quietAllocBytes, or to the burst's peak divided by quietPeakDivisor. The second condition is for
+	// a server that keeps allocating for other work. A steady load meets neither condition.
 	quietAllocBytes  = 2 << 20
 	quietPeakDivisor = 4
 	// releasesPerBurst is how many times memory is released after a burst. Once is not enough, because pools, caches
@@ -53,9 +53,9 @@ func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
-	// Schedule releases of memory if the heap has grown enough. Also schedule them if the process has now become quiet
-	// but was still allocating at the last release, because that release may have left part of the burst's memory in
-	// the heap.
+	// Schedule releases of memory in two cases. Either the heap has grown enough, or the process has become quiet since
+	// an early release. An early release happens while the process is still allocating, so it may leave unused memory
+	// in the heap.
 	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietAllocBytes {
 		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}

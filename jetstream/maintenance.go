@@ -9,9 +9,9 @@ const (
 	defaultSyncInterval = 2 * time.Minute
 )
 
-// runMaintenance runs periodic work until the stop channel is closed. It calls the maintain function every second with
-// the number of the tick, and the sync function every syncInterval (by default, two minutes). It also returns memory to
-// the operating system after a burst of allocations.
+// runMaintenance runs periodic work until the stop channel is closed. It calls maintain(tick) every second, and sync()
+// every syncInterval (by default, two minutes). It also returns memory to the operating system after a burst of
+// allocations.
 func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
 	if syncInterval <= 0 {
 		syncInterval = defaultSyncInterval
@@ -27,7 +27,7 @@ func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain f
 		case <-ticks.C:
 			tick++
 			maintain(tick)
-			// Collect after maintain, in which the streams drop their idle buffers.
+			// Release memory after the call of maintain, because that call makes the streams drop their idle buffers.
 			collector.collect()
 		case <-syncs.C:
 			sync()

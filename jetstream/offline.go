@@ -63,14 +63,14 @@ type unopenedStream struct {
 func (acc *account) refusePublishers(list []unopenedStream) {
 	for _, u := range list {
 		name, why := u.name, acc.offlineReason(u.name)
-		// The stream is not offline if the directory was only a duplicate of another stream's directory.
+		// An unopened directory may be a mere duplicate of an open stream's directory. That stream is not offline.
 		if why == "" {
 			continue
 		}
 		body := api.ErrStreamOfflineReason.With(why).AppendJSON([]byte(`{"error":`))
 		body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
-		// The overlap check below skips the stream with this name. After a conflict, that name may belong to a
-		// different stream on another server, so clear the name to have that stream checked too.
+		// The overlap check below skips any stream with this name. After a conflict, the name may belong to a different
+		// stream on another server. Clear the name, so that the check covers that stream too.
 		if errors.Is(u.why, errStreamConflict) {
 			name = ""
 		}

@@ -15,7 +15,8 @@ import (
 type Options struct {
 	// FS is the file system on which streams are stored; nil means the real disk.
 	FS vfs.FS
-	// WallClock converts a time.Time to the time of day, in Unix nanoseconds; nil means time.Time.UnixNano.
+	// WallClock converts a time.Time to a wall-clock timestamp in Unix nanoseconds. If it is nil, time.Time.UnixNano is
+	// used.
 	WallClock func(time.Time) int64
 	// Dir is the store directory; it is created when needed.
 	Dir string
@@ -25,8 +26,7 @@ type Options struct {
 	// FreeBytes returns the number of free bytes on the disk that contains dir. It is nil if the free space cannot be
 	// determined.
 	FreeBytes func(dir string) int64
-	// MaxMemory and MaxStore bound what all accounts may reserve and use
-	// together, in bytes.
+	// MaxMemory and MaxStore limit the bytes that all accounts together may reserve and use, in memory and on disk.
 	MaxMemory, MaxStore int64
 	// ReserveBytes is the disk space that is reserved so that messages can still be removed when the disk is full.
 	// Zero disables the reserve. [J-70]
@@ -72,8 +72,8 @@ type Options struct {
 	// AwaitInterest waits until the other servers of the cluster have received this server's subscriptions in an
 	// account. It may be nil.
 	AwaitInterest func(*core.Account)
-	// OnClaimChange is called when this server has a new Standby.Claim, which tells the other servers whether this
-	// server serves streams. It must not block.
+	// OnClaimChange is called when the server must tell the other servers again whether it serves streams.
+	// Standby.Claim returns what to tell them. OnClaimChange must not block.
 	OnClaimChange func()
 	// Restart stops this engine and starts a new one. It returns without waiting for the restart.
 	Restart func()

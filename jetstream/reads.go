@@ -10,11 +10,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// ServeDirect implements stream.Host.
+// ServeDirect subscribes to the direct gets for the given stream name, and serves them from s. It implements
+// stream.Host.
 //
-// A mirror can also serve direct gets under the name of its origin. If it lags behind the origin, or still has messages
-// that the origin has deleted, those gets are served from the origin instead. Only a server that has both streams can
-// compare them, so on other servers the mirror does not respond under its origin's name. [J-94]
+// If s is a mirror, the name may be that of its origin. The origin then serves the gets whenever the mirror lags behind
+// or still has messages that the origin has deleted. Only a server that has both streams can compare them. On other
+// servers, the mirror does not respond under its origin's name. [J-94]
 func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
 	clustered := acc.engine.clustered()
 	if name != s.Name && clustered && acc.stream(name) == nil {

@@ -203,8 +203,8 @@ func (e *Engine) serveRequests() {
 func (r *request) handle() {
 	err := r.publisher.Guard("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
-		// The panic has been logged, so only the client remains to be told. Sending the response may panic too. Guard
-		// logs such a panic itself, so its result can be ignored.
+		// The panic has already been logged. Send the client an error. If that panics too, Guard logs the second panic,
+		// so its result can be ignored.
 		_ = r.publisher.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }
@@ -364,8 +364,8 @@ func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	return nil, api.ErrStreamNotFound
 }
 
-// wasInterrupted reports whether the request's stream still exists but was closed while the handler ran. An error from
-// the handler, such as "stream not found", is then no fault of the request, and the request can be retried.
+// wasInterrupted reports whether the request's stream still exists but was closed while the handler ran. The closing
+// may have caused the handler's error, such as "stream not found", so the request can be retried.
 func (r *request) wasInterrupted() bool {
 	return r.target != nil && r.account.isClosedButAssigned(r.target)
 }

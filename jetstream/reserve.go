@@ -102,9 +102,9 @@ func (r *reserve) logRefusals() {
 	r.refusalLogged = !r.refusalLogged
 }
 
-// raiseTargetSize makes the reserve large enough for one second's worth of writes, and reports whether the file must
-// grow. The written argument is the number of bytes written in the last second. The reserve needs that size because a
-// clustered server must finish its writes in flight even if another program suddenly fills the disk.
+// raiseTargetSize raises the reserve's target size to cover one second of writes, and reports whether the file must
+// grow. The written argument is the number of bytes written in the last second. The extra space lets a clustered server
+// finish its writes in flight, even if another program suddenly fills the disk.
 func (r *reserve) raiseTargetSize(written int64) bool {
 	if r.opt.FreeBytes == nil || written < r.fileBytes.Load()/2 || r.isFull() {
 		return false
@@ -134,8 +134,8 @@ func (r *reserve) fill() {
 	if r.size == 0 {
 		return
 	}
-	// Record whether the disk is still too full to refill the file. If the refill failed for lack of another resource,
-	// such as file descriptors, that is unknown, and r.depleted keeps its value.
+	// Record whether the disk is still too full to refill the file. A shortage of another resource, such as file
+	// descriptors, says nothing about the disk. In that case r.depleted keeps its value.
 	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
 		r.depleted.Store(vfs.IsNoSpace(err) && r.fileBytes.Load() < r.size)
 	}
@@ -186,8 +186,8 @@ const (
 	// slackBytes is released in addition to the bytes that a write needs, to leave space for the file system's
 	// metadata.
 	slackBytes = 32 << 10
-	// maxSmallWriteBytes is the size of the largest write that may draw on the last quarter of the reserve. That
-	// quarter is kept for purges, deletes, elections and restarts.
+	// maxSmallWriteBytes is the size of the largest write that may use the last quarter of the reserve. That quarter is
+	// kept for the small writes of purges, deletes, elections and restarts.
 	maxSmallWriteBytes = 64 << 10
 )
 
