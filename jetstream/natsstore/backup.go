@@ -101,7 +101,7 @@ type tarReader struct {
 	archive    *tar.Reader
 	fileSize   int64  // size of the current file
 	blockBuf   []byte // buffer for the current part of a block; reused for all blocks
-	stream     Stream // a Stream without a directory, used only to parse blocks and to collect notes on damage
+	stream     Stream // has no directory; only parses blocks and collects descriptions of damage
 	blockIndex *index // nats-server 2.9 block index for the next block, or nil
 
 	lastSeq    uint64 // highest sequence read so far
@@ -145,8 +145,8 @@ func (b *tarReader) reserveIndex(bytes int) error {
 	return b.reserveErr
 }
 
-// release releases the reservations for a file that has been read. b.blockBuf is kept for reuse, so its
-// memory is reserved again.
+// release releases all reserved memory after a file has been read. It then reserves the memory of b.blockBuf again,
+// because that buffer is kept for the next file.
 func (b *tarReader) release() error {
 	b.v.Memory.Release()
 	return b.v.Memory.ReserveBuffer(cap(b.blockBuf))
@@ -180,8 +180,7 @@ func (b *tarReader) handleFile(name string) error {
 	return nil
 }
 
-// readConfig reads the stream's configuration file to get the stream's name, from which the keys of the checksums are
-// derived.
+// readConfig reads the stream's name from its configuration file. The checksum keys are derived from that name.
 func (b *tarReader) readConfig() error {
 	text, err := b.readContent(metaFile, '{', maxStreamConfigBytes, b.v.Memory.ReserveBuffer)
 	if err != nil {

@@ -26,9 +26,9 @@ const (
 	rollupHeader      = "Nats-Rollup"
 )
 
-// partialBatch is the remainder of an atomic batch that nats-server had stored only in part when it crashed. The client
-// had committed the batch, so all of its messages are in a separate staging store. That store is laid out like a
-// stream, and uses its directory's name as the stream name:
+// partialBatch is the remainder of an atomic batch. It exists if nats-server crashed after copying only part of a
+// committed batch into the stream. All messages of the batch are still in a separate staging store. That store is laid
+// out like a stream, and uses its directory's name as the stream name:
 //
 //	batches/<id>/   meta.inf, msgs/1.blk, …
 type partialBatch struct {
@@ -40,12 +40,11 @@ type partialBatch struct {
 	storedCount, seq uint64
 	time             int64
 
-	// earlierMessages holds, by subject, the stored messages that the rest of the batch depends on: those that it rolls
-	// up, and those whose counter value it increments.
+	// earlierMessages holds, by subject, the stored messages that the batch's remaining messages roll up or increment.
 	earlierMessages map[string][]earlierMessage
 }
 
-// earlierMessage is an existing message that a message of the batch rolls up, or whose counter value it increments.
+// earlierMessage is a stored message that the batch affects, either by a rollup or by incrementing its counter.
 type earlierMessage struct {
 	seq   uint64
 	value *big.Int // the counter value in the message, or 0
@@ -92,8 +91,9 @@ func (s *Stream) findPartialBatch() error {
 	return nil
 }
 
-// findLastBatchMessage finds the stream's newest message, and returns its sequence, time and position in its batch in
-// r. If the message is part of an atomic batch and not the batch's last, id is the batch's ID. Otherwise id is empty.
+// findLastBatchMessage looks at the stream's newest message. The result r holds that message's sequence, its time and
+// its position in its batch. The result id is set only if the message belongs to an atomic batch and does not end that
+// batch.
 func (s *Stream) findLastBatchMessage() (r *partialBatch, id string, err error) {
 	r = new(partialBatch)
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
@@ -258,9 +258,8 @@ func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, la
 	})
 }
 
-// applyIncrement adds the increment in the Nats-Incr header of m, if any, to the counter's previous value, which is in
-// the last element of history. It replaces the payload of m by the new value, as nats-server does when it stores the
-// message, and returns that value.
+// applyIncrement adds the Nats-Incr header of m, if any, to the counter's previous value. That value is in the last
+// element of history. Like nats-server, it makes the new value the payload of m. It also returns the new value.
 func applyIncrement(m *store.Record, history []earlierMessage) *big.Int {
 	value := new(big.Int)
 	if len(history) > 0 {

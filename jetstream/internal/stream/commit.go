@@ -13,9 +13,9 @@ import (
 // redelivery. [J-71]
 const lazyCommitDelay = 100 * time.Millisecond
 
-// changeStore returns the store so that the caller can modify it, and marks the stream as changed. The modification is
-// committed with the next turn that requires a commit, or after lazyCommitDelay. If the modification causes a disk error,
-// that commit fails too.
+// changeStore returns the store so that the caller can modify it, and marks the stream as changed. The modification
+// becomes part of the stream's next commit, which starts within lazyCommitDelay. If the modification causes a disk
+// error, that commit fails too.
 func (s *Stream) changeStore() store.Stream {
 	s.changed = true
 	if !s.mustCommit {
@@ -34,8 +34,8 @@ func (s *Stream) skipTo(next uint64) { _ = s.changeStore().Skip(next) }
 // next commit reports them.
 func (s *Stream) removeStoredState(name string) { _ = s.changeStore().RemoveConsumer(name) }
 
-// commit makes the turn's changes durable and reports whether the turn is finished. If the commit fails, the queued
-// effects are completed with the error. [J-70]
+// commit makes the pending changes durable. It returns false if they must still be proposed or rolled back. If the
+// commit fails, the queued responses and callbacks are completed with the error. [J-70]
 func (s *Stream) commit() (done bool) {
 	if s.broken != nil && s.isLeading() {
 		return false
@@ -47,7 +47,7 @@ func (s *Stream) commit() (done bool) {
 	if err != nil && s.isReplicated() {
 		s.broken = err
 		s.stepDown(err)
-		// The turn is rolled back when this replica becomes a follower.
+		// The changes are rolled back when this replica becomes a follower.
 		return false
 	}
 	s.mustCommit = false
@@ -83,7 +83,7 @@ func (s *Stream) commitChanges() error {
 // writes them. [J-62]
 const flushDelay = 5 * time.Millisecond
 
-// flushNow passes the committed changes of a stream with asynchronous persistence to the operating system.
+// flushNow writes a stream's buffered, committed changes to its files. It is used with asynchronous persistence.
 func (s *Stream) flushNow() {
 	if f := s.FileStore(); f != nil && s.readOnlyErr.Load() == nil {
 		s.handleMaintenanceError(f.Flush())

@@ -185,8 +185,8 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 	removed := before.Messages + stored - after.Messages
 	s.countEvicted(recs)
 	limit := uint64(max(s.Config().MaxMsgsPerSubject, 0))
-	// The append may have removed some of the new messages too, if it removed more messages than the stream had before,
-	// or stored more than the limit per subject.
+	// The limits may have removed some of the new messages too. That is possible if more messages were removed than the
+	// stream had before, or if more were appended than the per-subject limit allows.
 	some := removed > before.Messages || limit > 0 && stored > limit
 	early := false
 	for _, c := range s.consumers {

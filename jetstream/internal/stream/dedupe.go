@@ -17,7 +17,7 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 	if _, ok := s.dedupe.findSeq(id, s.clock.Now()); !ok {
 		return 0, false
 	}
-	// The original message may have been accepted in this turn, and gets its final sequence only when it is appended.
+	// The original message may still be queued for the store. Append it now, so that it has its final sequence.
 	s.appendAccepted()
 	return s.dedupe.findSeq(id, s.clock.Now())
 }
@@ -56,8 +56,8 @@ func (s *Stream) writeIDs(m *savedIDs) error {
 	return metafile.WriteUnsynced(o.FS, s.Dir, dedupeFileName, text)
 }
 
-// saveDedupeAfterCommit calls saveDedupe once the current turn is committed. Saving earlier would be unsafe: if a message
-// were rolled back after its id was saved, the id would refer to another message after a restart.
+// saveDedupeAfterCommit calls saveDedupe after the stream's next commit. Saving earlier would be unsafe, because an
+// uncommitted message can be rolled back. Its saved id would then refer to another message after a restart.
 func (s *Stream) saveDedupeAfterCommit() {
 	s.AfterTurn(func(err error) {
 		if err == nil {
@@ -149,7 +149,8 @@ func (s *Stream) lastID() (string, error) {
 	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id")), nil
 }
 
-// rewindToStore resets the stream to the state of its store after a commit was rolled back.
+// rewindToStore resets the stream's in-memory state to match its store after a failed commit was rolled back. The
+// argument is the last sequence that survived the rollback.
 func (s *Stream) rewindToStore(last uint64) {
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 	s.rewindIDs(last)

@@ -26,8 +26,8 @@ type DirectRequest struct {
 	Reply          []byte `json:"reply"`
 	Header         []byte `json:"header,omitempty"`
 	Body           []byte `json:"body,omitempty"`
-	// MinPosition is the position of the last write to the stream that was acknowledged to the client's connection. The
-	// replica that responds must have reached it. It is zero if the connection has not written to the stream.
+	// MinPosition is the stream's position after the last acknowledged write from the client's connection. Only a
+	// replica that has reached this position may respond. It is zero if the connection has not written to the stream.
 	MinPosition core.Position `json:"needs"`
 }
 
@@ -111,8 +111,8 @@ func (g *DirectGet) sendStatus(p *core.Publisher, line string) { g.publish(p, st
 
 func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
 
-// publish sends one message of the response. If the replica has begun to install a snapshot since Serve began, the data
-// that was read may be incomplete. A request that must see the client's own writes is then refused instead.
+// publish sends one message of the response. A snapshot installation that started after Serve began may have made the
+// read incomplete. In that case, publish refuses the request if it must see the client's own writes.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 	if g.requiresPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
 		g.Refuse(p)
@@ -242,7 +242,8 @@ func (g *DirectGet) sendMultiLast(p *core.Publisher, q *api.MsgGetRequest) {
 	g.sendMessages(p, q, seqs, len(seqs), upTo)
 }
 
-// sendMessages sends the first n messages of seqs, as far as the byte budget allows, followed by an end-of-batch status.
+// sendMessages sends the messages at the first n sequences in seqs, and then an end-of-batch status. It sends fewer if
+// the response reaches its size limit.
 func (g *DirectGet) sendMessages(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n int, upTo uint64) {
 	s := g.Stream
 	var rec store.Record

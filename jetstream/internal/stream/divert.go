@@ -23,7 +23,8 @@ func (s *Stream) isDiverted(it *item) bool {
 	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.requeued)
 }
 
-// RequeuePublishes requeues diverted publishes at the front of the inbox, ahead of the items that have arrived since.
+// RequeuePublishes puts publishes that a Diverter took back into the inbox. They go ahead of the items that have
+// arrived since.
 func (sm *StateMachine) RequeuePublishes(list []catchup.Publish) {
 	b, items := sm.stream.inbox, make([]item, len(list))
 	b.mu.Lock()

@@ -5,8 +5,8 @@
 // consumers need no lock order, and no wake-up can be lost.
 //
 // There is one exception, which avoids waking the goroutine. When a client publishes a few messages to an idle stream,
-// the client's goroutine runs the turn itself once it has processed the data that it read, unless it would have to wait
-// for the disk (Stream.Work). Whichever goroutine holds Stream.busy counts as the stream's goroutine.
+// the client's goroutine processes them itself (Stream.Work). It does so after handling all data from its last read,
+// and only if it need not wait for the disk. Whichever goroutine holds Stream.busy counts as the stream's goroutine.
 //
 // # A turn
 //

@@ -53,14 +53,15 @@ type outgoingMessage struct{ to, reply, deliverSubject, header, payload []byte }
 // waitingTurn is a finished turn whose effects are held back until its log index is committed.
 type waitingTurn struct {
 	index     uint64
-	readIndex uint64 // read index request that must also be confirmed, or 0 if there is none
+	readIndex uint64 // the output also waits until Raft confirms this read index request; 0 if none
 	lastSeq   uint64 // the stream's last sequence after the turn
 	notes     []note
 	turnBuffers
 	chunks [][]byte // the inbox's buffers that the effects point into
 }
 
-// turnBuffers is a turn's effects and the records they point to. Later turns reuse it.
+// turnBuffers holds the pending output of one turn and the records that this output refers to. Later turns reuse the
+// slices.
 type turnBuffers struct {
 	effects []effect
 	recs    []store.Record
@@ -68,10 +69,11 @@ type turnBuffers struct {
 
 const (
 	maxSpareTurns   = 4    // maximum number of turnBuffers values kept for reuse
-	maxSpareEffects = 4096 // a turnBuffers with capacity for more effects or records is not reused
+	maxSpareEffects = 4096 // buffers with a larger capacity are freed instead of reused
 )
 
-// finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
+// finishEffects sends the current turn's responses and other output. If the turn is not committed yet, it queues them
+// instead.
 func (s *Stream) finishEffects() {
 	if s.needsLeaderCheck && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
@@ -93,8 +95,8 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// completeTurns completes the leader's turns up to a committed index. It writes their notes to disk, sends their
-// effects, and then tells the store to write their changes.
+// completeTurns finishes the leader's turns up to the committed log index. It writes their configuration and consumer
+// metadata changes to disk, and sends their responses. Then it tells the store to write their other changes.
 func (s *Stream) completeTurns(index uint64) error {
 	for i := range s.waitingTurns {
 		if o := &s.waitingTurns[i]; o.index <= index {
@@ -114,8 +116,8 @@ func (s *Stream) completeTurns(index uint64) error {
 	return nil
 }
 
-// advanceCommitted records that all turns up to index are committed. It sends their effects and wakes the
-// consumers.
+// advanceCommitted records that all log entries up to index are committed. It sends the responses and other output that
+// waited for those entries, and wakes the consumers.
 func (s *Stream) advanceCommitted(index uint64) {
 	s.committed = index
 	s.committedIndex.Store(index)
@@ -125,8 +127,8 @@ func (s *Stream) advanceCommitted(index uint64) {
 	}
 }
 
-// finishWaitingTurns sends the effects of the waiting turns, oldest first. It stops at the first turn that is not
-// committed yet or whose read index request is not confirmed yet.
+// finishWaitingTurns sends the held-back output of finished turns, oldest first. It stops at the first turn that still
+// waits for its commit or for the confirmation of its read index request.
 func (s *Stream) finishWaitingTurns() {
 	for len(s.waitingTurns) > 0 {
 		o := &s.waitingTurns[0]
@@ -147,7 +149,7 @@ func (s *Stream) finishWaitingTurns() {
 	}
 }
 
-// finishEffect sends one effect. err is the result of the turn's commit.
+// finishEffect sends the response or runs the callback that e holds. err is the result of the commit that e waited for.
 func (s *Stream) finishEffect(e *effect, err error) {
 	if e.fn != nil {
 		e.fn(err)
@@ -184,9 +186,9 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 }
 
-// handleCommitFailure completes the effects of a turn whose commit has failed. If the disk is full, the store has rolled
-// back the whole turn, so its publishes get an error response. After any other error the state on disk is unknown:
-// the stream becomes read only and does not reply. [J-22: 23] [J-70]
+// handleCommitFailure responds to the requests whose changes could not be committed. If the disk is full, the store has
+// rolled back all of those changes, so the publishers get an error response. After any other error the state on disk is
+// unknown: the stream becomes read only and does not reply. [J-22: 23] [J-70]
 func (s *Stream) handleCommitFailure(err error) {
 	full := errors.Is(err, store.ErrFull)
 	if !full {

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// When a message is erased, the store overwrites it. In a replicated stream the message can remain in two more
-// places: in the Raft log, and in the store of a replica that missed the erasure. A snapshot shows that replica which
-// messages were removed, but not which of them were erased. So after installing a snapshot, a replica runs a sweep,
-// which clears all removed messages from its files. [J-14]
+// When a message is erased, the store overwrites it. In a replicated stream the message can remain in two more places:
+// in the Raft log, and in the store of a replica that missed the erasure. Such a replica catches up from a snapshot,
+// which does not distinguish erased messages from other removed ones. So after installing a snapshot, a replica clears
+// the data of all removed messages from its files. That pass is called a sweep. [J-14]
 
-// sweepFile is the name of a marker file in the stream's directory. It exists while a sweep, which clears the data of
-// removed messages from the store's files, is unfinished. A restart then resumes the sweep.
+// sweepFile is the name of a marker file in the stream's directory. A sweep clears the data of removed messages from
+// the store's files. The marker exists until the sweep is finished, so that a restart can resume it.
 const sweepFile = "sweep"
 
 // erasureState tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
@@ -38,8 +38,8 @@ func (s *Stream) recordErasures(index uint64, changes []byte) {
 	}
 }
 
-// recordOwnErasure is called when the leader erases a message in the current turn. Once the turn is committed, it
-// records the turn's log index, which TakeErasureIndex returns.
+// recordOwnErasure is called when the leader erases a message. After the erasure is committed, it records the log index
+// for TakeErasureIndex.
 func (s *Stream) recordOwnErasure() {
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
@@ -79,7 +79,7 @@ func (s *Stream) currentSweep() *file.Sweep {
 	return e.sweep
 }
 
-// sweepIfDue runs the next step of the sweep that is in progress, if any.
+// sweepIfDue runs the next step of clearing removed messages from the store's files, if such a sweep is in progress.
 func (s *Stream) sweepIfDue() {
 	if !s.Replicated {
 		return

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxExpiredPerTurn is how many messages may expire in one turn.
+	// maxExpiredPerTurn is how many messages may expire before the stream commits and returns to its inbox.
 	maxExpiredPerTurn = 1024
 	// minExpiryInterval is the minimum time between two expiry checks. [J-26]
 	minExpiryInterval = 50 * time.Millisecond

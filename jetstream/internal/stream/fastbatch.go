@@ -14,8 +14,8 @@ import (
 const (
 	maxFastBatchesPerStream = 1000   // open batches of one stream
 	maxFastBatchesTotal     = 50_000 // open batches of all streams together
-	// fastAckBudget limits how many messages of a fast batch go unacknowledged. If a stream has n open batches, each
-	// gets an acknowledgement at least every fastAckBudget/n messages.
+	// fastAckBudget is the number of unacknowledged messages that all open fast batches of a stream share. With n open
+	// batches, each batch gets an acknowledgement at least every fastAckBudget/n messages.
 	fastAckBudget = 500
 )
 
@@ -192,7 +192,7 @@ func (s *Stream) ackFastBatch(p *publication, seq uint64, b *fastBatch) {
 	s.respondWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.ackInterval, 10)+`}`)
 }
 
-// respondWhenDurable sends body as the response to p once the current turn is committed.
+// respondWhenDurable sends body as the response to p after the stream's next commit.
 func (s *Stream) respondWhenDurable(p *publication, body string) {
 	s.mustCommit = true
 	reply := bytes.Clone(p.reply)

@@ -1,11 +1,11 @@
 package stream
 
-// A panic in a turn may leave the stream, its consumers and its store in an inconsistent state. So the stream halts
-// as if the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is
-// closed without writing. The server then reopens the stream from disk, which contains only complete commits.
+// A panic during processing may leave the stream, its consumers and its store inconsistent. So the stream halts as if
+// the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is closed
+// without writing. The server then reopens the stream from disk, which contains only complete commits.
 
-// runGuarded runs a turn, recovers from a panic in it, and reports whether the turn ended normally. The caller holds
-// s.busy. After a panic s.busy is still held, and the stream must halt.
+// runGuarded calls the turn function and recovers from any panic in it. It returns false after a panic. The caller
+// holds s.busy. After a panic s.busy is still held, and the stream must halt.
 func (s *Stream) runGuarded(turn func()) bool {
 	err := s.publisher.Guard("JetStream stream", s.Name, turn)
 	if err == nil {

@@ -24,9 +24,9 @@ type item struct {
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
 	call        func()
 
-	// These fields are set for a message from the origin of a mirror or source. The attempt field identifies which of
-	// the source's attempts to read from the origin produced the message. isResponse is set if the message is the
-	// response to the consumer create request.
+	// These fields are set for a message from the origin of a mirror or source. A source may need several attempts to
+	// read from its origin; the attempt field identifies the one that received this message. isResponse is set if the
+	// message is the response to the consumer create request.
 	source     *source.Source
 	attempt    string
 	isResponse bool
@@ -230,9 +230,9 @@ func (b *inbox) recycleLocked(chunks [][]byte) {
 	}
 }
 
-// shrink frees the memory that no turn has needed since the previous call, and reports whether the stream was idle
-// during that time. A stream that used a single chunk counts as idle, because even an idle mirror or source receives a
-// heartbeat every second. The caller holds Stream.busy and passes the previous turn's input as t.
+// shrink frees the memory that has not been needed since the previous call. It reports whether the stream was idle
+// during that time. Using a single chunk counts as idle, because even an idle mirror or source receives a heartbeat
+// every second. The caller holds Stream.busy, and t is the input that the stream processed last.
 func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// leaderState is the state that only a stream's leader has, apart from its subscriptions. All of this state is derived
-// from the store, so it can be discarded and rebuilt between any two turns.
+// leaderState is the state that only a stream's leader has, apart from its subscriptions. All of it is derived from the
+// store, so it can be discarded and rebuilt at each leader change.
 type leaderState struct {
 	recs                []store.Record // the publishes accepted in this turn
 	pendingAcks         []pendingAck   // element i has what is needed to acknowledge recs[i]
@@ -59,7 +59,7 @@ type leaderState struct {
 	schedulesChanged bool                 // schedules have changed since the last commit
 }
 
-// ErrNotLeader is returned for a turn that was not committed because another server is the leader.
+// ErrNotLeader is returned when changes were not committed because another server is the leader.
 var ErrNotLeader = api.ErrLeaderLost
 
 // isLeading reports whether this replica is the stream's leader. It is always true for an unreplicated stream.
@@ -107,8 +107,8 @@ func (s *Stream) initLeaderState() {
 // Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
-	// The current turn still has unsent responses if it could not be proposed. Add it to the waiting turns, which are
-	// all failed below.
+	// If the latest changes could not be proposed, their responses are still unsent. Add those responses to
+	// waitingTurns, so that the code below fails them with all the others.
 	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnBuffers: turnBuffers{effects: s.effects}})
 	// A follower applies only committed entries, so set committedIndex to the maximum: everything in its store counts
 	// as committed.
@@ -120,8 +120,8 @@ func (s *Stream) stopLeading(rollback func() error) error {
 			s.finishEffect(e, ErrNotLeader)
 		}
 	}
-	// Clear the queued output before ending the pull requests. Otherwise their status messages would wait behind it for
-	// a commit that never comes.
+	// Clear the queued output before ending the pull requests. Otherwise the status messages for those requests would
+	// be queued too, and would wait for a commit that never comes.
 	s.waitingTurns, s.effects = nil, nil
 	for _, c := range s.consumers {
 		c.EndPulls(api.LeadershipChange, false)
@@ -144,26 +144,26 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	return err
 }
 
-// unlessBroken calls fn, and marks the replica as failed if fn returns an error. Once the replica has failed,
-// unlessBroken returns that error without calling fn, because the store no longer matches the log. The Raft group
-// learns of the failure only later, and may pass in more entries until then.
+// unlessBroken calls fn, and marks the replica as failed if fn returns an error. The store of a failed replica no
+// longer matches the log, so later calls return the same error without calling fn. Such calls can happen because the
+// Raft group learns of the failure with a delay.
 func (s *Stream) unlessBroken(fn func() error) error {
 	if s.broken == nil {
 		s.broken = fn()
 	}
-	// A failed leader must not start new turns. Setting mustCommit ensures that: the next turn waits for this commit,
-	// which can never succeed.
+	// A failed leader must process no more requests. Setting mustCommit makes it wait for a commit that can never
+	// succeed.
 	s.mustCommit = s.mustCommit || s.broken != nil && s.isLeading()
 	return s.broken
 }
 
-// applyEntry applies one of the leader's log entries to a follower. It returns the entry's notes, which are its changes
-// to state outside the store.
+// applyEntry applies one of the leader's log entries to a follower. It returns the entry's changes to state outside the
+// store, such as the configuration.
 func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	notes, changes, err := ParseEntry(text)
 	if err == nil {
-		// Write the notes before the store's changes: if the replica stops in between, the whole entry is applied
-		// again.
+		// Write the configuration and consumer metadata before the store's changes. If the replica stops in between,
+		// the whole entry is applied again.
 		err = s.writeNotes(notes)
 	}
 	var ids []msgIDRecord
@@ -183,8 +183,8 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	return notes, nil
 }
 
-// appendID appends the Nats-Msg-Id of message m to rows. It appends a row even if m has no id, because
-// Nats-Expected-Last-Msg-Id must then see an empty last id. The next call drops such an empty row.
+// appendID appends the Nats-Msg-Id of message m to rows. If m has no id, it appends a row with an empty id, so that
+// Nats-Expected-Last-Msg-Id is not compared with an older message's id. The next call drops that empty row.
 func appendID(rows []msgIDRecord, m *store.Record) []msgIDRecord {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]

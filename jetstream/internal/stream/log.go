@@ -10,16 +10,18 @@ import (
 // entryLog commits a stream's turns, either directly to the store or through Raft. Each turn that changes something
 // gets a log index, and the turn's responses wait until that index is committed.
 type entryLog interface {
-	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes,
-	// which are the changes to state outside the store. It returns the log index of the newest turn that changed
-	// something, and whether that index is committed already. If not, StateMachine.Committed reports the commit later.
-	// The parameter named last is the index that the previous call returned.
+	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes
+	// argument, which holds the changes to state outside the store. The argument named last is the index that the
+	// previous call returned.
+	//
+	// Commit returns the index of the newest log entry, and whether that entry is committed already. If it is not,
+	// StateMachine.Committed reports the commit later.
 	//
 	// If Commit returns errNotProposed, the turn stays open and is committed together with the next changes.
 	Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error)
-	// ReadIndex asks the Raft group to confirm that this replica is still the leader. A read-only turn needs that
-	// confirmation before it responds. ReadIndex returns a number that identifies the request, or 0 if no confirmation
-	// is needed.
+	// ReadIndex asks the Raft group to confirm that this replica is still the leader. The stream needs that
+	// confirmation to respond to a read when it has nothing to commit. ReadIndex returns a number that identifies the
+	// request, or 0 if no confirmation is needed.
 	ReadIndex() (request uint64)
 }
 
@@ -32,11 +34,11 @@ const (
 	maxMessageBytes = 24 << 20
 )
 
-// errNotProposed means that the Raft group does not accept a proposal at the moment. The turn stays open until its
-// changes can be proposed.
+// errNotProposed means that the Raft group does not accept a proposal at the moment. The stream keeps the changes and
+// proposes them later.
 var errNotProposed = errors.New("the changes of this turn cannot be proposed yet")
 
-// localLog is the log of an unreplicated stream: a turn is committed as soon as its store has written it.
+// localLog is the log of an unreplicated stream. Changes count as committed as soon as the store has written them.
 type localLog struct{ Messages store.Stream }
 
 // Commit implements entryLog.

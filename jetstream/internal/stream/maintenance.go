@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// maintenance is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance,
-// except for the pace and the record of erased messages, which any goroutine may use.
+// maintenance is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance. The
+// exceptions are the pace and erasures fields, which any goroutine may use.
 type maintenance struct {
 	pace            maintenancePace
 	scrub           scrubber
@@ -48,7 +48,8 @@ const repairTimeout = 10 * time.Second
 func (s *Stream) reportLost() {
 	lost, c := s.Messages.State().Lost, &s.maintenance
 	if s.Replicated && lost.Count > 0 {
-		// Keep maintenance running on every tick, because the store retries the repair only after a number of ticks.
+		// Keep the stream active, so that maintenance runs on every tick. The store counts those runs to decide when to
+		// retry the repair.
 		c.pace.markActive()
 	}
 	if int(lost.Count) <= c.numLostReported {

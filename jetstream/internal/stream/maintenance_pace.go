@@ -3,8 +3,8 @@ package stream
 import "sync/atomic"
 
 const (
-	// activeTicks is the number of maintenance ticks for which a stream counts as active after its last activity.
-	// Maintenance needs three ticks to free the memory and close the files that a burst has used.
+	// activeTicks is the number of maintenance ticks for which a stream counts as active after its last activity. After
+	// a period of heavy traffic, maintenance needs three ticks to free the memory and close the files.
 	activeTicks = 4
 	// idleTickInterval is the number of ticks between maintenance runs of an idle stream.
 	idleTickInterval = 5
@@ -19,8 +19,8 @@ type maintenancePace struct {
 	idleTicks atomic.Int32 // ticks since the last activity, up to activeTicks
 }
 
-// markActive marks the stream as active, because it has run a turn or has maintenance work left. Any goroutine may
-// call it.
+// markActive marks the stream as active. It is called when the stream has processed its inbox or has maintenance left
+// to do. Any goroutine may call it.
 func (p *maintenancePace) markActive() {
 	if p.idleTicks.Load() != 0 {
 		p.idleTicks.Store(0)

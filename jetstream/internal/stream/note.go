@@ -37,9 +37,9 @@ func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
 	return nil
 }
 
-// SyncReusedName implements consumer.Stream. Before a new consumer reuses the name of a deleted one, it syncs the
-// store, so that a crash cannot give the old state to the new consumer. A replicated stream needs no sync, because it
-// commits a consumer's metadata and state in one log entry.
+// SyncReusedName implements consumer.Stream. It syncs the store before a new consumer reuses the name of a deleted one.
+// Without the sync, the new consumer could inherit the deleted consumer's state after a crash. A replicated stream
+// needs no sync, because it commits a consumer's metadata and state in one log entry.
 func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 	if s.isReplicated() || !found && !s.deletedConsumers.MayHave(name) {
 		return nil

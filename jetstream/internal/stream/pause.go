@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// pauseTimeout is the longest time for which a leader pauses to send a snapshot. The timeout expires if the
-	// follower does not repeat its snapshot request.
+	// pauseTimeout is the longest time for which a leader suspends request processing to send a snapshot. The timeout
+	// expires if the follower does not repeat its snapshot request.
 	pauseTimeout = time.Second
 	// pauseCooldown is the minimum time between a pause that timed out and the next pause.
 	pauseCooldown = 10 * time.Second
 )
 
-// pause keeps a busy leader from starting new turns while a follower waits for a snapshot. The leader can send a
+// pause suspends a busy leader's request processing while a follower waits for a snapshot. The leader can send a
 // snapshot only when all its changes are committed. The zero value is not paused. A pause is owned by the goroutine
 // that writes to the store.
 type pause struct{ until time.Time }

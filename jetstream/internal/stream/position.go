@@ -26,21 +26,21 @@ func (s *Stream) positionAt(index uint64) core.Position {
 	return core.Position{Stream: s.positionKey.Load(), Created: s.Created.UnixNano(), Index: index}
 }
 
-// HasReached reports whether this replica may serve a direct get that must see all writes up to the given position.
-// That is the case if the replica has those writes, or if the stream was recreated after them. Any goroutine may call
-// it. [JC-83]
+// HasReached reports whether this replica has all writes up to the given position. It also returns true if the stream
+// was recreated after those writes. A direct get that carries the position may be served only if the result is true.
+// Any goroutine may call it. [JC-83]
 func (s *Stream) HasReached(at core.Position) bool { return !s.Position().Before(at) }
 
 // SnapshotInstallCount returns how many snapshots this replica has begun to install. If the number changes during a read, the
 // read may have missed messages.
 func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshotInstalls.Load() }
 
-// acknowledge sends the response to a write whose turn is committed.
+// acknowledge sends the response to a committed write.
 func (s *Stream) acknowledge(reply, body []byte) {
 	var at core.Position
-	// Attach the stream's position to the response, so that the client's later direct gets are served only by replicas
-	// that have this write. That is not needed while direct gets are disabled: a replica that starts to serve them
-	// later already has this write.
+	// Attach the stream's position to the response. The client's later direct gets are then served only by replicas
+	// that have this write. The position is not needed while direct gets are disabled: a replica that enables them
+	// later has this write by then.
 	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
 	}

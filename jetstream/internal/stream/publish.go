@@ -115,8 +115,8 @@ func (s *Stream) acceptOrRefuse(p *publication) {
 	case p.traceOnly:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
 		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
-			// The trace reports whether the message would fit. Append this turn's earlier messages first, because they
-			// may use up the remaining space.
+			// The trace reports whether the message would fit. Append the messages accepted before it first, because
+			// they may use up the remaining space.
 			s.appendAccepted()
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
@@ -143,8 +143,8 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 	s.queueReply(p, &e, trace.Outcome{Error: text})
 }
 
-// queueReply queues the effect e, which responds to the message p. If the message has an unfinished trace, e also
-// completes that trace with outcome o.
+// queueReply queues e, the response to message p, until the next commit. If the message has an unfinished trace,
+// sending e also completes that trace with outcome o.
 func (s *Stream) queueReply(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply

@@ -54,9 +54,9 @@ func (s *Stream) Resubscribe() error {
 	return nil
 }
 
-// checkConsumerLimits returns an error that names the consumers whose settings exceed the new consumer limits l, or nil if
-// there are none. A consumer that sets no limit itself is not a violation, because it could also be created under the
-// new limits.
+// checkConsumerLimits returns an error if any consumer's settings exceed the new consumer limits l. The error names
+// those consumers. A setting that a consumer leaves unset is not a violation, because the new limits would allow that
+// consumer to be created.
 func (s *Stream) checkConsumerLimits(l api.StreamConsumerLimits) *api.Error {
 	var names []string
 	for _, c := range s.VisibleConsumers() {

@@ -77,9 +77,8 @@ func (s *Stream) RecoverConsumers() error {
 		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) {
 			return err
 		} else if err != nil {
-			// The consumer is lost: either its state was in memory, or its file did not survive a power loss. In the
-			// first case, ResumeAfterRecovery later removes the messages that only this consumer needed. In the second
-			// case all messages are kept.
+			// The consumer is lost. If its state was in memory, ResumeAfterRecovery later removes the messages that
+			// only this consumer needed. If instead its file was lost in a power failure, all messages are kept.
 			s.lostMemoryConsumers = s.lostMemoryConsumers || errors.Is(err, layout.ErrInMemory)
 			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
 			if err := metafile.Remove(fs, dir, n); err != nil {

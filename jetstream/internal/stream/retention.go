@@ -115,7 +115,8 @@ func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj 
 }
 
 // ReleaseSourced treats the messages in the sequence range [from, to) as acknowledged by c, and removes those that no
-// other consumer needs. c feeds a mirror or source, which has stored these messages without acknowledging them.
+// other consumer needs. Consumer c feeds a mirror or source. That stream has stored these messages but has not
+// acknowledged them.
 func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
@@ -132,10 +133,11 @@ func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	s.onMessagesRemoved(before)
 }
 
-// releaseAfterSourcingDeleted removes the messages that are no longer needed after a sourcing consumer, one that feeds
-// a mirror or source, was deleted. Usually it just calls ReleaseAll. On a work queue that has only sourcing consumers
-// left, it removes the messages that no consumer needs and at least one has finished with. They were kept only for the
-// deleted consumer.
+// releaseAfterSourcingDeleted removes the messages that were kept only for a deleted sourcing consumer. A sourcing
+// consumer feeds a mirror or source.
+//
+// Usually this method just calls ReleaseAll. The exception is a work queue with only sourcing consumers left. There, a
+// message is removed if no remaining consumer needs it and at least one has finished with it.
 func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
 	list := s.SortedConsumers()
 	if s.Config().Retention != api.WorkQueueRetention || s.deleting || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
@@ -150,8 +152,8 @@ func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
 // hasSourcingConsumers reports whether the stream has sourcing consumers, which feed a mirror or source.
 func (s *Stream) hasSourcingConsumers() bool { return s.numSourcing > 0 }
 
-// isProcessed reports whether an ordinary consumer of a work queue, as opposed to one that feeds a mirror or source,
-// has finished with a message.
+// isProcessed reports whether an ordinary consumer of a work queue has finished with a message. Consumers that feed a
+// mirror or source do not count.
 func (s *Stream) isProcessed(seq uint64, subj []byte) bool {
 	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
 		return !c.Config().Sourcing && c.IsDone(seq, subj)

@@ -15,8 +15,8 @@ const (
 // ScrubBytes is the number of bytes that are checked for damage per maintenance tick, in total over all streams.
 const ScrubBytes = 1 << 20
 
-// scrubber reads all messages of a store once a week, so that the store detects damaged messages. Without it, damage to
-// a message that is not read for years could go unnoticed until the other replicas have lost the message too. [J-66]
+// scrubber reads all messages of a store once a week, so that the store detects damaged messages. Some messages are
+// otherwise not read for years. Damage to one could then go unnoticed until the other replicas have lost it too. [J-66]
 // [J-129]
 type scrubber struct {
 	nextPassAt time.Time // when the next pass begins; zero before the first tick

@@ -11,7 +11,7 @@ import (
 // leader might not have those changes. An unreplicated stream sends most messages at once; only its replies wait for
 // the commit.
 
-// isReplicated reports whether turns are committed through a Raft group.
+// isReplicated reports whether the stream commits its changes through a Raft group.
 func (s *Stream) isReplicated() bool {
 	_, alone := s.log.(localLog)
 	return !alone
@@ -41,8 +41,8 @@ func (s *Stream) Send(subj, reply, shownSubj, header, payload []byte) bool {
 	return s.sendLater(subj, reply, shownSubj, header, payload)
 }
 
-// Deliver implements consumer.Stream. If needsCommit is true, the delivery counts against max_deliver. It is then sent
-// only once it is committed, so that a new leader cannot exceed the limit.
+// Deliver implements consumer.Stream. needsCommit is true for a delivery that counts against max_deliver. Such a
+// delivery is sent only after it is committed, so that a new leader cannot exceed max_deliver.
 func (s *Stream) Deliver(needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
 	if !needsCommit || !s.isReplicated() {
 		return s.SendNow(subj, reply, shownSubj, header, payload)
@@ -50,8 +50,8 @@ func (s *Stream) Deliver(needsCommit bool, subj, reply, shownSubj, header, paylo
 	return s.sendLater(subj, reply, shownSubj, header, payload)
 }
 
-// sendLater queues a message to be published when the current turn is committed. If the subject has no interest at
-// the time of the call, it queues nothing and returns false.
+// sendLater queues a message to be published after the stream's next commit. If the subject has no subscribers now, it
+// queues nothing and returns false.
 func (s *Stream) sendLater(subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false

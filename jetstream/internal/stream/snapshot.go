@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream's snapshot is sent in parts: first the notes (configuration, consumer metadata, message ids), then the store.
-// Each part has one of two formats:
+// A stream's snapshot is sent in parts. The first parts hold notes, the records of state outside the store:
+// configuration, consumer metadata and message ids. The remaining parts hold the store. Each part has one of two
+// formats:
 //
 //	'n' | index of the first note of the next part, or 0 at the end | an entry with notes only
 //	's' | a part of the store's snapshot, from package catchup
@@ -21,12 +22,12 @@ const (
 	partStore = 's'
 )
 
-// Snapshot returns one part of a snapshot, for a replica that needs entries which have been truncated from the Raft
-// log. request is nil for the first part.
+// Snapshot returns one part of a snapshot. A replica needs a snapshot when the entries that it lacks have been
+// truncated from the Raft log. The request argument is nil for the first part.
 func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err error) {
 	s, messages := sm.stream, sm.stream.FileStore()
-	// A snapshot cannot be read while changes are uncommitted. In that case, hold off new turns and force a commit,
-	// even of changes whose commit would normally be delayed.
+	// A snapshot cannot be read while changes are uncommitted. In that case, pause the leader and commit at once,
+	// without waiting for lazyCommitDelay.
 	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
 	switch {
 	case request == nil:
@@ -50,13 +51,13 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	return append([]byte{partStore}, part...), err
 }
 
-// packNotes returns the snapshot part that has the notes starting at sm.notes[from].
+// packNotes encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.notes[from].
 func (sm *StateMachine) packNotes(from int) ([]byte, error) {
 	text, next, err := packNotes(sm.notes, from)
 	return append(binary.AppendUvarint([]byte{partNotes}, uint64(next)), text...), err
 }
 
-// allNotes returns, as notes, all of the stream's state that is kept outside its store.
+// allNotes returns the stream's state that is kept outside its store: configuration, consumer metadata and message ids.
 func (s *Stream) allNotes() ([]note, error) {
 	notes := []note{{Kind: noteConfig, Config: s.committedConfig}}
 	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerRecord) {
@@ -80,8 +81,8 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
 		if err = s.FileStore().BeginSnapshot(); err == nil {
-			// Direct gets watch this counter to detect that a snapshot was installed during their read. It must change
-			// after BeginSnapshot has reset the replica's position to 0, and before anything is removed.
+			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
+			// BeginSnapshot has reset the replica's position to 0, and nothing has been removed yet.
 			s.snapshotInstalls.Add(1)
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
@@ -108,7 +109,8 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	return nil, sm.Save(new(sm.Mark()))
 }
 
-// installNotes installs a snapshot part that contains notes, and returns the request for the next part.
+// installNotes installs a snapshot part that holds configuration, consumer metadata or message ids. It returns the
+// request for the next part.
 func (sm *StateMachine) installNotes(part []byte) (request []byte, err error) {
 	s := sm.stream
 	next, n := binary.Uvarint(part)

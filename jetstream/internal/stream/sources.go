@@ -59,8 +59,8 @@ func (s *Stream) reconcileSources() {
 }
 
 // RecordDroppedSources finds the sources that are missing from the new configuration, and schedules the deletion of
-// their consumers on the origin streams. It is called before that configuration takes effect, so that the consumers are
-// deleted even if the server is killed during the update.
+// their consumers on the origin streams. It is called before the new configuration takes effect. This way the consumers
+// are deleted even if the server is killed during the update.
 func (s *Stream) RecordDroppedSources(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
 		return nil
@@ -201,7 +201,7 @@ func (s *Stream) RemoveState(name string) { s.removeStoredState(name) }
 // RequireCommit implements source.Stream.
 func (s *Stream) RequireCommit() { s.mustCommit = true }
 
-// AfterTurn implements source.Stream. It calls fn at the end of the current turn, with the result of the commit.
+// AfterTurn implements source.Stream. It calls fn after the stream's next commit, with the result of that commit.
 func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, effect{fn: fn}) }
 
 // ReceiveFrom implements source.Stream. It queues a message from the origin of src in the stream's inbox.

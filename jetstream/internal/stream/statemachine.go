@@ -57,9 +57,9 @@ func (s *Stream) SaveGroup(group string) error {
 // maxGroupEvents is the maximum number of callbacks that a Raft group may queue for its stream.
 const maxGroupEvents = 1 << 20
 
-// RunBetweenTurns queues a function to run between the turns of a replicated stream, before any work for clients. It
-// reports whether the queue had space. If deferWake is true, the stream's goroutine is not woken, and the caller must
-// call Work or Notify soon.
+// RunBetweenTurns queues a function for a replicated stream's goroutine. The function runs before the stream takes more
+// items from its inbox. The result is false if the queue is full. If deferWake is true, the goroutine is not woken, and
+// the caller must call Stream.Work or Stream.Notify soon.
 func (s *Stream) RunBetweenTurns(deferWake bool, do func()) bool {
 	if deferWake {
 		return s.groupEvents.PushQuietly(do)
@@ -129,8 +129,9 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 	return compareTotals(index, notes, sm.stream.Messages)
 }
 
-// RecoverMsgIDs restores the message ids from a log entry that the replica applied before a restart. This is needed because
-// the ids saved on disk may predate the entry, and its messages may have been removed from the store.
+// RecoverMsgIDs restores message ids from a log entry that the replica applied before a restart. The log may be the
+// only source of these ids: the ids saved on disk may predate the entry, and the entry's messages may be gone from the
+// store.
 func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 	notes, changes, err := ParseEntry(text)
 	var ids []msgIDRecord
@@ -138,14 +139,14 @@ func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
 	sm.stream.dedupe.addAll(append(ids, idsInNotes(notes)...))
-	// If the entry erases a message, record the erasure again: the restart has lost that record, and the message's data
-	// may still be in the Raft log.
+	// If the entry erases a message, record that again for TakeErasureIndex. The earlier record was lost in the
+	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
 	return err
 }
 
-// Committed tells the leader that its entries up to the given index are committed. If an earlier proposal was refused
-// because too many entries were uncommitted, the next turn retries it.
+// Committed tells the leader that its entries up to the given index are committed. Raft may have refused an earlier
+// proposal because too many entries were uncommitted. The stream retries that proposal when it next runs.
 func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.unlessBroken(func() error { return sm.stream.completeTurns(index) })
 }
@@ -165,8 +166,8 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.initLeaderState()
-	// Call Serve even if an earlier step fails. The stream then owns the given subscriptions, and unsubscribes them
-	// when it steps down.
+	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
+	// unsubscribed when the stream steps down.
 	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(existing...))
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
@@ -197,11 +198,11 @@ func (sm *StateMachine) BeginTransfer(transfer func() error) {
 		s.commitTurn()
 	}
 	if s.mustCommit {
-		// The turn could not be proposed: too many entries are uncommitted. Retry when some have been committed.
+		// The changes could not be proposed: too many entries are uncommitted. Retry when some have been committed.
 		s.groupEvents.Push(func() { sm.BeginTransfer(transfer) })
 	} else if transfer() == nil && s.isLeading() {
-		// No turn may start during the transfer. These flags make the next turn wait for a commit, and the Raft group
-		// refuses to propose that commit while the transfer lasts.
+		// The stream must process no requests during the transfer. These flags make it wait for a commit first, and the
+		// Raft group accepts no proposal while the transfer lasts.
 		s.changed, s.mustCommit = true, true
 	}
 }
@@ -210,8 +211,9 @@ func (sm *StateMachine) BeginTransfer(transfer func() error) {
 // consumer.Env.PullsChanged. Call it before the stream starts.
 func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
 
-// EachLongWaitingPull calls f with the reply subject of each pull request, of any consumer, that was already waiting at
-// the previous call of this method. It reports whether newer requests are waiting too.
+// EachLongWaitingPull calls f with the reply subject of each long-waiting pull request of the stream's consumers. A
+// request is long-waiting if it was already waiting at the previous call of this method. The result reports whether
+// newer requests are waiting too.
 func (sm *StateMachine) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongWaitingPull(f) || newer

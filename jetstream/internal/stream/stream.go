@@ -19,8 +19,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Stream is one JetStream stream. Its turns normally run on its own goroutine (see loop); a short turn may run on a
-// client's goroutine instead (see Work).
+// Stream is one JetStream stream. It works in turns: each turn takes the items from its inbox, applies them, commits
+// and replies. Turns normally run on the stream's own goroutine (see loop). A short turn may run on a client's
+// goroutine instead (see Stream.Work).
 type Stream struct {
 	// Immutable after construction.
 	Env        *Env
@@ -53,7 +54,7 @@ type Stream struct {
 	stopping            atomic.Bool                      // set by StopServing, or after a panic
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
-	drain               drain                            // lets maintenance hold off new turns until all are committed
+	drain               drain                            // lets maintenance suspend the leader until all its changes are committed
 	maintenance         maintenance
 
 	busy sync.Mutex // held by the goroutine that runs a turn; guards the fields below
@@ -160,8 +161,8 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
-// reusableInput returns the buffers of the previous turn that the next turn may reuse. It leaves out buffers that unsent
-// effects still point to.
+// reusableInput returns the previous turn's input buffers for reuse. It leaves out any buffer that an unsent response
+// still points to.
 func (s *Stream) reusableInput() turnInput {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return turnInput{}
@@ -189,9 +190,9 @@ func (s *Stream) endTurn() {
 	s.busy.Unlock()
 }
 
-// Work implements core.Worker. It runs a turn on the goroutine of a client that has published a few messages to an
-// idle stream, which is faster than waking the stream's goroutine. If the turn would make the client wait for the
-// disk or for other work, Work leaves it to the stream's goroutine.
+// Work implements core.Worker. After a client has published a few messages to an idle stream, Work processes them on
+// that client's goroutine. This is faster than waking the stream's goroutine. If the client would have to wait for the
+// disk or for other tasks, Work leaves the messages to the stream's goroutine.
 func (s *Stream) Work() {
 	if !s.busy.TryLock() {
 		s.inbox.signal()
@@ -204,7 +205,8 @@ func (s *Stream) Work() {
 	}
 }
 
-// runInlineTurn is the body of Work. It is called with s.busy held, and unlocks it.
+// runInlineTurn implements Stream.Work: it processes the inbox on a client's goroutine. It is called with s.busy held,
+// and unlocks it.
 func (s *Stream) runInlineTurn() {
 	if !s.Messages.Quick() || !s.runGroupEventsInline() {
 		s.busy.Unlock()
@@ -236,9 +238,8 @@ func (s *Stream) runGroupEvents() {
 	}
 }
 
-// runGroupEventsInline runs the Raft group's queued callbacks on a client's goroutine, for Work. If the stream's
-// goroutine has already been woken for them, it leaves them to that goroutine. It reports whether Work may go on to run
-// a turn.
+// runGroupEventsInline runs the Raft group's queued callbacks on a client's goroutine. It skips them if the stream's
+// goroutine has already been woken to run them. It reports whether the caller may go on to process the inbox.
 func (s *Stream) runGroupEventsInline() bool {
 	if s.groupEvents == nil {
 		return true
@@ -247,8 +248,8 @@ func (s *Stream) runGroupEventsInline() bool {
 	for _, do := range events {
 		do()
 	}
-	// Work must not start a turn while a commit is due or new turns are held off for a snapshot or for maintenance. The
-	// stream's goroutine handles those cases.
+	// Stream.Work may proceed only if no commit is due and the leader is not paused for a snapshot or for maintenance.
+	// The stream's goroutine handles the other cases.
 	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested()
 }
 
@@ -290,7 +291,7 @@ func (s *Stream) turnByteLimit() int {
 	return maxTurnBytes
 }
 
-// Limits on the deliveries that Work makes on a client's goroutine.
+// Limits on the messages that Stream.Work delivers to consumers while it runs on a client's goroutine.
 const (
 	maxInlineConsumers  = 4
 	maxInlineDeliveries = 16
@@ -334,8 +335,8 @@ func (s *Stream) commitTurn() {
 func (s *Stream) handleItem(it *item) {
 	switch it.kind {
 	case itemPublish:
-		// During a leader change, s.divert may take the publish so that it is stored later. Otherwise a follower drops
-		// the publish, and the client retries.
+		// During a leader change, s.divert may take over the publish, so that it is stored later. If it does not and
+		// this replica is a follower, the publish is dropped and the client retries.
 		if s.divert != nil && s.isDiverted(it) || !s.isLeading() {
 			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
 			return
@@ -370,7 +371,7 @@ func (s *Stream) deliver(budget int) {
 	s.spareRunnable = list
 }
 
-// commitDeliveries runs a second commit in the turn if consumers have queued deliveries since the first. A replicated
+// commitDeliveries commits once more if consumers have queued deliveries since the turn's first commit. A replicated
 // stream sends queued deliveries only after a commit.
 func (s *Stream) commitDeliveries() {
 	if len(s.effects) > 0 && s.isReplicated() {
@@ -425,8 +426,8 @@ func (s *Stream) Call(fn func()) error {
 	})
 }
 
-// Read runs fn on the stream's goroutine if this replica is the leader. It returns once the Raft group has confirmed
-// that this replica was still the leader, which proves that fn read no stale data.
+// Read runs fn on the stream's goroutine if this replica is the leader. It then waits for the Raft group to confirm the
+// leadership. The confirmation proves that fn read no stale data.
 func (s *Stream) Read(fn func()) error {
 	err := ErrNotLeader
 	if failed := s.RunThen(func() {

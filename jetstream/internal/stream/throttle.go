@@ -18,12 +18,12 @@ type Backlog struct {
 
 const (
 	// Throttling begins when the leader's inbox is filled to 1/queueDivisor of its limit. After that, each server may
-	// send one more window of bytes before its publishers wait. A window is 1/windowDivisor of the limit, so the rest
-	// of the inbox has space for the windows of 14 servers.
+	// send another 1/windowDivisor of the limit before its publishers wait. That amount is the server's window. The
+	// rest of the inbox has space for the windows of 14 servers.
 	queueDivisor  = 8
 	windowDivisor = 16
-	// A server requests the leader's backlog when 1/pollDivisor of its window is used, so that the response usually
-	// arrives before any publisher has to wait.
+	// A server requests the leader's backlog after it has sent 1/pollDivisor of the bytes that it may send unconfirmed.
+	// The response then usually arrives before any publisher has to wait.
 	pollDivisor = 4
 
 	// stallTimeout is how long publishers wait for a stream that makes no progress.
@@ -34,9 +34,9 @@ const (
 // IsShort reports whether the queue is so short that publishers need not wait.
 func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
 
-// hasReached reports whether the stream has processed nearly all of the first n bytes that it received. A waiting
-// publisher passes the value that b.Received had when the wait began. If it waited for a short queue instead, later
-// publishers could keep the queue long and starve it.
+// hasReached reports whether the stream has processed nearly all of the first n bytes that it received. For a waiting
+// publisher, n is the value of b.Received at the start of the wait. Waiting for a short queue instead could starve that
+// publisher, because other publishers can keep the queue long.
 func (b *Backlog) hasReached(n int64) bool {
 	return b.processedBytes()+b.Limit/queueDivisor >= n
 }

@@ -20,8 +20,8 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals completes the noteTotals note in notes, if there is one, with the totals (message count, bytes and so on)
-// of store s. If the totals cannot be compared between replicas at the moment, it returns notes without that note.
+// withTotals fills in the totals of store s (message count, bytes and so on) in the noteTotals record of notes, if
+// there is one. Sometimes the totals cannot be compared between replicas. It then returns notes without that record.
 func withTotals(notes []note, s store.Stream) []note {
 	for i := range notes {
 		if notes[i].Kind == noteTotals {
@@ -34,8 +34,8 @@ func withTotals(notes []note, s store.Stream) []note {
 	return notes
 }
 
-// compareTotals compares the leader's totals in the notes of an entry with the totals of store s, which has just
-// applied that entry. It returns a TotalsMismatch if they differ.
+// compareTotals compares the leader's totals from a log entry with the totals of store s, which has just applied that
+// entry. It returns a TotalsMismatch if they differ.
 func compareTotals(index uint64, notes []note, s store.Stream) error {
 	for i := range notes {
 		if notes[i].Kind != noteTotals {

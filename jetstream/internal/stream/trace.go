@@ -47,8 +47,8 @@ func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consume
 	}
 }
 
-// TraceSeq is like TraceMessage, but loads the message by its sequence. It reports the event once the turn is
-// committed.
+// TraceSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next
+// commit.
 func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
 	s.countUndeliverable(typ, seq, consumer)
 	if !s.Env.TraceLifecycle {
