@@ -83,7 +83,7 @@ func (acc *account) registerStream(s *stream.Stream) {
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
 	acc.engine.standby.policy.noteStreamOpened()
-	acc.engine.requestAssignmentCheck()
+	acc.engine.scheduleAssignmentCheck()
 }
 
 // sortedStreams returns the streams, sorted by name.

@@ -309,8 +309,8 @@ func (ce *clusterEngine) maintain() {
 	})
 }
 
-// requestAssignmentCheck makes the periodic maintenance look again for local streams that have no assignment.
-func (e *Engine) requestAssignmentCheck() {
+// scheduleAssignmentCheck makes the periodic maintenance look again for local streams that have no assignment.
+func (e *Engine) scheduleAssignmentCheck() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.allAssigned.Store(false)
 	}

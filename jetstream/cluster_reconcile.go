@@ -228,7 +228,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.QuarantineOffline:
 		return acc.quarantineDir(k.Stream)
 	case reconcile.QuarantineSuperseded:
-		return acc.retireSupersededStream(k.Stream)
+		return acc.quarantineSupersededStream(k.Stream)
 	case reconcile.QuarantineDeleted:
 		return acc.quarantineDeletedStream(s)
 	case reconcile.QuarantineMigrated:

@@ -35,8 +35,8 @@ func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	return streams.IsSuperseded(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
 }
 
-// retireSupersededStream quarantines a stream that has been replaced by a newer stream. The caller holds changeMu.
-func (acc *account) retireSupersededStream(name string) error {
+// quarantineSupersededStream quarantines a stream that has been replaced by a newer stream. The caller holds changeMu.
+func (acc *account) quarantineSupersededStream(name string) error {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' is not served any more: a newer stream has its name or subjects, so it was deleted while this server was away", acc.name, name)
 	s := acc.stream(name)
 	if s == nil {

@@ -17,9 +17,9 @@ const (
 	// space available to streams (free plus used), but at least checkIntervalBytes and at most maxHeadroom.
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
-	// failedClaimUpdates is how many seconds the disk counts as full after claimSpace has failed. The seconds are
+	// fullSecondsAfterRefusal is how many seconds the disk counts as full after claimSpace has failed. The seconds are
 	// counted in calls of reserve.update. The period is longer than a leader takes to resend refused Raft entries.
-	failedClaimUpdates = 4
+	fullSecondsAfterRefusal = 4
 )
 
 // diskSpace is the result of the last check of the free space.
@@ -33,7 +33,7 @@ type diskSpace struct {
 	mu                     sync.Mutex // held during a check; guards the fields below
 	claimedBytes           int64      // bytes that claimSpace has set aside for writes that have not happened yet
 	writtenAtLastReduction int64      // reserve.writtenBytes at the time when claimSpace last reduced claimedBytes
-	fullUpdatesLeft        int        // seconds for which the disk still counts as full; see markFullFor
+	fullSecondsLeft        int        // seconds for which the disk still counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
@@ -65,7 +65,7 @@ func (r *reserve) claimSpace(size int) bool {
 	s.mu.Unlock()
 	r.checkSpaceIfDue(promised)
 	if promised > s.spareBytes.Load() {
-		r.markFullFor(failedClaimUpdates)
+		r.markFullFor(fullSecondsAfterRefusal)
 		return false
 	}
 	s.mu.Lock()
@@ -78,7 +78,7 @@ func (r *reserve) claimSpace(size int) bool {
 // are counted in calls of reserve.update.
 func (r *reserve) markFullFor(updates int) {
 	r.space.mu.Lock()
-	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft, updates)
+	r.space.fullSecondsLeft = max(r.space.fullSecondsLeft, updates)
 	r.space.mu.Unlock()
 	r.checkSpace()
 }
@@ -89,7 +89,7 @@ func (r *reserve) markFullFor(updates int) {
 func (r *reserve) expireClaims() {
 	r.space.mu.Lock()
 	r.space.claimedBytes /= 2
-	r.space.fullUpdatesLeft = max(r.space.fullUpdatesLeft-1, 0)
+	r.space.fullSecondsLeft = max(r.space.fullSecondsLeft-1, 0)
 	r.space.mu.Unlock()
 	r.checkSpace()
 }
@@ -107,7 +107,7 @@ func (r *reserve) checkSpaceIfDue(promised int64) {
 func (r *reserve) checkSpace() {
 	s := &r.space
 	s.mu.Lock()
-	free, full := int64(math.MaxInt64/2), s.fullUpdatesLeft > 0
+	free, full := int64(math.MaxInt64/2), s.fullSecondsLeft > 0
 	// After a write has run out of space, FreeBytes is ignored, because it does not take disk quotas into account.
 	if r.depleted.Load() {
 		free, full = 0, true

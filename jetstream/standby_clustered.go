@@ -45,7 +45,7 @@ func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy 
 	switch {
 	case c == nil || c.Shared || s.ownClaim() == nil:
 		delete(s.rivals, server)
-	case s.noteRivalLocked(server):
+	case s.recordRivalLocked(server):
 		s.opt.Log.Errorf("%s", rivalWarning(server))
 	}
 	return false

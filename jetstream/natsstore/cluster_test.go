@@ -19,11 +19,11 @@ func TestClusterIsRead(t *testing.T) {
 	var list, log []byte
 	assigned := `{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`
 	for i, entry := range []string{"\x00" + fmt.Sprintf(assigned, "S"), "\x00" + fmt.Sprintf(assigned, "GONE"), "\x01" + `{"stream":"S"}`, "\x02" + fmt.Sprintf(assigned, "GONE")} {
-		list = samples.AppendWork(list, metaGroup, uint64(i+1), entry)
+		list = samples.AppendLogEntry(list, metaGroup, uint64(i+1), entry)
 	}
 	id := "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n"
-	for i, entry := range []string{samples.StoreWork(0, 11, "s", "", "one"), samples.StoreWork(1, 12, "s", "", "two"), samples.StoreWork(2, 13, "s", id, "three"), samples.StoreWork(3, 14, "s", id, "three"), samples.StoreWork(4, 15, "s", "", "four")} {
-		log = samples.AppendWork(log, "G", uint64(i+1), entry)
+	for i, entry := range []string{samples.MessageEntry(0, 11, "s", "", "one"), samples.MessageEntry(1, 12, "s", "", "two"), samples.MessageEntry(2, 13, "s", id, "three"), samples.MessageEntry(3, 14, "s", id, "three"), samples.MessageEntry(4, 15, "s", "", "four")} {
+		log = samples.AppendLogEntry(log, "G", uint64(i+1), entry)
 	}
 	root["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: list}
 	root["SYS/_js_/_meta_/peers.idx"] = &fstest.MapFile{Data: []byte{3, 0, 0, 0}}
@@ -63,12 +63,12 @@ func TestConsumersAdvance(t *testing.T) {
 		root := fstest.MapFS{}
 		samples.AddStream(root, "A", "S", `{"name":"S"}`, samples.AppendRecord(nil, "S-1", 9, 11, "s", "", "one"))
 		samples.AddConsumer(root, "A", "S", "C", fmt.Sprintf(`{"ack_policy":%q}`, x.policy), []byte(x.file))
-		list := samples.AppendWork(nil, metaGroup, 1, "\x00"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
-		list = samples.AppendWork(list, metaGroup, 2, "\x01"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:06Z","stream":"S","name":"C","group":{"name":"GC"}}`)
-		list = samples.AppendWork(list, metaGroup, 3, "\x0b"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
+		list := samples.AppendLogEntry(nil, metaGroup, 1, "\x00"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
+		list = samples.AppendLogEntry(list, metaGroup, 2, "\x01"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:06Z","stream":"S","name":"C","group":{"name":"GC"}}`)
+		list = samples.AppendLogEntry(list, metaGroup, 3, "\x0b"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
 		var b []byte
 		for i, entry := range log {
-			b = samples.AppendWork(b, "GC", uint64(i+1), entry)
+			b = samples.AppendLogEntry(b, "GC", uint64(i+1), entry)
 		}
 		root["SYS/_js_/_meta_/msgs/1.blk"], root["SYS/_js_/GC/msgs/1.blk"] = &fstest.MapFile{Data: list}, &fstest.MapFile{Data: b}
 		c, err := OpenCluster(root, nil)
@@ -89,8 +89,8 @@ func TestConsumersAdvance(t *testing.T) {
 
 // Reading any entries of a stream's log ends without a crash, and yields no more than they hold.
 func FuzzStreamLog(f *testing.F) {
-	message := samples.StoreWork(1, 12, "s", "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n", "two")
-	f.Add([]byte("*\x01\x01\x20\x01\x01\x00\x00"), []byte(message), []byte(samples.BatchWork(1, true, message)))
+	message := samples.MessageEntry(1, 12, "s", "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n", "two")
+	f.Add([]byte("*\x01\x01\x20\x01\x01\x00\x00"), []byte(message), []byte(samples.BatchMessageEntry(1, true, message)))
 	f.Add([]byte(`{"messages":1,"last_seq":4,"clfs":2}`), []byte("\x0f"+`{"First":5,"Num":2}`), []byte("\x05"+`{"last_seq":6,"request":{"keep":1}}`))
 	f.Fuzz(func(t *testing.T, snapshot, first, second []byte) {
 		r := &logReader{Stored: Stored{Last: 1, Duplicates: time.Minute}, lastRecords: []store.Record{{Seq: 1, Time: 11}}, msgIDTimes: map[string]int64{}}

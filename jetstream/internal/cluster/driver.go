@@ -179,7 +179,7 @@ func (d *driver) call(f func()) error {
 	// Run the queued events first, so that f keeps its place in the order of events.
 	d.runEvents()
 	f()
-	d.endTurn(raft.AsyncMachine.Notify)
+	d.processAndUnlock(raft.AsyncMachine.Notify)
 	return nil
 }
 
@@ -194,7 +194,7 @@ func (d *driver) Work() {
 		d.runMu.Unlock()
 		return
 	}
-	d.endTurn(raft.AsyncMachine.Work)
+	d.processAndUnlock(raft.AsyncMachine.Work)
 }
 
 // loop runs on a background goroutine. It drives the groups' clock, and processes any queued events that no other
@@ -218,7 +218,7 @@ func (d *driver) loop() {
 		if ticks {
 			d.tickGroups()
 		}
-		d.endTurn(raft.AsyncMachine.Notify)
+		d.processAndUnlock(raft.AsyncMachine.Notify)
 	}
 }
 
@@ -251,9 +251,9 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn lets the Raft groups process everything that is pending, and releases runMu. It then calls the wake function
+// processAndUnlock lets the Raft groups process everything that is pending, and releases runMu. It then calls the wake function
 // for each state machine that was passed to scheduleWake.
-func (d *driver) endTurn(wake func(raft.AsyncMachine)) {
+func (d *driver) processAndUnlock(wake func(raft.AsyncMachine)) {
 	b := d.workOnGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
 		err := b.Write()

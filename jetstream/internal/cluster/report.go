@@ -44,16 +44,16 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
-	for _, name := range s.listLeftOut() {
+	for _, name := range s.listDroppedByRescue() {
 		g.Replicas = append(g.Replicas, &api.Replica{Name: name, Offline: true, Peer: PeerID(name)})
 	}
 	return g
 }
 
-// listLeftOut returns the offline servers that `midge js rescue` has dropped from the meta group, except those already
+// listDroppedByRescue returns the offline servers that `midge js rescue` has dropped from the meta group, except those already
 // removed by an operator. These servers may still have streams assigned to them. They must be reported, because the
 // nats command can remove only a server that is listed in the meta group.
-func (s *State) listLeftOut() []string {
+func (s *State) listDroppedByRescue() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Memberships)), func(server string) bool {
 		m := s.Memberships[server]
 		return m.Removed || m.RenamedTo != "" || s.IsPresent(server) || slices.Contains(s.Members, server)

@@ -151,7 +151,7 @@ func (c *Consumer) ack(t AckTokens) {
 	if pending && c.samplePercent > 0 && rand.IntN(100) < c.samplePercent {
 		// Postponing a redelivery can move the stored delivery time into the future, so the duration could be
 		// negative.
-		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
+		c.publishAckMetric(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
 	}
 	if c.stream.Config().Retention != api.LimitsRetention {
 		for _, seq := range released {
@@ -178,8 +178,8 @@ func (c *Consumer) ackLate(seq uint64) {
 	c.stream.Release(c, seq, c.record.Subject)
 }
 
-// adviseAck publishes the metric event for an acknowledgement that was chosen by sampling. [J-109]
-func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
+// publishAckMetric publishes the metric event for an acknowledgement that was chosen by sampling. [J-109]
+func (c *Consumer) publishAckMetric(t AckTokens, count uint64, took time.Duration) {
 	c.stream.Advise("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, AckTime: took, Deliveries: count,

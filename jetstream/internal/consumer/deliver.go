@@ -258,13 +258,13 @@ func (c *Consumer) handleDrained() {
 // InvalidatePendingCount invalidates the pending count after messages were removed.
 func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
 
-// CountAppended updates the cached number of undelivered messages after recs were appended to the stream. An append can
-// also remove messages, for example to enforce limits. If a removed message may have been undelivered, CountAppended
+// UpdatePendingAfterAppend updates the cached number of undelivered messages after recs were appended to the stream. An append can
+// also remove messages, for example to enforce limits. If a removed message may have been undelivered, UpdatePendingAfterAppend
 // invalidates the cached number instead.
 //
 // prevLastSeq is the stream's last sequence before the append. numRemoved is how many messages the append removed.
 // mayHaveRemovedNew is true if the removed messages may include some of recs.
-func (c *Consumer) CountAppended(recs []store.Record, prevLastSeq, numRemoved uint64, mayHaveRemovedNew bool) {
+func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record, prevLastSeq, numRemoved uint64, mayHaveRemovedNew bool) {
 	if !c.pending.known {
 		return
 	}

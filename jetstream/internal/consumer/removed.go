@@ -34,10 +34,10 @@ func (c *Consumer) isCoveredBy(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
-// NotePurge updates the consumer after the stream was purged. filter is the purge's subject filter, or "" if it had
+// UpdateAfterPurge updates the consumer after the stream was purged. filter is the purge's subject filter, or "" if it had
 // none. firstMatchSeq is the first remaining sequence that matches the filter, and firstSeq is the stream's new first
 // sequence. [jetstream-api.md 6.3]
-func (c *Consumer) NotePurge(filter string, firstMatchSeq, firstSeq uint64) {
+func (c *Consumer) UpdateAfterPurge(filter string, firstMatchSeq, firstSeq uint64) {
 	c.InvalidatePendingCount()
 	c.ForgetDeleted()
 	switch {
@@ -81,9 +81,9 @@ func (c *Consumer) TracksRemovals() bool {
 	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.lastPerSubjectSeqs.seqs) > 0
 }
 
-// NoteRemoved updates the consumer after a message was removed from the stream. The message may have been pending,
+// UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been pending,
 // may have reached max_deliver, or may have been in the last_per_subject list.
-func (c *Consumer) NoteRemoved(seq uint64) {
+func (c *Consumer) UpdateAfterRemoval(seq uint64) {
 	if c.lastPerSubjectSeqs.remove(seq, seq) {
 		c.InvalidatePendingCount()
 	}

@@ -23,14 +23,14 @@ func (si *streamImport) copyConsumers() error {
 			return fmt.Errorf("consumer %q: %w", from.Name, err)
 		}
 	}
-	if err := si.copyCursors(); err != nil {
+	if err := si.copySourcePositions(); err != nil {
 		return err
 	}
 	return si.store.Commit(0)
 }
 
-// copyCursors sets the positions from which the stream's sources resume.
-func (si *streamImport) copyCursors() error {
+// copySourcePositions sets the positions from which the stream's sources resume.
+func (si *streamImport) copySourcePositions() error {
 	for _, cfg := range si.config.Sources {
 		if err := si.resetConsumer(source.CursorName(cfg), si.checkpoint.Sources.resumeState(cfg)); err != nil {
 			return err

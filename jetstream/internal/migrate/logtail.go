@@ -50,7 +50,7 @@ func (si *streamImport) applyLogTail() error {
 	if err := si.eachConsumerState(si.resetConsumer); err != nil {
 		return err
 	}
-	if err := si.copyCursors(); err != nil {
+	if err := si.copySourcePositions(); err != nil {
 		return err
 	}
 	if !slices.Contains(si.imp.Alone, si.original.Name) {

@@ -35,7 +35,7 @@ func (h *history) logMessage(subject, line, payload string) (entry, header strin
 		header = "NATS/1.0\r\n" + line + "\r\n\r\n"
 	}
 	h.number++
-	return samples.StoreWork(h.number-1, h.time, subject, header, payload) + h.flags, header
+	return samples.MessageEntry(h.number-1, h.time, subject, header, payload) + h.flags, header
 }
 
 func (h *history) write(subject, header, payload string) {
@@ -61,7 +61,7 @@ func (h *history) storeBatch(count byte, committed bool, payload string) {
 	h.time++
 	for place := byte(1); place <= count; place++ {
 		entry, _ := h.logMessage("batch", "", payload)
-		h.log = append(h.log, samples.BatchWork(place, committed && place == count, entry))
+		h.log = append(h.log, samples.BatchMessageEntry(place, committed && place == count, entry))
 		if committed {
 			h.write("batch", "", payload)
 		}
@@ -81,7 +81,7 @@ func (h *history) remove(entry string, seqs ...uint64) {
 func (h *history) skip(count uint64) {
 	for range count {
 		if h.number++; h.flags == "" {
-			h.log = append(h.log, samples.StoreWork(h.seq, 0, "", "", ""))
+			h.log = append(h.log, samples.MessageEntry(h.seq, 0, "", "", ""))
 		}
 		h.seq++
 	}

@@ -190,7 +190,7 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 	some := removed > before.Messages || limit > 0 && stored > limit
 	early := false
 	for _, c := range s.consumers {
-		c.CountAppended(recs, before.LastSeq, removed, some)
+		c.UpdatePendingAfterAppend(recs, before.LastSeq, removed, some)
 		s.Wake(c)
 		early = early || c.NextSeq() > before.LastSeq+1
 	}

@@ -100,7 +100,7 @@ func (s *Stream) finishEffects() {
 func (s *Stream) completeTurns(index uint64) error {
 	for i := range s.waitingTurns {
 		if o := &s.waitingTurns[i]; o.index <= index {
-			if err := s.writeNotes(o.notes); err != nil {
+			if err := s.writeMetadataFiles(o.notes); err != nil {
 				return err
 			}
 		}

@@ -131,9 +131,9 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	return notes, v.Rest, nil
 }
 
-// idsInNotes returns the message ids in notes. They belong to messages that were not stored because no consumer was
+// skippedMsgIDs returns the message ids in notes. They belong to messages that were not stored because no consumer was
 // interested.
-func idsInNotes(notes []note) (list []msgIDRecord) {
+func skippedMsgIDs(notes []note) (list []msgIDRecord) {
 	for _, n := range notes {
 		if n.Kind == noteID {
 			list = append(list, n.ID)
@@ -145,9 +145,9 @@ func idsInNotes(notes []note) (list []msgIDRecord) {
 // noteBytesPerEntry is roughly how many bytes of notes packNotes puts into an entry.
 const noteBytesPerEntry = 256 << 10
 
-// packNotes encodes about noteBytesPerEntry bytes of notes, starting at notes[from], as a log entry. It also returns
+// encodeMetadataEntry encodes about noteBytesPerEntry bytes of notes, starting at notes[from], as a log entry. It also returns
 // the index of the first note that was not encoded, or 0 if no notes remain.
-func packNotes(notes []note, from int) (text []byte, next int, err error) {
+func encodeMetadataEntry(notes []note, from int) (text []byte, next int, err error) {
 	size, to := 0, from
 	for ; to < len(notes) && size < noteBytesPerEntry; to++ {
 		n := &notes[to]

@@ -164,7 +164,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	if err == nil {
 		// Write the configuration and consumer metadata before the store's changes. If the replica stops in between,
 		// the whole entry is applied again.
-		err = s.writeNotes(notes)
+		err = s.writeMetadataFiles(notes)
 	}
 	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
@@ -178,7 +178,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.dedupe.addAll(append(ids, idsInNotes(notes)...))
+	s.dedupe.addAll(append(ids, skippedMsgIDs(notes)...))
 	s.recordErasures(index, changes)
 	return notes, nil
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// writeNotes writes the consumer and configuration changes of a committed entry to their files. If the replica stops
+// writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica stops
 // before all are written, it writes them again after the restart.
-func (s *Stream) writeNotes(notes []note) error {
+func (s *Stream) writeMetadataFiles(notes []note) error {
 	for i := range notes {
 		n := &notes[i]
 		var err error

@@ -74,7 +74,7 @@ func (s *Stream) notifyRemovedByAppend(before store.State, recs []store.Record, 
 	}
 	for _, c := range s.SortedConsumers() {
 		for _, seq := range c.UnackedSeqs(first) {
-			c.NoteRemoved(seq)
+			c.UpdateAfterRemoval(seq)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func (s *Stream) notifyLimitsChanged() {
 		c.ForgetDeleted()
 		for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 			if s.isRemoved(seq) {
-				c.NoteRemoved(seq)
+				c.UpdateAfterRemoval(seq)
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func (s *Stream) notifyRemoved(seq uint64) {
 		return
 	}
 	for _, c := range s.SortedConsumers() {
-		c.NoteRemoved(seq)
+		c.UpdateAfterRemoval(seq)
 	}
 }
 
@@ -115,6 +115,6 @@ func (s *Stream) notifyPurged(p *store.Purge) {
 		}
 	}
 	for _, c := range s.SortedConsumers() {
-		c.NotePurge(p.Filter, left, after.FirstSeq)
+		c.UpdateAfterPurge(p.Filter, left, after.FirstSeq)
 	}
 }

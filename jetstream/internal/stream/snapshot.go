@@ -32,18 +32,18 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	switch {
 	case request == nil:
 		if sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil); err == nil {
-			sm.notes, err = s.allNotes()
+			sm.notes, err = s.snapshotMetadata()
 		}
 		if err != nil {
 			return nil, err
 		}
-		return sm.packNotes(0)
+		return sm.encodeMetadataPart(0)
 	case request[0] == partNotes:
 		from, n := binary.Uvarint(request[1:])
 		if n <= 0 || from > uint64(len(sm.notes)) {
 			return nil, errMalformedEntry
 		}
-		return sm.packNotes(int(from))
+		return sm.encodeMetadataPart(int(from))
 	case len(request) == 1:
 		return append([]byte{partStore}, sm.firstStorePart...), nil
 	}
@@ -51,14 +51,14 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	return append([]byte{partStore}, part...), err
 }
 
-// packNotes encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.notes[from].
-func (sm *StateMachine) packNotes(from int) ([]byte, error) {
-	text, next, err := packNotes(sm.notes, from)
+// encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.notes[from].
+func (sm *StateMachine) encodeMetadataPart(from int) ([]byte, error) {
+	text, next, err := encodeMetadataEntry(sm.notes, from)
 	return append(binary.AppendUvarint([]byte{partNotes}, uint64(next)), text...), err
 }
 
-// allNotes returns the stream's state that is kept outside its store: configuration, consumer metadata and message ids.
-func (s *Stream) allNotes() ([]note, error) {
+// snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata and message ids.
+func (s *Stream) snapshotMetadata() ([]note, error) {
 	notes := []note{{Kind: noteConfig, Config: s.committedConfig}}
 	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerRecord) {
 		notes = append(notes, note{Kind: noteConsumer, Consumer: n})
@@ -94,7 +94,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		return nil, errMalformedEntry
 	}
 	if part[0] == partNotes {
-		return sm.installNotes(part[1:])
+		return sm.installMetadataPart(part[1:])
 	}
 	request, err = sm.snapshotReceiver.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
 	sm.storePartBegun = true
@@ -109,9 +109,9 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	return nil, sm.Save(new(sm.Mark()))
 }
 
-// installNotes installs a snapshot part that holds configuration, consumer metadata or message ids. It returns the
+// installMetadataPart installs a snapshot part that holds configuration, consumer metadata or message ids. It returns the
 // request for the next part.
-func (sm *StateMachine) installNotes(part []byte) (request []byte, err error) {
+func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err error) {
 	s := sm.stream
 	next, n := binary.Uvarint(part)
 	if n <= 0 {
@@ -119,7 +119,7 @@ func (sm *StateMachine) installNotes(part []byte) (request []byte, err error) {
 	}
 	notes, _, err := ParseEntry(part[n:])
 	if err == nil {
-		err = s.writeNotes(notes)
+		err = s.writeMetadataFiles(notes)
 	}
 	if err != nil {
 		return nil, err

@@ -138,7 +138,7 @@ func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
-	sm.stream.dedupe.addAll(append(ids, idsInNotes(notes)...))
+	sm.stream.dedupe.addAll(append(ids, skippedMsgIDs(notes)...))
 	// If the entry erases a message, record that again for TakeErasureIndex. The earlier record was lost in the
 	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
