@@ -25,7 +25,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return
 	}
-	c.Parser.ConnectFirst = true // [G-2]
+	c.Parser.ConnectFirst = true // the peer must begin with CONNECT [G-2]
 	c.urls = m.clusterURLs()
 	c.conn.Send(m.infoLine())
 	c.authTimer.Store(time.AfterFunc(limit, func() { c.conn.Fail(protocol.ErrAuthTimeout) })) // [G-6]

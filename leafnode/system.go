@@ -18,7 +18,7 @@ var (
 	sampleAPISubject = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
-// setAPIRules records the subjects that the configuration forbids the other server to send, and whether that server
+// setAPIRules records the JetStream API subjects that the peer may not publish to, and whether the peer
 // has JetStream or a JetStream domain. It must be called after setPermissions.
 func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
 	mapped, err := access.NewPermissions(access.Rules{PublishDeny: denied})

@@ -50,8 +50,8 @@ func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
 	}
 	dst, rest := appendLinesWithout(dst, hdr, name)
 	if !bytes.HasPrefix(rest, []byte(crlf)) { // the block is truncated
-		whole := len(rest) == len(hdr) // set if no line is complete, not even the status line
-		if len(rest) > 0 && (whole || !hasHeaderName(rest, name)) {
+		noCompleteLine := len(rest) == len(hdr) // even the status line is truncated
+		if len(rest) > 0 && (noCompleteLine || !hasHeaderName(rest, name)) {
 			dst = append(append(dst, rest...), crlf...)
 		}
 		rest = []byte(crlf)

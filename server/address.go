@@ -137,9 +137,9 @@ func (s *Server) writeBackChosenPorts() {
 	}
 }
 
-// restoreRandomPorts keeps a reload from treating a port or store directory that the server chose itself as a change.
-// If the new options, next, contain such a value, it is reset to what the old options had: -1 or "".
-func (s *Server) restoreRandomPorts(old, next *Options) {
+// resetChosenOptions sets a port in next back to -1, and the store directory back to "", if the server chose the
+// value itself. Otherwise a reload would see the value as a change.
+func (s *Server) resetChosenOptions(old, next *Options) {
 	for _, p := range s.listenerPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.option(old) == RANDOM_PORT && *p.option(next) == port {
 			*p.option(next) = RANDOM_PORT

@@ -24,7 +24,7 @@ func (s *Server) Reload() error { return s.withReloadLock(s.reload) }
 func (s *Server) ReloadOptions(next *Options) error {
 	return s.withReloadLock(func(old *Options) error {
 		own := *next
-		s.restoreRandomPorts(old, &own)
+		s.resetChosenOptions(old, &own)
 		return s.replaceOptions(old, &own)
 	})
 }

@@ -110,7 +110,7 @@ func (p *program) versionCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "version",
 		Short:   "Show the version",
-		Long:    "Show the version of the NATS server whose protocol midge speaks, or with --build midge's own.",
+		Long:    "Show the version of the NATS server whose protocol midge speaks. The flag --build shows midge's own.",
 		Example: "  midge version --build",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

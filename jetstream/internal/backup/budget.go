@@ -88,10 +88,10 @@ func (b *budget) exemptMessage(m *store.Record) {
 	b.decompressedBytes -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
-// accountForConsumer updates the budget after a consumer has been read and validated. It releases
+// reserveDecodedConsumer updates the budget after a consumer has been read and validated. It releases
 // the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. The config
 // argument is the consumer's configuration as JSON.
-func (b *budget) accountForConsumer(config []byte, state *store.ConsumerState) error {
+func (b *budget) reserveDecodedConsumer(config []byte, state *store.ConsumerState) error {
 	var entries int64
 	if state != nil {
 		entries = int64(state.NumPending() + len(state.Redelivered))

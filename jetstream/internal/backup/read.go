@@ -190,7 +190,7 @@ func (rd *reader) visitConsumer(c *Consumer, config []byte) error {
 	if err := rd.Consumer(c); err != nil {
 		return err
 	}
-	return rd.budget.accountForConsumer(config, c.State)
+	return rd.budget.reserveDecodedConsumer(config, c.State)
 }
 
 // decodeConfig decodes the configuration of a consumer.

@@ -18,11 +18,12 @@ import (
 // ElectionTimeout is how long a request waits for a leader. [JC-23]
 const ElectionTimeout = 2 * time.Second
 
-// The RPC method names of the requests that servers send to the meta leader.
+// The RPC method names of the requests that servers send to the meta leader. Released versions send these
+// strings, so they cannot change.
 const (
 	AssignMethod     = "list"   // carries an assignRequest
 	UnassignMethod   = "strike" // carries an unassignRequest
-	EndFormingMethod = "formed" // carries a endFormingRequest
+	EndFormingMethod = "formed" // carries an endFormingRequest; see meta.Record.Forming
 )
 
 // Registrar lets any server create, change and remove the assignments of streams. It sends each change to the meta

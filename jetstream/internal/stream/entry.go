@@ -142,7 +142,7 @@ func skippedMsgIDs(notes []note) (list []msgIDRecord) {
 	return list
 }
 
-// noteBytesPerEntry is roughly how many bytes of notes packNotes puts into an entry.
+// noteBytesPerEntry is roughly how many bytes of notes encodeMetadataEntry puts into an entry.
 const noteBytesPerEntry = 256 << 10
 
 // encodeMetadataEntry encodes about noteBytesPerEntry bytes of notes, starting at notes[from], as a log entry. It also returns
