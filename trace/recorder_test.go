@@ -194,9 +194,9 @@ func TestRecorderAllocs(t *testing.T) {
 	hdr := block("Nats-Trace-Dest: tr", "A: b")
 	s := &Server{Name: "S", ID: "N", Version: "1"}
 	buf := make([]byte, 0, 4096)
-	now := time.Now()
-	// The count is that of the whole process. Many runs keep what other goroutines allocate out of the average.
-	if n := testing.AllocsPerRun(20_000, func() { one(hdr, buf, s, now) }); n > 2 {
+	// Each message arrives at the present time. With a fixed one, its ingress and egress would soon fall into
+	// different seconds, and evict each other from the cache of the formatted second.
+	if n := testing.AllocsPerRun(20_000, func() { one(hdr, buf, s, time.Now()) }); n > 2 {
 		t.Errorf("a traced message allocated %v times, want at most 2", n)
 	}
 }
