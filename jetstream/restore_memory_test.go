@@ -69,6 +69,9 @@ func consumersWithMetadata(n int) (all []map[string]any) {
 
 // Consumers that a create accepts are restored, however well they compress. [J-121]
 func TestRestoreOfManyLargeConsumers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("with the race detector, decoding 25 MB of JSON takes about as long as a request may")
+	}
 	contents := backupContents{consumers: consumersWithMetadata(250)}
 	for _, data := range [][]byte{contents.entries(t), contents.tar(t)} {
 		b := startBench(t, vfs.NewMem(), nil)
