@@ -4,13 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"slices"
-	"strings"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -136,13 +132,24 @@ func (c *checker) checkSegment(i int, g *segment) error {
 	} else {
 		c.r.buf = b
 		c.r.findLogEnd(g, &sc, size, name)
-		c.report.Torn = c.r.report.Torn
+		if g.header.Last == c.s.checkpoint.segment && c.endsBeforeCheckpoint(g) { // a checkpoint covers only complete batches, so this is no torn write
+			sc.Damage = append(sc.Damage, format.Span{Off: g.end, Size: c.s.checkpoint.off - g.end})
+		} else {
+			c.report.Torn = c.r.report.Torn
+		}
 	}
 	c.report.Segments++
 	c.checkFrames(g, b, &sc, name)
 	c.doneBytes += size
 	c.progress(c.doneBytes, c.totalBytes)
 	return nil
+}
+
+// endsBeforeCheckpoint reports whether the newest segment, g, lacks a part of the log that the checkpoint covers. It
+// must be called after g has been scanned.
+func (c *checker) endsBeforeCheckpoint(g *segment) bool {
+	at := c.s.checkpoint
+	return g.header.Last < at.segment || g.header.Last == at.segment && g.end < at.off
 }
 
 // checkFrames counts the messages of a segment, and reports each damaged region with the sequences that were lost in it.
@@ -259,75 +266,3 @@ func (readOnlyFS) Remove(string) error { return errReadOnly }
 
 // Rename implements vfs.FS.
 func (readOnlyFS) Rename(string, string) error { return errReadOnly }
-
-// RepairReport is the result of Repair.
-type RepairReport struct {
-	Recovery Recovery // what was found while the log was replayed
-	// Lost describes the messages that cannot be read. The stream has recorded them as lost.
-	Lost store.Lost
-	// Kept lists the original damaged files, which stay in the stream's directory under lost-* names.
-	Kept []string
-}
-
-// Repair repairs a stream, which must not be open. It recovers the stream from the log without using the checkpoint,
-// records the lost messages, and rewrites damaged segments without their damaged regions. The original files are kept
-// under lost-* names. [midge store repair]
-func Repair(opt Options, progress Progress) (*RepairReport, error) {
-	if progress == nil {
-		progress = func(int64, int64) {}
-	}
-	missing, err := prepareRepair(opt)
-	if err != nil {
-		return nil, err
-	}
-	if err := metafile.RemoveOwnFile(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
-		return nil, fmt.Errorf("repair: %w", err)
-	}
-	s, err := Open(opt)
-	if err != nil {
-		return nil, err
-	}
-	report := &RepairReport{Recovery: s.Recovery()}
-	report.Recovery.Damage = append(missing, report.Recovery.Damage...)
-	total := int64(len(s.segs))
-	for i, g := range slices.Clone(s.segs) {
-		if err := s.rewriteDamagedSegment(g); err != nil {
-			return nil, errors.Join(fmt.Errorf("repair segment %d: %w", g.id, err), s.Close())
-		}
-		progress(int64(i+1), total)
-	}
-	report.Lost = s.State().Lost
-	if err := s.Close(); err != nil {
-		return nil, err
-	}
-	names, err := opt.FS.List(opt.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("repair: %w", err)
-	}
-	for _, name := range names {
-		if strings.HasPrefix(name, format.LostPrefix) {
-			report.Kept = append(report.Kept, name)
-		}
-	}
-	return report, nil
-}
-
-// prepareRepair lets Repair delete the checkpoint without losing information. If the newest segment is missing, only
-// the checkpoint knows that segment's sequences. prepareRepair then records their loss in the log and returns the
-// damage. It fails without changing anything if the stream is in use or cannot be opened. [J-67]
-func prepareRepair(opt Options) ([]Damage, error) {
-	c, err := newChecker(opt, nil)
-	if err != nil {
-		return nil, err
-	}
-	c.checkCheckpoint()
-	c.close()
-	if n := len(c.r.segments); c.s.checkpoint.segment == 0 || n > 0 && c.r.segments[n-1].header.Last >= c.s.checkpoint.segment {
-		return nil, nil
-	}
-	s, err := Open(opt)
-	if err != nil {
-		return nil, err
-	}
-	return s.Recovery().Damage, errors.Join(s.logLost(0, math.MaxUint64), s.Close())
-}

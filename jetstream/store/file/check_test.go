@@ -205,6 +205,41 @@ func TestRepairOfMissingSegment(t *testing.T) {
 	}
 }
 
+// Check reports a newest segment that was cut off after a clean stop, and a damaged copy of a header. Repair records
+// the lost messages, and leaves a healthy store. [J-66] [J-67]
+func TestRepairOfCutSegmentAndHeader(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 2)
+	healthy, m := smallStore(t, Options{}, true)
+	name := "x/" + format.SegmentName(4)
+	for what, c := range map[string]struct {
+		damage func(d *vfs.Mem)
+		lost   bool
+	}{
+		"cut":           {func(d *vfs.Mem) { d.Cut(name, format.DataStart+100) }, true},
+		"zeroed":        {func(d *vfs.Mem) { clear(d.Bytes(name)[format.DataStart+100:]) }, true},
+		"first header":  {func(d *vfs.Mem) { d.Bytes(name)[0] ^= 1 }, false},
+		"second header": {func(d *vfs.Mem) { d.Bytes(name)[format.HeaderBytes] ^= 1 }, false},
+	} {
+		disk := healthy.Clone()
+		c.damage(disk)
+		opt := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
+		if report, err := Check(opt, nil); err != nil || report.Healthy() || report.Torn != nil {
+			t.Errorf("%s: check %+v, %v", what, report, err)
+		}
+		for range 2 { // the second repair must not forget the loss
+			if report, err := Repair(opt, nil); err != nil || report.Lost.Count > 0 != c.lost {
+				t.Errorf("%s: repair %+v, %v", what, report, err)
+			}
+		}
+		if report, err := Check(opt, nil); err != nil || !report.Healthy() {
+			t.Errorf("%s: after repair %+v, %v", what, report, err)
+		}
+		if _, err := inspect(disk, opt, m); err != nil {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
 // Repair of a stream that has no messages left keeps its last sequence. [J-67]
 func TestRepairOfEmptiedStream(t *testing.T) {
 	disk, m := smallStore(t, Options{}, true)
