@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -44,7 +45,7 @@ DIR is the server's store_dir, or any directory in it: an account's or a stream'
 		Use:   "check DIR",
 		Short: "Read every byte and report damage; nothing is changed",
 		Long: `Read every byte of the streams in a directory and report damage. Nothing is changed.
-Exit status 1 if messages are damaged or lost.`,
+Exit status 1 if there is damage. A loss that repair has recorded does not count.`,
 		Example: `  midge store check /var/lib/midge --config /etc/midge/midge.conf`,
 		Args:    requireOneArgument,
 		RunE:    func(_ *cobra.Command, args []string) error { return p.eachStream(args[0], &f, p.checkStore) },
@@ -53,7 +54,8 @@ Exit status 1 if messages are damaged or lost.`,
 		Use:   "repair DIR",
 		Short: "Repair damaged streams; damaged files are kept",
 		Long: `Repair the streams in a directory. Readable messages stay, the sequence numbers of lost ones
-are recorded, and each damaged file is kept beside the stream as lost-*.`,
+are recorded, and each damaged file is kept beside the stream as lost-*.
+Replicas and a cluster's own files are not changed: the server repairs them from the other servers.`,
 		Example: `  midge store repair /var/lib/midge`,
 		Args:    requireOneArgument,
 		RunE:    func(_ *cobra.Command, args []string) error { return p.eachStream(args[0], &f, p.repairStore) },
@@ -118,7 +120,9 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 		if err != nil {
 			return err
 		}
-		if err := fn(d, o); err != nil {
+		if err := fn(d, o); errors.Is(err, vfs.ErrLocked) {
+			return remedy.With(err, "stop the server first")
+		} else if err != nil {
 			bad++
 			locked = locked || errors.Is(err, store.ErrKey) || errors.Is(err, natsstore.ErrKey)
 			fmt.Fprintf(p.stdout, "  %v\n", err)
@@ -169,6 +173,27 @@ func (p *program) newPercentProgress(what string) file.Progress {
 // errDamaged is the error for a stream that failed the check. The individual problems have already been printed.
 var errDamaged = errors.New("damaged: run midge store repair")
 
+// replicaAdvice is the remedy for damage in a store for which isReplicated is true.
+const replicaAdvice = "start the server, which repairs it from the other servers"
+
+// isReplicated reports whether the store in dir is a replica of a stream, the journal or the meta group's store.
+// Repairing one offline would make its damage look like valid data, which the server could then serve as the leader.
+func isReplicated(dir string) (bool, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return false, err
+	}
+	stream := streamDirOf(dir)
+	if stream == dir {
+		return filepath.Base(filepath.Dir(dir)) == "cluster", nil
+	}
+	m, _, err := layout.ReadStreamFile(vfs.OS{}, stream)
+	if err != nil {
+		return false, fmt.Errorf("cannot tell whether it is a replica: %w", err)
+	}
+	return m.Group != "", nil
+}
+
 // checkStore checks one stream.
 func (p *program) checkStore(dir string, o file.Options) error {
 	if root, ref, ok := locateNATSServerStream(dir); ok {
@@ -193,10 +218,13 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	for _, d := range r.Problems {
 		fmt.Fprintf(p.stdout, "  %v\n", d)
 	}
-	if !r.Healthy() || len(meta) > 0 {
-		return errDamaged
+	if r.Healthy() && len(meta) == 0 {
+		return nil
 	}
-	return nil
+	if replicated, _ := isReplicated(dir); replicated { // an unreadable configuration is reported above
+		return errors.New("damaged: " + replicaAdvice)
+	}
+	return errDamaged
 }
 
 // streamDirOf takes the directory that holds a stream's messages, and returns the directory of the stream itself.
@@ -242,6 +270,12 @@ func (p *program) repairStore(dir string, o file.Options) error {
 		return nil
 	}
 	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
+	if replicated, err := isReplicated(dir); err != nil {
+		return err
+	} else if replicated {
+		fmt.Fprintf(p.stdout, "  is replicated and is not changed: %s\n", replicaAdvice)
+		return nil
+	}
 	r, err := file.Repair(o, p.newPercentProgress("repairing"))
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -79,6 +83,58 @@ func TestStoreCheckAndRepair(t *testing.T) {
 	p = newTestProgram(nil)
 	if status := p.run([]string{"store", "check", dir}); status != 0 || !strings.Contains(p.out.String(), "9 messages") {
 		t.Fatalf("after repair: status %d\n%s%s", status, p.out.String(), p.errs.String())
+	}
+}
+
+// Repair leaves replicas and the journal alone. Repaired offline, they would pass for intact, and a replica that then
+// became the leader would hide messages that the others still have. [J-66]
+func TestRepairLeavesReplicatedStoresAlone(t *testing.T) {
+	for _, what := range []string{"replica", "journal"} {
+		t.Run(what, func(t *testing.T) {
+			dir := fillStore(t)
+			stream := filepath.Join(dir, "jetstream", "$G", "S")
+			m, _, err := layout.ReadStreamFile(vfs.OS{}, stream)
+			if err != nil {
+				t.Fatal(err)
+			}
+			msgs := filepath.Join(stream, "msgs")
+			if what == "replica" {
+				err = layout.WriteStream(vfs.OS{}, stream, m.StreamMeta, "G")
+			} else {
+				journal := filepath.Join(dir, "cluster", "journal")
+				err = errors.Join(os.MkdirAll(filepath.Dir(journal), 0o700), os.Rename(msgs, journal))
+				msgs = journal
+			}
+			segment := filepath.Join(msgs, format.SegmentName(1))
+			if err = errors.Join(err, os.Truncate(segment, format.DataStart+100)); err != nil {
+				t.Fatal(err)
+			}
+			for _, c := range []struct {
+				command string
+				status  int
+			}{{"check", 1}, {"repair", 0}, {"check", 1}} {
+				p := newTestProgram(nil)
+				if status := p.run([]string{"store", c.command, dir}); status != c.status || !strings.Contains(p.out.String(), replicaAdvice) {
+					t.Fatalf("%s: status %d\n%s%s", c.command, status, p.out.String(), p.errs.String())
+				}
+			}
+		})
+	}
+}
+
+// The store of a running server is not reported as damaged.
+func TestStoreInUse(t *testing.T) {
+	dir := fillStore(t)
+	unlock, err := vfs.OS{}.Lock(filepath.Join(dir, "jetstream", "$G", "S", "msgs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := newTestProgram(nil)
+	if status := p.run([]string{"store", "check", dir}); status != 1 || !strings.Contains(p.errs.String(), "stop the server first") {
+		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
+	}
+	if err := unlock(); err != nil {
+		t.Fatal(err)
 	}
 }
 

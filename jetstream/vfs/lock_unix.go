@@ -19,7 +19,7 @@ func (OS) Lock(name string) (func() error, error) {
 		return nil, err
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(errLocked, err, f.Close())
+		return nil, errors.Join(ErrLocked, err, f.Close())
 	}
 	// Unlock explicitly, because closing the file is not enough: between fork and exec, a child process has a copy of
 	// the descriptor, which would keep the lock held.

@@ -329,7 +329,7 @@ func (m *Mem) Lock(name string) (func() error, error) {
 	defer m.mu.Unlock()
 	name = path.Clean(name)
 	if m.locks[name] {
-		return nil, errLocked
+		return nil, ErrLocked
 	}
 	m.locks[name] = true
 	return func() error {

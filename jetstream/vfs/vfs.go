@@ -18,8 +18,10 @@ var ErrNoSpace = errNoSpace
 var (
 	ErrExist    = fs.ErrExist
 	ErrNotExist = fs.ErrNotExist
-	errLocked   = errors.New("vfs: directory is in use by another process")
 )
+
+// ErrLocked is the error of FS.Lock for a directory that is locked already.
+var ErrLocked = errors.New("vfs: directory is in use by another process")
 
 // FS is the set of file system operations that JetStream uses. Names are slash-separated paths. A file's content and
 // size are durable only after File.Sync has succeeded, and a directory's entries only after SyncDir has succeeded.
