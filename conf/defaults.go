@@ -87,6 +87,45 @@ func setListenerDefaults(port int, host *string, authTimeout, tlsTimeout *float6
 	setDefault(authTimeout, DefaultAuthTimeout)
 }
 
+// withImplicitDefaults returns a copy of o for Diff, in which a non-reloadable option that is left out equals one that
+// is set to its default. SetDefaults leaves these options zero, and the packages that use them supply the default.
+// TestReferenceRows checks the values here, and those in the other packages, against the configuration reference.
+func (o *Options) withImplicitDefaults() *Options {
+	c := *o
+	for _, policy := range []*string{&c.WriteTimeout, &c.Cluster.WriteTimeout, &c.Gateway.WriteTimeout, &c.LeafNode.WriteTimeout} {
+		setDefault(policy, WriteDefault)
+	}
+	setDefault(&c.LeafNode.ReconnectInterval, time.Second)
+	setDefault(&c.LeafNode.DialTimeout, time.Second)
+	setDefault(&c.Websocket.HandshakeTimeout, 2*time.Second)
+
+	c.SyncAlways = c.SyncAlways || c.SyncInterval == 0
+	if c.JetStreamCipher == "" || c.JetStreamCipher == "chachapoly" {
+		c.JetStreamCipher = "chacha"
+	}
+	setDefault(&c.StreamMaxBufferedMsgs, 100_000)
+	setDefault(&c.StreamMaxBufferedSize, 128<<20)
+	setDefault(&c.JetStreamRequestQueueLimit, 10_000)
+	setDefault(&c.JetStreamInfoQueueLimit, c.JetStreamRequestQueueLimit)
+	limits := &c.JetStreamLimits
+	setDefault(&limits.DefaultMaxConsumers, 1000)
+	setDefault(&limits.MaxBatchSize, 1000)
+	setDefault(&limits.MaxBatchInflightPerStream, 50)
+	setDefault(&limits.MaxBatchInflightTotal, 1000)
+	setDefault(&limits.MaxBatchTimeout, 10*time.Second)
+
+	if o.Resolver != nil {
+		r := *o.Resolver
+		setDefault(&r.Timeout, 1900*time.Millisecond)
+		if r.Type == "cache" {
+			setDefault(&r.TTL, time.Hour)
+			setDefault(&r.Limit, 1000)
+		}
+		c.Resolver = &r
+	}
+	return &c
+}
+
 // setDefault sets *field to value if *field is zero.
 func setDefault[T comparable](field *T, value T) {
 	var zero T

@@ -45,6 +45,7 @@ var secretFields = []string{"Password", "Token", "Nkey", "JetStreamKey", "JetStr
 // Diff compares the options before and after a reload. It returns the changes, or an error if a running server cannot
 // apply one of them. SetDefaults must have been called on both old and next.
 func Diff(old, next *Options) (*Changes, error) {
+	old, next = old.withImplicitDefaults(), next.withImplicitDefaults()
 	before, after := reflect.ValueOf(old).Elem(), reflect.ValueOf(next).Elem()
 	if err := checkUnchanged(before, after, nonReloadableOptions); err != nil {
 		return nil, err

@@ -47,6 +47,28 @@ func TestReloadLines(t *testing.T) {
 	}
 }
 
+// A reload may write a value in another way. TestReferenceRows covers the defaults that are plain values.
+func TestReloadOfEquivalentValues(t *testing.T) {
+	provideExampleFiles(t)
+	for _, c := range [][2]string{
+		{"jetstream {key: k}", "jetstream {key: k, cipher: chacha}"},
+		{"jetstream {key: k, cipher: chachapoly}", "jetstream {key: k, cipher: chacha}"},
+		{"jetstream {request_queue_limit: 5}", "jetstream {request_queue_limit: 5, info_queue_limit: 5}"},
+		{operatorMode + "resolver {type: cache, dir: d}", operatorMode + "resolver {type: cache, dir: d, limit: 1000}"},
+	} {
+		checkReloadsBothWays(t, c[0], c[1])
+	}
+}
+
+func checkReloadsBothWays(t *testing.T, a, b string) {
+	t.Helper()
+	for _, c := range [][2]string{{a, b}, {b, a}} {
+		if _, err := Diff(options(t, c[0]), options(t, c[1])); err != nil {
+			t.Errorf("%s -> %s: %v", c[0], c[1], err)
+		}
+	}
+}
+
 // An option that cannot change while the server runs refuses the whole reload, and the
 // message shows no secret. [C-17] [C-19]
 func TestReloadRefusals(t *testing.T) {
@@ -71,6 +93,9 @@ func TestReloadRefusals(t *testing.T) {
 		{"jetstream {store_dir: a}", "jetstream {store_dir: b}", not + "jetstream storage directory"},
 		{"jetstream {max_mem: 2k}", "jetstream {max_mem: 1k}", not + "decreasing jetstream max memory and store"},
 		{"jetstream {max_mem: 2k}", "jetstream {}", not + "jetstream dynamic max memory and store"},
+		{"jetstream {}", "jetstream {max_file: 10TB}", not + "jetstream dynamic max memory and store"},
+		{"jetstream {}", `jetstream {sync_interval: "2m"}`, not + "SyncInterval: old=0s, new=2m0s"},
+		{"jetstream {}", "jetstream {max_buffered_msgs: 5}", not + "StreamMaxBufferedMsgs: old=100000, new=5"},
 		{"jetstream {domain: a}", "jetstream {domain: b}", not + "JetStreamDomain: old=a, new=b"},
 		{"jetstream {key: one}", "jetstream {key: two}", not + "JetStreamKey: old=[REDACTED], new=[REDACTED]"},
 		{"authorization {users: [{user: a, password: b}]}", "no_auth_user: a, authorization {users: [{user: a, password: b}]}", not + "NoAuthUser: old=, new=a"},

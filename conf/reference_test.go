@@ -203,8 +203,10 @@ var reloadAccepted = map[string]bool{
 }
 
 // checkDefault checks that setting an option to its documented default is the same as leaving it out, or that
-// the default is the value of the constant with which another package fills it in.
+// the default is the value of the constant with which another package fills it in. Either way, a reload may add
+// or remove it.
 func checkDefault(t *testing.T, id, with, without, value, repository string) {
+	checkReloadsBothWays(t, with, without)
 	constant, elsewhere := defaultsElsewhere[id]
 	switch same := alike(options(t, with), options(t, without)); {
 	case same == elsewhere:
