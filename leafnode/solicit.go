@@ -49,7 +49,7 @@ type dialer struct {
 }
 
 func (m *Manager) newDialer(r *Remote) *dialer {
-	d := &dialer{manager: m, remote: r, urls: slices.Clone(r.URLs), pause: orDefault(m.settings().ReconnectInterval, defaultReconnectInterval)}
+	d := &dialer{manager: m, remote: r, urls: slices.Clone(r.URLs), pause: orDefault(max(m.settings().ReconnectInterval, 0), defaultReconnectInterval)}
 	for _, u := range r.URLs {
 		if d.tlsServerName == "" && net.ParseIP(u.Hostname()) == nil {
 			d.tlsServerName = u.Hostname()

@@ -1,6 +1,9 @@
 package leafnode
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // Versions compare by number. [L-19]
 func TestOld(t *testing.T) {
@@ -11,5 +14,14 @@ func TestOld(t *testing.T) {
 	}
 	if isOlder("1.0.0", "") {
 		t.Error("too old where any will do")
+	}
+}
+
+// A negative reconnect interval selects the default. As the bound of the random jitter, it would cause a panic.
+func TestNegativeReconnectInterval(t *testing.T) {
+	m := new(Manager)
+	m.currentSettings.Store(&Settings{ReconnectInterval: -time.Second})
+	if pause, _ := m.newDialer(&Remote{}).NextAttempt(1); pause < defaultReconnectInterval {
+		t.Errorf("the pause is %v, want at least %v", pause, defaultReconnectInterval)
 	}
 }
