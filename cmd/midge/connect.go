@@ -56,9 +56,13 @@ func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string
 }
 
 // systemUserAdvice explains how to connect as a user of the system account.
-const systemUserAdvice = `connect as a user of the system account. To add one, write in the configuration:
-  accounts { $SYS { users: [ { user: admin, password: "a secret" } ] } }
-and connect with --user admin --password "a secret"`
+const systemUserAdvice = `connect as a user of the system account, with --user and --password.
+That is the account that system_account names in the configuration, or $SYS if there is no such option.
+If it has no user, write in the accounts block, with the account's name for NAME:
+  NAME { users: [ { user: admin, password: "a secret" } ] }`
+
+// unknownAuthorityAdvice explains how to trust a server's certificate.
+const unknownAuthorityAdvice = "give the authority that signed the server's certificate: --tlscacert FILE"
 
 // options returns the nats.go connection options for the flags. It never prompts for a password, because the commands
 // may run in scripts.
@@ -171,7 +175,7 @@ func (c *connectFlags) addAdvice(err error) error {
 	case errors.Is(err, os.ErrNotExist):
 		return remedy.With(failed, "check the path of the file")
 	case strings.Contains(err.Error(), "x509:"):
-		return remedy.With(failed, "give the authority that signed the server's certificate: --tlscacert FILE")
+		return remedy.With(failed, unknownAuthorityAdvice)
 	}
 	return failed
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -86,5 +88,9 @@ func TestGatherResponsesWithoutAny(t *testing.T) {
 	err = gatherResponses(nc, "ping", nil, time.Millisecond, time.Millisecond, nil)
 	if err == nil || !strings.Contains(err.Error(), "no server responds") {
 		t.Errorf("got %v, want that no server responds", err)
+	}
+	// The system account is $SYS only if the configuration names no other.
+	if e, ok := errors.AsType[*remedy.Error](err); !ok || !strings.Contains(e.Advice, "system_account") {
+		t.Errorf("got %#v, want advice that mentions system_account", err)
 	}
 }

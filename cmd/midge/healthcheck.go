@@ -111,6 +111,9 @@ func (h *healthcheck) checkHealthz(ctx context.Context, out io.Writer) error {
 		return fmt.Errorf("url %q: %w", target, err)
 	}
 	resp, err := client.Do(req)
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return remedy.With(fmt.Errorf("unhealthy: %w", err), unknownAuthorityAdvice)
+	}
 	if err != nil {
 		return remedy.With(fmt.Errorf("unhealthy: %w", err), "is monitoring on? the server needs -m %d or http_port in its configuration", h.port)
 	}

@@ -75,6 +75,26 @@ func TestHealthcheckFinds(t *testing.T) {
 	}
 }
 
+// The advice for a certificate from an unknown authority names the flag that helps.
+func TestHealthcheckWithUnknownAuthority(t *testing.T) {
+	dir := t.TempDir()
+	cert, key, file := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "x.conf")
+	writeCertificate(t, cert, key)
+	config := fmt.Sprintf(`listen: "127.0.0.1:-1", https: "127.0.0.1:-1", tls { cert_file: %q, key_file: %q }`, cert, key)
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"healthcheck", "--timeout", "1m", "--url", startProcess(t, nil, "-c", file).ready.Monitor}
+	p := newTestProgram(nil)
+	if status := p.run(args); status != 1 || !strings.Contains(p.errs.String(), "--tlscacert") {
+		t.Errorf("without the authority: exit %d, %s", status, &p.errs)
+	}
+	p = newTestProgram(nil)
+	if status := p.run(append(args, "--tlscacert", cert)); status != 0 {
+		t.Errorf("with the authority: exit %d, %s", status, &p.errs)
+	}
+}
+
 // fakeProc returns a /proc in which one server of this program runs.
 func fakeProc(t *testing.T, args ...string) string {
 	t.Helper()
