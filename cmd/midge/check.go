@@ -22,15 +22,20 @@ func (p *program) checkCommand() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "check [-c] FILE",
-		Short: "Explain every mistake in a configuration file",
-		Long: `Explain every mistake in a configuration file: its place, the line itself, and a
-suggestion if there is one. Exit status 1 if a server would not start with the file,
-or would start with a warning. That includes a warning about an option that is not used,
-such as mqtt; a note about a tuning option without effect does not count.
+		Short: "Explain the mistakes in a configuration file",
+		Long: `Explain the mistakes in a configuration file. Exit status 1 if a server would not
+start with the file, or would start with a warning. That includes a warning about an
+option that is not used, such as mqtt; a note about a tuning option without effect does
+not count.
 
-This includes mistakes that only show when a server starts, such as an option that
-needs another one. Nothing is started, and no port is opened. -t finds the same
-mistakes, reports them in nats-server's words, and also uses the other flags.`,
+The check has three steps, and stops after a step that finds an error, so run it again
+after each correction. First it reports a syntax error. Next it reports all unknown
+options and invalid values together, each with its place, the line itself, and a
+suggestion if there is one. Last it reports options that do not fit together, such as
+max_payload above max_pending; most of these come one at a time, and without a line.
+
+Nothing is started, and no port is opened. -t finds the same mistakes, reports them in
+nats-server's words, and also uses the other flags.`,
 		Example: `  midge check -c midge.conf
   midge check midge.conf && midge --signal reload`,
 		Args: cobra.MaximumNArgs(1),

@@ -97,7 +97,7 @@ func (p *program) explain(f *explainFlags) error {
 func (f *explainFlags) explainFromConfig() (*explain.Answer, error) {
 	o, _, err := conf.Load(f.config)
 	if err != nil {
-		return nil, remedy.With(fmt.Errorf("configuration %q: %w", f.config, err), "midge check -c %s explains every mistake", f.config)
+		return nil, remedy.With(fmt.Errorf("configuration %q: %w", f.config, err), "midge check -c %s explains the mistakes", f.config)
 	}
 	o.SetDefaults()
 	return explain.New(o, nil, nil).Ask(f.question)
