@@ -58,7 +58,7 @@ func init() {
 const longAuthTimeout = 60
 
 func decodeAuthTimeout(d *decoder, a *authBlock, f *field) {
-	notNegative(negativeAuthTimeout, secondsOption(func(a *authBlock) *float64 { return &a.timeout }))(d, a, f)
+	warnIfNegative(negativeAuthTimeout, secondsOption(func(a *authBlock) *float64 { return &a.timeout }))(d, a, f)
 	if a.timeout > longAuthTimeout {
 		d.warn(f.Pos, "invalid use of field %q: timeout of %v (%f seconds) is high, consider keeping it below 60 seconds", f.Key, f.Node.Value, a.timeout)
 	}

@@ -20,7 +20,7 @@ func init() {
 		"max_memory_store": sizeOption(func(j *J) *int64 { return &j.JetStreamMaxMemory }),
 		"max_file_store":   sizeOption(func(j *J) *int64 { return &j.JetStreamMaxStore }),
 		"domain":           stringOption(func(j *J) *string { return &j.JetStreamDomain }),
-		"sync_interval":    notNegative(negativeSyncInterval, decodeSyncInterval),
+		"sync_interval":    warnIfNegative(negativeSyncInterval, decodeSyncInterval),
 		"enabled":          boolOption(func(j *J) *bool { return &j.JetStream }),
 		"strict":           boolOption(func(j *J) *bool { return &j.JetStreamStrict }),
 		"unique_tag":       stringOption(func(j *J) *string { return &j.JetStreamUniqueTag }),
@@ -109,7 +109,7 @@ func init() {
 		"max_inflight_per_stream": intOption(func(l *L) *int { return &l.MaxBatchInflightPerStream }),
 		"max_inflight_total":      intOption(func(l *L) *int { return &l.MaxBatchInflightTotal }),
 		"max_msgs":                intOption(func(l *L) *int { return &l.MaxBatchSize }),
-		"timeout":                 notNegative(negativeBatchTimeout, durationOption(func(l *L) *time.Duration { return &l.MaxBatchTimeout })),
+		"timeout":                 warnIfNegative(negativeBatchTimeout, durationOption(func(l *L) *time.Duration { return &l.MaxBatchTimeout })),
 	}
 }
 

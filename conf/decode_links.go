@@ -91,7 +91,7 @@ func init() {
 		"accounts":        stringListOption(func(c *C) *[]string { return &c.PinnedAccounts }),
 		"compression":     compressionOption(func(c *C) (*string, *[]time.Duration) { return &c.Compression, &c.CompressionRTT }, "s2_fast"),
 		"ping_interval":   durationOption(func(c *C) *time.Duration { return &c.PingInterval }),
-		"ping_max":        notNegative(negativePingMax, intOption(func(c *C) *int { return &c.MaxPingsOut })),
+		"ping_max":        warnIfNegative(negativePingMax, intOption(func(c *C) *int { return &c.MaxPingsOut })),
 		"write_deadline":  durationOption(func(c *C) *time.Duration { return &c.WriteDeadline }),
 		"write_timeout":   linkWriteTimeoutOption(func(c *C) *string { return &c.WriteTimeout }),
 	}
@@ -153,7 +153,7 @@ func initLeafFields() {
 		"advertise":      stringOption(func(l *L) *string { return &l.Advertise }),
 		"no_advertise":   boolOption(func(l *L) *bool { return &l.NoAdvertise }),
 		"reconnect":      quietDurationOption(func(l *L) *time.Duration { return &l.ReconnectInterval }),
-		"dial_timeout":   notNegative(negativeHubTimeout, durationOption(func(l *L) *time.Duration { return &l.DialTimeout })),
+		"dial_timeout":   warnIfNegative(negativeHubTimeout, durationOption(func(l *L) *time.Duration { return &l.DialTimeout })),
 		"min_version":    decodeLeafMinVersion,
 		"compression":    compressionOption(func(l *L) (*string, *[]time.Duration) { return &l.Compression, &l.CompressionRTT }, "s2_auto"),
 		"isolate":        boolOption(func(l *L) *bool { return &l.Isolate }),
@@ -184,8 +184,8 @@ func initLeafFields() {
 		"deny_exports":              subjectListOption(func(r *R) *[]string { return &r.DenyExports }),
 		"no_randomize":              boolOption(func(r *R) *bool { return &r.NoRandomize }),
 		"compression":               compressionOption(func(r *R) (*string, *[]time.Duration) { return &r.Compression, &r.CompressionRTT }, "s2_auto"),
-		"first_info_timeout":        notNegative(negativeHubTimeout, durationOption(func(r *R) *time.Duration { return &r.FirstInfoTimeout })),
-		"dial_timeout":              notNegative(negativeHubTimeout, durationOption(func(r *R) *time.Duration { return &r.DialTimeout })),
+		"first_info_timeout":        warnIfNegative(negativeHubTimeout, durationOption(func(r *R) *time.Duration { return &r.FirstInfoTimeout })),
+		"dial_timeout":              warnIfNegative(negativeHubTimeout, durationOption(func(r *R) *time.Duration { return &r.DialTimeout })),
 		"disabled":                  boolOption(func(r *R) *bool { return &r.Disabled }),
 		"isolate":                   boolOption(func(r *R) *bool { return &r.Isolate }),
 		"request_isolation":         boolOption(func(r *R) *bool { return &r.RequestIsolation }),
@@ -210,7 +210,7 @@ func initLeafFields() {
 		"url":      decodeProxyURL,
 		"username": stringOption(func(p *P) *string { return &p.Username }),
 		"password": stringOption(func(p *P) *string { return &p.Password }),
-		"timeout":  notNegative(negativeHubTimeout, durationOption(func(p *P) *time.Duration { return &p.Timeout })),
+		"timeout":  warnIfNegative(negativeHubTimeout, durationOption(func(p *P) *time.Duration { return &p.Timeout })),
 	}
 }
 

@@ -44,7 +44,7 @@ func init() {
 			t.Verify = t.Verify || t.Map
 		},
 		"insecure":          boolOption(func(t *T) *bool { return &t.Insecure }),
-		"timeout":           notNegative(negativeTLSTimeout, secondsOption(func(t *T) *float64 { return &t.Timeout })),
+		"timeout":           warnIfNegative(negativeTLSTimeout, secondsOption(func(t *T) *float64 { return &t.Timeout })),
 		"handshake_first":   decodeHandshakeFirst,
 		"min_version":       decodeMinVersion,
 		"cipher_suites":     decodeCipherSuites,

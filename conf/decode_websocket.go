@@ -17,7 +17,7 @@ func init() {
 		"tls":               tlsOption(func(w *W) tlsTargets { return tlsTargets{&w.TLSConfig, &w.TLSTimeout, &w.TLSBlock} }, &tlsFields),
 		"same_origin":       boolOption(func(w *W) *bool { return &w.SameOrigin }),
 		"allowed_origins":   stringListOption(func(w *W) *[]string { return &w.AllowedOrigins }),
-		"handshake_timeout": notNegative(negativeHandshakeTimeout, quietDurationOption(func(w *W) *time.Duration { return &w.HandshakeTimeout })),
+		"handshake_timeout": warnIfNegative(negativeHandshakeTimeout, quietDurationOption(func(w *W) *time.Duration { return &w.HandshakeTimeout })),
 		"compression":       boolOption(func(w *W) *bool { return &w.Compression }),
 		"authorization": func(d *decoder, w *W, f *field) {
 			if a := d.authorization(f, websocketMQTTAuthFields); a != nil {
@@ -30,7 +30,7 @@ func init() {
 		"token_cookie":  stringOption(func(w *W) *string { return &w.TokenCookie }),
 		"no_auth_user":  stringOption(func(w *W) *string { return &w.NoAuthUser }),
 		"headers":       func(d *decoder, w *W, f *field) { w.Headers = d.stringMap(f) },
-		"ping_interval": notNegative(negativePingInterval, durationOption(func(w *W) *time.Duration { return &w.PingInterval })),
+		"ping_interval": warnIfNegative(negativePingInterval, durationOption(func(w *W) *time.Duration { return &w.PingInterval })),
 	}
 	for name, others := range map[string][]string{
 		"host": {"net"}, "compression": {"compress"}, "allowed_origins": {"allow_origin", "allow_origins", "allowed_origin", "origin", "origins"},

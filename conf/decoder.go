@@ -25,8 +25,6 @@ type decoder struct {
 	report   *Report   // warnings and notes
 	problems []Problem // errors, which make the file invalid
 
-	negativeValues []negativeValue // sizes and durations that reportNegativeValues has to judge
-
 	accountsPos        position        // position of the accounts block, where import and export errors are reported
 	accountsHaveErrors bool            // the accounts block has errors, so the check of imports is skipped
 	accountUsersPos    position        // position of the first users list inside an account; zero if there is none

@@ -47,7 +47,6 @@ func decodeOnTopOf(o *Options, t *tree, name string) (*Options, *Report, error) 
 	}
 	decodeBlock(d, topLevelFields, d.o, t, unknownField)
 	d.finish()
-	d.reportNegativeValues()
 	redactProblems(d.problems, d.report.Warnings, d.report.Notes)
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}

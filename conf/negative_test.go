@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A negative size or duration is an error if the server cannot work with it, and a warning if it may have been in use.
+// A negative size or duration gets a warning with its line, unless the option gives it a meaning.
 func TestNegativeValues(t *testing.T) {
 	provideExampleFiles(t)
 	const (
@@ -17,28 +17,28 @@ func TestNegativeValues(t *testing.T) {
 		at           surrounding
 		option, want string
 	}{
-		{"%s", "max_payload: -5", "error"},
+		{"%s", "max_payload: -5", "warning"},
 		{"%s", "max_payload: -1", "warning"},
-		{"%s", "max_pending: -1", "error"},
-		{"%s", "ping_max: -1", "error"},
-		{"cluster {port: 1 %s}", "ping_max: -1", "error"},
+		{"%s", "max_pending: -1", "warning"},
+		{"%s", "ping_max: -1", "warning"},
+		{"cluster {port: 1 %s}", "ping_max: -1", "warning"},
 		{"cluster {%s}", "ping_max: -1", "warning"},
 		{"%s", `ping_interval: "-1s"`, "warning"},
 		{"%s", `ping_interval: "-0s"`, ""},
 		{"%s", `write_deadline: "-1s"`, "warning"},
 		{"authorization {%s}", "timeout: -1", "warning"},
-		{"tls {" + certificate + "%s}", "timeout: -0.5", "error"},
-		{"cluster {port: 1, tls {" + certificate + "%s}}", "timeout: -1", "error"},
+		{"tls {" + certificate + "%s}", "timeout: -0.5", "warning"},
+		{"cluster {port: 1, tls {" + certificate + "%s}}", "timeout: -1", "warning"},
 		{"resolver_tls {%s}", "timeout: -1", "warning"},
-		{"websocket {port: 1 %s}", "handshake_timeout: -1", "error"},
+		{"websocket {port: 1 %s}", "handshake_timeout: -1", "warning"},
 		{"websocket {%s}", "handshake_timeout: -1", "warning"},
 		{"websocket {%s}", `ping_interval: "-1s"`, "warning"},
-		{"leafnodes {%s remotes: [{" + remote + "}]}", `dial_timeout: "-1s"`, "error"},
+		{"leafnodes {%s remotes: [{" + remote + "}]}", `dial_timeout: "-1s"`, "warning"},
 		{"leafnodes {%s remotes: [{" + remote + `, dial_timeout: "1s"}]}`, `dial_timeout: "-1s"`, "warning"},
-		{"leafnodes {remotes: [{" + remote + "%s}]}", `dial_timeout: "-1s"`, "error"},
-		{"leafnodes {remotes: [{" + remote + "%s}]}", `first_info_timeout: "-1s"`, "error"},
+		{"leafnodes {remotes: [{" + remote + "%s}]}", `dial_timeout: "-1s"`, "warning"},
+		{"leafnodes {remotes: [{" + remote + "%s}]}", `first_info_timeout: "-1s"`, "warning"},
 		{"leafnodes {remotes: [{" + remote + ", disabled: true %s}]}", `first_info_timeout: "-1s"`, "warning"},
-		{"leafnodes {remotes: [{" + remote + `, proxy {url: "http://p:1" %s}}]}`, `timeout: "-1s"`, "error"},
+		{"leafnodes {remotes: [{" + remote + `, proxy {url: "http://p:1" %s}}]}`, `timeout: "-1s"`, "warning"},
 		{"jetstream {%s}", `sync_interval: "-1s"`, "warning"},
 		{"jetstream {limits {batch {%s}}}", `timeout: "-1s"`, "warning"},
 		{"jetstream {%s}", "max_file_store: -1", ""},
