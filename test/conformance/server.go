@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,7 +110,7 @@ func (s *server) readServerID(tlsFirst bool) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer s.closeProbe(conn)
 	if tlsFirst {
 		return nil
 	}
@@ -124,6 +125,17 @@ func (s *server) readServerID(tlsFirst bool) error {
 	err = json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &info)
 	s.variables["id"] = info.ServerID
 	return err
+}
+
+// closeProbe closes the connection of readServerID. If the server logs connections, it waits for the line about that,
+// which could otherwise appear among the lines of a later step.
+func (s *server) closeProbe(conn net.Conn) {
+	label := regexp.QuoteMeta(conn.LocalAddr().String()) + ` - cid:\d+ - .*connection `
+	_ = conn.Close() // nothing was written
+	if regexp.MustCompile(label + "created").MatchString(s.log()) {
+		closed := regexp.MustCompile(label + "closed")
+		poll(waitTimeout, func() bool { return closed.MatchString(s.log()) })
+	}
 }
 
 func (s *server) log() string { return readText(s.logFile) }
