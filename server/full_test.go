@@ -293,7 +293,7 @@ func TestOneDiskOfThreeIsFull(t *testing.T) {
 	c.store("BIG", 200)
 	full := c.findLeader()
 	c.volumes[full].fill()
-	c.store("BIG", 400)
+	c.store("BIG", 800) // about 400 may still fit, in preallocated space and in what the journal gives back
 	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
 	c.await("purge", c.purge)
 	c.awaitRecovery()
