@@ -182,6 +182,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	}
 	defer func() {
 		// Flush the pending acknowledgements; otherwise the stream would redeliver those messages.
+		// A failure causes no more than that, so it is ignored.
 		_ = nc.FlushTimeout(time.Second)
 		nc.Close()
 	}()

@@ -102,15 +102,26 @@ func prepareRepair(opt Options) ([]Damage, error) {
 	}
 	// Open does not read what the checkpoint covers, so it misses damage that leaves a file's size unchanged.
 	if last := len(c.r.segments) - 1; last >= 0 {
-		var r store.Record
-		for seq := c.r.segments[last].base; ; seq++ {
-			// Reading marks an unreadable message as lost.
-			if seq, err = s.Next(nil, seq, &r); err != nil && !errors.Is(err, store.ErrLost) {
-				break
-			}
+		if err := s.markUnreadableFrom(c.r.segments[last].base); err != nil {
+			return nil, errors.Join(err, s.Close())
 		}
 	}
 	return s.Recovery().Damage, errors.Join(s.logLost(0, math.MaxUint64), s.Close())
+}
+
+// markUnreadableFrom reads all messages from seq on, which marks the damaged ones as lost.
+func (s *Store) markUnreadableFrom(seq uint64) error {
+	var r store.Record
+	for {
+		found, err := s.Next(nil, seq, &r)
+		if errors.Is(err, store.ErrNotFound) {
+			return nil
+		}
+		if err != nil && !errors.Is(err, store.ErrLost) {
+			return fmt.Errorf("read the messages from %d: %w", seq, err)
+		}
+		seq = found + 1
+	}
 }
 
 // restoreHeaderCopy overwrites the damaged one of a segment's two header copies, if any, with the intact one.
