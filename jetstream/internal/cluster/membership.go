@@ -203,15 +203,6 @@ func (node *Node) isRemoved() bool {
 	return node.memberships.findDisk(disk).Removed
 }
 
-// tagIfRemoved adds the tag meta.NoNewReplicasTag to the announcement of a removed server, so that the server gets no
-// new replicas. It returns other announcements unchanged.
-func (ms Memberships) tagIfRemoved(peer Peer) Peer {
-	if ms[peer.Server].Removed {
-		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicasTag)
-	}
-	return peer
-}
-
 // RemovalAdvice returns the advice for the operator of a removed server.
 func RemovalAdvice(server string) string {
 	// Marshaling a string cannot fail.

@@ -530,9 +530,9 @@ func (node *Node) publishState() {
 		slices.Sort(next.Members)
 	}
 	for _, o := range node.others.present(time.Now()) {
-		next.Present = append(next.Present, node.memberships.tagIfRemoved(*o))
+		next.Present = append(next.Present, *o)
 	}
-	next.Present = append(next.Present, node.memberships.tagIfRemoved(node.self))
+	next.Present = append(next.Present, node.self)
 	if old.Leader != next.Leader && next.Leader != "" {
 		node.opt.Log.Noticef("JetStream cluster: server %q is the meta leader", next.Leader)
 	}

@@ -93,7 +93,7 @@ func (p *Placer) Candidates(st *State) []meta.Server {
 
 func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	for _, peer := range st.Present {
-		s := peer.Place.toCandidate(peer.Server)
+		s := st.newCandidate(peer.Server, peer.Place)
 		for _, x := range p.pending {
 			if slices.Contains(x.servers, peer.Server) {
 				s.Streams++
@@ -109,7 +109,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberPlacesLocked(st)
 	for server, place := range p.knownPlaces {
 		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
-			s := place.toCandidate(server)
+			s := st.newCandidate(server, place)
 			s.Offline = true
 			list = append(list, s)
 		}
@@ -117,8 +117,12 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// toCandidate returns the placement candidate for the named server, with the resources and tags in p.
-func (p *Place) toCandidate(server string) meta.Server {
+// newCandidate returns the placement candidate for the named server, with the resources and tags in p. A removed
+// server also gets the tag that excludes it from placement.
+func (s *State) newCandidate(server string, p Place) meta.Server {
+	if s.Memberships[server].Removed {
+		p.Tags = append(slices.Clip(p.Tags), meta.NoNewReplicasTag)
+	}
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
 

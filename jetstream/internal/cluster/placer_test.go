@@ -175,3 +175,15 @@ func TestMetaGroupListsLeftOutServers(t *testing.T) {
 		t.Errorf("the meta group has %d members, and %v are offline", g.Size, offline)
 	}
 }
+
+// A removed server gets no replicas. Once it is admitted again it gets them, even if it has gone offline. [JC-37]
+func TestRemovalExcludesAServerOnlyWhileItLasts(t *testing.T) {
+	var p Placer
+	key, config := meta.Key{Account: "APP", Stream: "S"}, &api.StreamConfig{Replicas: 5}
+	if servers, err := p.Choose(newState("", "", "E"), key, config, ""); err == nil {
+		t.Errorf("E is removed, and the stream is placed on %q", servers)
+	}
+	if _, err := p.Choose(newState("E", "", ""), key, config, ""); err != nil {
+		t.Errorf("E is admitted and offline: %v", err)
+	}
+}
