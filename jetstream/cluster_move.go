@@ -213,7 +213,7 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	a := acc.assignment(s.Name)
 	// Only a move can be canceled, not a change in the number of replicas. After such a change, the number of previous
 	// servers would not match the stream's configuration.
-	if a == nil || a.PlacementBeforeMove == nil || len(a.PlacementBeforeMove.Members) != len(a.Members) || !acc.isMoving(s, a) {
+	if a == nil || a.PlacementBeforeMove == nil || len(a.PlacementBeforeMove.Members) != len(a.Members) || !acc.isStillOnPreviousServer(s, a) {
 		return api.ErrStreamReconfigureNotInProgress
 	}
 	c := *s.Config()
@@ -229,6 +229,21 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	resp.Cluster = acc.clusterInfo(s)
 	return err
+}
+
+// isStillOnPreviousServer reports whether a stream's last move is unfinished: a server that the stream is leaving still
+// has a replica. A server that was removed from the cluster does not count, because the stream cannot stay there.
+func (acc *account) isStillOnPreviousServer(s *stream.Stream, a *meta.Assignment) bool {
+	have := []string{acc.engine.opts.ServerName}
+	if rep := acc.replica(s); rep != nil {
+		for _, p := range rep.Progress() {
+			have = append(have, p.Server)
+		}
+	}
+	memberships := acc.engine.cluster.Load().node.State().Memberships
+	return slices.ContainsFunc(a.PlacementBeforeMove.Members, func(server string) bool {
+		return slices.Contains(have, server) && !slices.Contains(a.Members, server) && !memberships[server].Removed
+	})
 }
 
 // stepDownMeta handles META.LEADER.STEPDOWN. [JC-63]

@@ -221,6 +221,42 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 	}
 }
 
+// awaitOffline waits until each of the observers reports a member of the meta group as offline.
+func (s *jsCluster) awaitOffline(observers ...int) {
+	s.t.Helper()
+	s.await("a server is offline for all", func() error {
+		for _, i := range observers {
+			if g := s.describeMeta(i); !slices.Contains(g.Replicas, metaReplica{Offline: true}) {
+				return fmt.Errorf("N%d has %+v", i+1, g)
+			}
+		}
+		return nil
+	})
+}
+
+// A finished move cannot be canceled, not even while the stream's replicas are changing for another reason. [JC-39]
+func TestFinishedMoveIsNotCanceled(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 4, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+	from := s.awaitPeers("S", 3)[1]
+	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, from), 0)
+	on := s.awaitPeers("S", 3, from)
+
+	// A follower returns with an empty disk and without the account, so its replica cannot be rebuilt.
+	nc, follower := s.conns[indexOf(on[0])], indexOf(on[1])
+	s.stop(follower)
+	s.dirs[follower], s.servers[follower] = t.TempDir(), nil
+	s.servers[follower] = harness.StartEmbedded(t, strings.Replace(s.config(follower), "accounts { A {", "accounts { B {", 1))
+	s.await("the replicas are changing", func() error {
+		if a := s.request(nc, "STREAM.INFO.S", ""); a.Cluster == nil || a.Cluster.Desired == nil {
+			return fmt.Errorf("the stream is on %+v", a.Cluster)
+		}
+		return nil
+	})
+	s.expectCode(nc, "STREAM.CANCEL_MOVE.S", "", 10129)
+}
+
 // A move to a server that is offline cannot finish. No other move is accepted meanwhile, and canceling it restores the
 // stream's servers and placement. Scaling cannot be canceled, but can be undone by an update. [JC-38] [JC-39]
 func TestCancelMove(t *testing.T) {
@@ -231,14 +267,7 @@ func TestCancelMove(t *testing.T) {
 	s.awaitMetaSize(4)
 	s.awaitHealth(3, "?js-meta-only=1", http.StatusOK, "ok")
 	s.stop(2)
-	s.await("N3 is offline for all", func() error {
-		for _, i := range []int{0, 1, 3} {
-			if g := s.describeMeta(i); !slices.Contains(g.Replicas, metaReplica{Offline: true}) {
-				return fmt.Errorf("N%d has %+v", i+1, g)
-			}
-		}
-		return nil
-	})
+	s.awaitOffline(0, 1, 3)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
 
 	nc := s.conns[0]
