@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
@@ -143,7 +144,10 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
-	have.Replica.NeverJoined = rep.Leadership().Leader == "" && rep.NeverHadMessages() && !rep.HasGroup() && rep.FailedAt() == nil
+	if rep.Leadership().Leader == "" && !rep.HasGroup() && rep.FailedAt() == nil {
+		have.Replica.NeverJoined = rep.NeverHadMessages()
+		have.Replica.LostRaftState = !have.Replica.NeverJoined && !rep.Ended()
+	}
 	have.Replica.BootstrapServerLost = p.isBootstrapServerLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
@@ -225,6 +229,10 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		acc.reopenReplica(s)
 	case reconcile.ReplaceReplica:
 		return acc.replaceReplica(s, rep, want)
+	case reconcile.QuarantineIfDropped:
+		if acc.engine.cluster.Load().isSettledElsewhere(k, want) {
+			return acc.replaceReplica(s, rep, want)
+		}
 	case reconcile.QuarantineOffline:
 		return acc.quarantineDir(k.Stream)
 	case reconcile.QuarantineSuperseded:
@@ -270,6 +278,18 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 		return nil
 	}
 	return acc.createEmptyReplica(want, rep.HasDiverged())
+}
+
+// isSettledElsewhere asks the servers in a stream's assignment whether the stream has a leader, and has finished changing
+// its replicas.
+func (ce *clusterEngine) isSettledElsewhere(k meta.Key, want *meta.Assignment) bool {
+	return slices.ContainsFunc(want.Members, func(server string) bool {
+		var infos []*api.StreamInfo
+		if !ce.node.State().IsPresent(server) || ce.rpc.Call(server, describeMethod, &describeRequest{k.Account, []string{k.Stream}}, &infos, nil) != nil {
+			return false
+		}
+		return len(infos) == 1 && infos[0].Cluster != nil && infos[0].Cluster.Leader == server && infos[0].Cluster.Desired == nil
+	})
 }
 
 // isPartnerRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and

@@ -2,6 +2,7 @@ package jetstream_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -37,4 +38,23 @@ func TestReplicaThatNeverJoinedIsRemoved(t *testing.T) {
 	c.hold(leader, outsider)
 	expect("STREAM.PEER.REMOVE.KV_B", fmt.Sprintf(`{"peer":"N%d"}`, other+1), true)
 	expect("STREAM.CANCEL_MOVE.KV_B", "", false)
+}
+
+// A server without its journal cannot learn from a stream's group that it was removed. It quarantines the replica once
+// the stream has a leader without it. [JC-38] [JC-98]
+func TestDroppedReplicaWithoutJournalIsQuarantined(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.fill(s.clients[0], "S", 3)
+	s.awaitPeers("S", 3)
+	harness.Within(t, timeout, "N3 has the messages", func() bool { return s.readJsz(2).Messages == fillCount })
+	s.stop(2)
+	s.awaitOffline(0, 1)
+	s.expectCode(s.conns[0], "STREAM.UPDATE.S", `{"name":"S","num_replicas":2}`, 0)
+	s.awaitPeers("S", 2, "N3")
+	s.removeMeta(2)
+	s.start(2)
+	s.awaitQuarantined(2, "S")
+	s.awaitHealth(2, "", http.StatusOK, "ok")
+	s.expectMessages("S", fillCount)
 }

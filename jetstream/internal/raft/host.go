@@ -194,14 +194,20 @@ func (h *Host) findGroup(name string) (int, bool) {
 // this server was removed.
 func (h *Host) SavedGroups() []string {
 	names := slices.DeleteFunc(h.opt.Journal.Names(), func(name string) bool {
-		if !validGroupName(name) {
-			return true
-		}
-		s, err := parsePersistentState(h.opt.Journal.Log(name).State())
-		return err == nil && s.removed
+		return !validGroupName(name) || h.WasRemovedFrom(name)
 	})
 	slices.Sort(names)
 	return names
+}
+
+// WasRemovedFrom reports whether the journal records that this server was removed from the named group.
+func (h *Host) WasRemovedFrom(name string) bool {
+	l := h.opt.Journal.Log(name)
+	if l == nil {
+		return false
+	}
+	s, err := parsePersistentState(l.State())
+	return err == nil && s.removed
 }
 
 // ErrClosed is the error with which a group ends when Host.Close is called.

@@ -64,6 +64,8 @@ type Replica struct {
 	Leads          bool
 	// NeverJoined is set if the replica is empty and has not been added to its Raft group yet.
 	NeverJoined bool
+	// LostRaftState is set if the replica has stored messages, but the journal has no log of its group.
+	LostRaftState bool
 	// Leaderless is set if the replica has had no leader for longer than an election takes.
 	Leaderless bool
 	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
@@ -105,6 +107,7 @@ const (
 	QuarantineOffline                   // quarantine the directory of an offline stream
 	QuarantineSuperseded                // quarantine a stream that a newer stream has replaced
 	QuarantineDeleted                   // quarantine a stream that kept storing messages after it was deleted
+	QuarantineIfDropped                 // quarantine a replica if the stream's leader confirms that it is no longer a member
 	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
 	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
 	SetDesiredServers                   // tell the group which servers it should have
@@ -240,6 +243,9 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	// The replica never became a member, so no leader will remove it. This server has to discard it.
 	case !assigned && r.NeverJoined && have.MetaCurrent:
 		return Step{DiscardEmptyReplica, "its replica was assigned elsewhere before it joined the group"}
+	// Without its member ID, the replica cannot learn through Raft that it was removed.
+	case !assigned && r.LostRaftState && have.MetaCurrent:
+		return Step{QuarantineIfDropped, "its replica is assigned elsewhere, and stays until the stream has a leader without it"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
 	}

@@ -110,6 +110,8 @@ func TestNext(t *testing.T) {
 		{"failed", r3, replica("id", Replica{Group: "G", DesiredServers: all, Failed: true}), Reopen},
 		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", DesiredServers: others}), Wait},
 		{"leaving, never joined", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, NeverJoined: true}}, DiscardEmptyReplica},
+		{"leaving, journal lost", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, LostRaftState: true}}, QuarantineIfDropped},
+		{"staying, journal lost", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, LostRaftState: true}}, Done},
 		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, NeverJoined: true}}, Done},
 		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", DesiredServers: all, Removed: true}), Done},

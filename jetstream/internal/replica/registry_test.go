@@ -31,3 +31,20 @@ func TestDeletedReplicaDoesNotRejoin(t *testing.T) {
 		}
 	})
 }
+
+// A replica still knows that its group has removed it after a restart, so that its files are deleted then. [JC-38]
+func TestRemovalSurvivesARestart(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		x.publish("before")
+		<-time.After(10 * time.Second) // all replicas have joined
+		for _, rep := range x.replicas {
+			rep.SetDesiredServers([]string{"N0", "N1"})
+		}
+		<-time.After(10 * time.Second)
+		x.stop(2)
+		x.start(2)
+		if found, err := x.replicas[2].Restart(); found || err != nil || !x.replicas[2].Ended() {
+			t.Errorf("is a member: %t, knows of its removal: %t, error: %v", found, x.replicas[2].Ended(), err)
+		}
+	})
+}

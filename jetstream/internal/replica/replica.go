@@ -182,6 +182,10 @@ func (rep *Replica) Restart() (found bool, err error) {
 		if found = rep.group != nil || slices.Contains(h.SavedGroups(), rep.opt.Group); found && rep.group == nil {
 			rep.group, err = h.Restart(rep.opt.Group, rep)
 		}
+		// The server may have stopped after the group removed this replica, and before its files were deleted.
+		if !found && !rep.NeverHadMessages() && h.WasRemovedFrom(rep.opt.Group) {
+			rep.ended.Store(true)
+		}
 		rep.applyDesiredServers()
 		return err
 	})
