@@ -43,6 +43,9 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	if done, err := r.placeStream(&q.Config); done {
 		return err
 	}
+	if err := r.engine.awaitAssignments(); err != nil {
+		return err
+	}
 	if acc.findConfig(name) != nil || acc.offlineReason(name) != "" {
 		return api.ErrStreamNameExistRestoreFailed
 	}

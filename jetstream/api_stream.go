@@ -44,6 +44,9 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if done, err := r.placeStream(&q.StreamConfig); done {
 		return err
 	}
+	if err := r.engine.awaitAssignments(); err != nil {
+		return err
+	}
 	s, made, err := acc.findOrAddStream(&q, r.Servers, r.precondition())
 	if made && err != nil && errors.Is(err, api.ErrStreamNameExist) {
 		return r.forwardToAssignedStream(&q.StreamConfig)
@@ -63,6 +66,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 			return err
 		}
 	}
+	acc.awaitAlternates(s.Config())
 	resp.DidCreate = true
 	r.attachWritePosition(s)
 	if r.engine.clustered() {
@@ -297,6 +301,9 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := r.decode(&q); err != nil {
 		return err
 	}
+	if err := r.engine.awaitAssignments(); err != nil {
+		return err
+	}
 	acc := r.account
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
@@ -413,6 +420,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if err := acc.removeStream(s); err != nil {
 		return api.ErrStreamDelete.With(err)
 	}
+	acc.awaitAlternates(s.Config())
 	r.attachDeletionPosition(s.Name, s.Created)
 	r.publishStreamAdvisory(s.Name, "DELETED", "delete")
 	resp.Success = true

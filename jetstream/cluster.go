@@ -96,7 +96,10 @@ func (e *Engine) startCluster() error {
 	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwarded
 	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
 	ce.subjects.NewThrottle = ce.newThrottle
-	ce.rpc = rpc.NewEndpoint(rpc.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC})
+	ce.rpc = rpc.NewEndpoint(rpc.Options{
+		Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC,
+		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaApplied() }},
+	})
 	ce.regrouper, ce.repeater = ce.newRegrouper(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: ce.stop}
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{

@@ -45,3 +45,14 @@ func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	})
 	return list
 }
+
+// awaitAlternates is called after the stream with configuration c was created or deleted. If that stream is a mirror,
+// it waits until the servers of the origin know, so that the origin's next stream info has the right alternates.
+func (acc *account) awaitAlternates(c *api.StreamConfig) {
+	if c.Mirror == nil || c.Mirror.External != nil {
+		return
+	}
+	if origin := acc.assignment(c.Mirror.Name); origin.IsLive() {
+		_ = acc.engine.cluster.Load().registrar.AwaitApplied(origin.Members...) // the change itself has succeeded
+	}
+}

@@ -153,6 +153,15 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], forwardingInfo{MustRespond: true, Servers: r.Servers, ReplacesStreamID: r.ReplacesStreamID, TombstoneKnown: true})
 }
 
+// awaitAssignments waits until this server knows all stream changes that have been acknowledged, so that it validates
+// a configuration against the current streams. On a standalone server it does nothing. [JC-24]
+func (e *Engine) awaitAssignments() *api.Error {
+	if ce := e.cluster.Load(); ce != nil {
+		return ce.registrar.AwaitApplied(e.opts.ServerName)
+	}
+	return nil
+}
+
 // forwardToAssignedStream handles a create request for a name that the meta leader has already assigned. If the
 // assigned stream has the same configuration, the client created it in an earlier attempt, on another server. The
 // request is then forwarded to that server.

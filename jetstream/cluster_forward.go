@@ -93,13 +93,12 @@ func (acc *account) eachConfig(f func(c *api.StreamConfig) bool) {
 // findConfig returns the configuration of the named stream, or nil if there is no such stream. The stream may be on any
 // server.
 func (acc *account) findConfig(name string) *api.StreamConfig {
+	// Prefer the assignment, because a local replica may not have applied the latest update yet.
+	if a := acc.assignment(name); a.IsLive() {
+		return a.StreamConfig
+	}
 	if s := acc.stream(name); s != nil {
 		return s.Config()
-	}
-	if ce := acc.engine.cluster.Load(); ce != nil {
-		if a := ce.assignments.Live(acc.name, name); a != nil {
-			return a.StreamConfig
-		}
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ var (
 // Apply implements raft.StateMachine.
 func (sm *metaMachine) Apply(index uint64, entry []byte) error {
 	sm.committed = index
+	defer sm.node.metaApplied.Store(index)
 	return sm.StateMachine.Apply(index, entry)
 }
 
@@ -32,6 +33,7 @@ func (sm *metaMachine) Apply(index uint64, entry []byte) error {
 func (sm *metaMachine) Committed(index uint64) error {
 	sm.committed = index
 	err := sm.StateMachine.Committed(index)
+	sm.node.metaApplied.Store(index)
 	sm.node.finishChanges(index, err)
 	return err
 }
@@ -47,6 +49,7 @@ func (sm *metaMachine) Follow(leader string) {
 func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
 	if nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && nextRequest == nil {
 		sm.committed = index
+		sm.node.metaApplied.Store(index)
 	}
 	return nextRequest, err
 }

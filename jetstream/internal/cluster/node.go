@@ -66,6 +66,7 @@ type Node struct {
 	driver          *driver
 	startedWithMeta bool // whether Open found a meta group that is in use; immutable afterwards
 	state           atomic.Pointer[State]
+	metaApplied     atomic.Uint64 // the index of the last committed entry that the meta state machine contains
 
 	// Owned by the groups' goroutine.
 	self               Peer
@@ -295,6 +296,7 @@ func (node *Node) openMeta(group string) (*metaMachine, error) {
 	if err != nil {
 		return nil, err
 	}
+	node.metaApplied.Store(sm.Applied())
 	return &metaMachine{StateMachine: sm, node: node, committed: sm.Applied()}, nil
 }
 

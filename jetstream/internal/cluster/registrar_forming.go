@@ -46,7 +46,7 @@ func (r *Registrar) Withdraw(k meta.Key, id string) *api.Error {
 
 // requestEndForming asks the meta leader to confirm or withdraw the assignment of a new stream.
 func (r *Registrar) requestEndForming(q *endFormingRequest) *api.Error {
-	return r.callLeader(EndFormingMethod, q, func() *api.Error { return r.endForming(q) })
+	return r.callLeader(EndFormingMethod, q, nil, func() *api.Error { return r.endForming(q) })
 }
 
 // endForming runs on the meta leader, and confirms or withdraws the assignment of a new stream. A confirmation takes no

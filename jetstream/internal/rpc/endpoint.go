@@ -42,13 +42,16 @@ const (
 // requestSuffix.
 func subjectOf(server, kind string) string { return prefix + token.HashName(server, 16) + kind }
 
-// Options configure an Endpoint. All are required.
+// Options configure an Endpoint. All are required, except ServeInline.
 type Options struct {
 	Server string // the name of this server
 	Broker *core.Broker
 	System *core.Account // the system account
 	// Serve handles another server's request. Its result is sent as JSON.
 	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
+	// ServeInline holds handlers by method name, for requests without a body. They run on the goroutine that receives
+	// the request and must not block. So they respond even while all workers are waiting for other servers.
+	ServeInline map[string]func() any
 }
 
 // Endpoint exchanges messages with the other servers. It is safe for concurrent use.
@@ -272,6 +275,10 @@ func (ep *Endpoint) receiveRequest(b []byte) error {
 	if err := json.Unmarshal(b, c); err != nil {
 		return err
 	}
+	if serve := ep.opt.ServeInline[c.Method]; serve != nil {
+		ep.respond(c, serve(), nil)
+		return nil
+	}
 	select {
 	case ep.inbox <- c:
 		return nil
@@ -311,17 +318,21 @@ func (ep *Endpoint) serveRequests() {
 		case c := <-ep.inbox:
 			body, err := ep.serveRequest(pub, c)
 			pub.EndBatch()
-			if c.ID == 0 {
-				continue
-			}
-			resp := &response{ID: c.ID, Error: err}
-			// The error from Marshal is ignored, because every result can be encoded as JSON.
-			if resp.Body, _ = json.Marshal(body); err != nil {
-				resp.Body = nil
-			}
-			ep.Publish(subjectOf(c.From, responseSuffix), resp)
+			ep.respond(c, body, err)
 		case <-ep.stop:
 			return
 		}
 	}
+}
+
+// respond sends the result of a request, if the sender waits for it.
+func (ep *Endpoint) respond(c *Request, body any, err *api.Error) {
+	if c.ID == 0 {
+		return
+	}
+	resp := &response{ID: c.ID, Error: err}
+	if err == nil {
+		resp.Body, _ = json.Marshal(body) // every result can be encoded as JSON
+	}
+	ep.Publish(subjectOf(c.From, responseSuffix), resp)
 }
