@@ -144,7 +144,14 @@ func (w *world) stepOn(s *stream, verb string, run func()) step {
 func (w *world) update(s *stream) {
 	config := s.config
 	s.configure(&config)
-	w.requestAPI(s, "STREAM.UPDATE."+s.name, config, nil)
+	w.sendUpdate(s, config)
+}
+
+// sendUpdate updates a stream. Each update of a mirror inherits mirror_direct from the origin again.
+func (w *world) sendUpdate(s *stream, config jetstream.StreamConfig) {
+	var info streamInfo
+	w.requestAPI(s, "STREAM.UPDATE."+s.name, config, &info)
+	config.MirrorDirect = info.Config.MirrorDirect
 	s.config = config
 }
 
@@ -264,6 +271,11 @@ func (w *world) drawRestore() step {
 			}
 			return err
 		})
+		if s.kind == mirror { // a restore inherits mirror_direct from the origin again
+			var info streamInfo
+			w.requestAPI(s, "STREAM.INFO."+s.name, nil, &info)
+			s.config.MirrorDirect = info.Config.MirrorDirect
+		}
 		w.setLoad(s, true)
 	})
 }

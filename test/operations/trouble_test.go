@@ -179,7 +179,7 @@ func (w *world) lose(srv *server, remove bool, name string) {
 func (w *world) setReplicas(s *stream, n int) {
 	w.note("  %s gets %d replicas", s.name, n)
 	s.config.Replicas, s.fewest = n, 1
-	w.requestAPI(s, "STREAM.UPDATE."+s.name, s.config, nil)
+	w.sendUpdate(s, s.config)
 }
 
 // restart stops and starts a server, also while another one is away.
