@@ -9,8 +9,7 @@ import (
 // when the group commits or confirms them.
 type metaMachine struct {
 	*meta.StateMachine
-	node      *Node
-	committed uint64 // the last committed index
+	node *Node
 
 	reads []pendingRead
 }
@@ -24,14 +23,12 @@ var (
 
 // Apply implements raft.StateMachine.
 func (sm *metaMachine) Apply(index uint64, entry []byte) error {
-	sm.committed = index
 	defer sm.node.metaApplied.Store(index)
 	return sm.StateMachine.Apply(index, entry)
 }
 
 // Committed implements raft.StateMachine.
 func (sm *metaMachine) Committed(index uint64) error {
-	sm.committed = index
 	err := sm.StateMachine.Committed(index)
 	sm.node.metaApplied.Store(index)
 	sm.node.finishChanges(index, err)
@@ -48,7 +45,6 @@ func (sm *metaMachine) Follow(leader string) {
 // InstallSnapshot implements raft.StateMachine.
 func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
 	if nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && nextRequest == nil {
-		sm.committed = index
 		sm.node.metaApplied.Store(index)
 	}
 	return nextRequest, err

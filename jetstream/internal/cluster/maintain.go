@@ -190,7 +190,7 @@ func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 
 // syncMeta syncs the meta store on a background goroutine, so that the Raft log can be compacted.
 func (node *Node) syncMeta() {
-	sm, g, at := node.meta, node.group, node.meta.committed
+	sm, g, at := node.meta, node.group, node.MetaApplied()
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
 			// The error can be ignored, because the next periodic sync tries again.

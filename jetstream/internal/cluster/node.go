@@ -297,7 +297,7 @@ func (node *Node) openMeta(group string) (*metaMachine, error) {
 		return nil, err
 	}
 	node.metaApplied.Store(sm.Applied())
-	return &metaMachine{StateMachine: sm, node: node, committed: sm.Applied()}, nil
+	return &metaMachine{StateMachine: sm, node: node}, nil
 }
 
 // Close stops the node. If it is the meta leader, it transfers leadership first.
