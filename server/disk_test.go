@@ -25,7 +25,9 @@ func init() {
 type volume struct {
 	vfs.OS
 
-	mu       sync.Mutex // guards the fields below
+	// mu guards the fields below. It is not held during I/O: a slow write would then block free, and with it the
+	// goroutine that sends the server's Raft heartbeats.
+	mu       sync.Mutex
 	capacity int64
 	used     int64
 	sizes    map[string]*int64 // by file name
@@ -71,9 +73,9 @@ func (v *volume) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 }
 
 func (v *volume) Remove(name string) error {
+	err := v.OS.Remove(name)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	err := v.OS.Remove(name)
 	if err == nil {
 		v.forgetLocked(name)
 	}
@@ -88,11 +90,11 @@ func (v *volume) forgetLocked(name string) {
 }
 
 func (v *volume) Rename(from, to string) error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	if err := v.OS.Rename(from, to); err != nil {
 		return err
 	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	v.forgetLocked(to)
 	for name, size := range v.sizes {
 		if name == from || strings.HasPrefix(name, from+"/") {
@@ -114,12 +116,12 @@ func (f *volumeFile) Sync() error { return nil }
 func (f *volumeFile) WriteAt(p []byte, off int64) (int, error) {
 	v := f.volume
 	v.mu.Lock()
-	defer v.mu.Unlock()
 	end := min(off+int64(len(p)), *f.size+max(v.capacity-v.used, 0))
-	n, err := f.File.WriteAt(p[:max(end-off, 0)], off)
-	if grown := toPages(end) - *f.size; grown > 0 && n > 0 {
+	if grown := toPages(end) - *f.size; grown > 0 && end > off {
 		*f.size, v.used = *f.size+grown, v.used+grown
 	}
+	v.mu.Unlock()
+	n, err := f.File.WriteAt(p[:max(end-off, 0)], off)
 	if err == nil && n < len(p) {
 		err = vfs.ErrNoSpace
 	}
@@ -130,9 +132,9 @@ func (f *volumeFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *volumeFile) Truncate(size int64) error {
 	v := f.volume
 	v.mu.Lock()
-	defer v.mu.Unlock()
 	if freed := *f.size - toPages(size); freed > 0 {
 		*f.size, v.used = *f.size-freed, v.used-freed
 	}
+	v.mu.Unlock()
 	return f.File.Truncate(size)
 }
