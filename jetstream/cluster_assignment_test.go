@@ -14,6 +14,7 @@ import (
 func startMetaLeader(t *testing.T, disk vfs.FS) *bench {
 	b := startBench(t, disk, func(o *Options) { o.ClusterSize, o.ServerName = 1, "N1" })
 	time.Sleep(leaderTimeout)
+	synctest.Wait() // the periodic maintenance is due at the same instant
 	return b
 }
 
