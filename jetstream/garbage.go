@@ -3,6 +3,9 @@ package jetstream
 import (
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/internal/base/group"
 )
 
 // garbageCollector returns memory to the operating system a few seconds after a burst of allocations. The Go runtime
@@ -12,9 +15,13 @@ type garbageCollector struct {
 	samples           [4]metrics.Sample
 	allocated         uint64 // total bytes allocated by the process, as of the last sample
 	baselineHeapBytes uint64 // smallest heap size since memory was last released, in bytes
+	baselineIsStale   bool   // memory has been released since the last sample
 	peakAllocBytes    uint64 // most bytes allocated between two samples, since the last burst's memory was released
 	releasesLeft      int    // how many more times memory is to be released after the last burst
 	releasedEarly     bool   // the process was still allocating when memory was last released
+
+	// releases runs debug.FreeOSMemory. Nobody waits for it, because it ends by itself and uses nothing of the server.
+	releases group.Group
 }
 
 const (
@@ -31,11 +38,24 @@ const (
 	releasesPerBurst = 4
 )
 
-// collect samples the heap and releases memory if that is due. It is called about once a second.
+// releasingMemory is set while memory is being released. All servers of a process share one heap.
+var releasingMemory atomic.Bool
+
+// collect samples the heap, and starts to release memory if that is due. It is called about once a second. The release
+// runs in the background: in a busy process it can take seconds, and must not delay syncs or a shutdown.
 func (g *garbageCollector) collect() {
-	if g.isDue(g.readHeap()) {
-		debug.FreeOSMemory()
-		_, g.baselineHeapBytes = g.readHeap()
+	if releasingMemory.Load() {
+		return
+	}
+	allocated, held := g.readHeap()
+	if g.baselineIsStale {
+		g.baselineHeapBytes = held
+	}
+	if g.baselineIsStale = g.isDue(allocated, held); g.baselineIsStale && !releasingMemory.Swap(true) {
+		g.releases.Go("release memory", func() {
+			defer releasingMemory.Store(false)
+			debug.FreeOSMemory()
+		})
 	}
 }
 

@@ -3,6 +3,7 @@ package harness
 import (
 	"fmt"
 	"path/filepath"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"testing"
@@ -22,7 +23,7 @@ type embedded struct {
 	log      *logBuffer
 	ports    server.Ports
 	stopOnce sync.Once
-	done     chan struct{} // closed when nothing of it runs any more
+	done     chan struct{} // closed when the server has shut down
 }
 
 // StartEmbedded starts a server inside the test. It reads its configuration as
@@ -99,7 +100,9 @@ func (e *embedded) Stop(t testing.TB) {
 	select {
 	case <-e.done:
 	case <-time.After(timeout):
-		t.Errorf("the server did not stop within %v", timeout)
+		var stacks strings.Builder
+		_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1) // writing to a Builder cannot fail
+		t.Errorf("the server did not stop within %v; goroutines:\n%s", timeout, &stacks)
 	}
 }
 
