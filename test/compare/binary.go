@@ -20,7 +20,7 @@ type binary struct {
 	version string // such as "nats-server 2.15.3"
 }
 
-// addBinary takes the argument of -bin.
+// addBinary registers the server program that a -bin flag names.
 func (o *options) addBinary(arg string) error {
 	name, path, ok := strings.Cut(arg, "=")
 	if !ok || name == "" || path == "" {
@@ -41,8 +41,8 @@ func (o *options) addBinary(arg string) error {
 	return err
 }
 
-// askVersion returns a program's name and version. For --version midge prints the version of
-// nats-server that it is compatible with, so it is asked for its own.
+// askVersion returns a program's name and version. midge's --version prints the compatible nats-server version, so
+// midge's own version is read separately.
 func askVersion(path string) (string, error) {
 	prefix, args := "", []string{"--version"}
 	if info, err := buildinfo.ReadFile(path); err == nil && info.Path == midgePackage {
@@ -56,5 +56,6 @@ func askVersion(path string) (string, error) {
 	return prefix + strings.Replace(line, ": v", " ", 1), nil
 }
 
-// hasSyncInterval reports whether the server knows sync_interval. Before 2.10 it is two minutes.
+// hasSyncInterval reports whether the server supports the option sync_interval. Before 2.10 the interval is fixed at
+// two minutes.
 func (b binary) hasSyncInterval() bool { return !strings.Contains(b.version, " 2.9.") }

@@ -23,10 +23,10 @@ type conn struct {
 	net.Conn
 	reader *bufio.Reader
 	line   []byte       // the last control line
-	queued bytes.Buffer // written before the next wait for a message
+	queued bytes.Buffer // output that is sent before the next blocking read
 }
 
-// message is valid until its connection is read again.
+// message is a received message. It is valid until the next read from its connection.
 type message struct {
 	subject, reply []byte
 	data           []byte // header block and payload
@@ -49,9 +49,9 @@ func dial(addr string) (*conn, error) {
 	return c, nil
 }
 
-// dial connects to a server and subscribes with sid 1 to the subject, if one is given. A queue group
-// may follow it. It always makes a second round trip, so that the INFO which a server may send after
-// its first PONG is not counted as messages.
+// dial connects to a server. If a subject is given, optionally followed by a queue group, it subscribes with sid 1. A
+// server may send an INFO after its first PONG, so dial makes a second round trip to keep those bytes out of the
+// measurement.
 func (e *env) dial(s *server, subject ...string) (*conn, error) {
 	c, err := dial(s.addr)
 	if err != nil {
@@ -64,8 +64,8 @@ func (e *env) dial(s *server, subject ...string) (*conn, error) {
 	return c, c.send("SUB " + strings.Join(subject, " ") + " 1\r\n")
 }
 
-// awaitInterest waits until the subscriptions made so far at to are known at from. A link carries
-// subscriptions in order, so that is the case when a later one gets a message.
+// awaitInterest waits until the server from knows all current subscriptions of the server to. Links carry subscriptions
+// in order, so it is enough to wait until a new subscription receives a message.
 func (e *env) awaitInterest(from, to *server) error {
 	if from == to {
 		return nil
@@ -90,7 +90,7 @@ func (e *env) awaitInterest(from, to *server) error {
 	})
 }
 
-// Read fails after stallTimeout.
+// Read implements io.Reader, with a deadline of stallTimeout.
 func (c *conn) Read(b []byte) (int, error) {
 	if err := c.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return 0, err
@@ -98,7 +98,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// write fails after stallTimeout.
+// write sends data, with a deadline of stallTimeout.
 func (c *conn) write(b []byte) error {
 	if err := c.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return err
@@ -193,8 +193,8 @@ func (c *conn) skip(n int) error {
 	})
 }
 
-// drain reads without parsing, and subtracts the bytes from left until none are left. Several
-// connections may share left. A PING among the messages counts too, which is too little to matter.
+// drain discards input, and subtracts its size from the counter left until that reaches zero. Several connections may
+// share the counter. PINGs are counted too, which is negligible.
 func (c *conn) drain(left *atomic.Int64) error {
 	buffer := make([]byte, min(max(left.Load(), 1), drainBytes))
 	for left.Load() > 0 {
@@ -207,7 +207,8 @@ func (c *conn) drain(left *atomic.Int64) error {
 	return nil
 }
 
-// deliveredBytes returns a counter with the length of n deliveries of a PUB or HPUB to sid 1.
+// deliveredBytes returns a counter for drain. It starts at the number of bytes that a subscriber with sid 1 receives
+// for n publishes.
 func deliveredBytes(operation string, n int) *atomic.Int64 {
 	var count atomic.Int64
 	count.Store(int64(n) * int64(len(operation)+len(" 1")))

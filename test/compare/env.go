@@ -13,17 +13,17 @@ import (
 // stallTimeout is how long a workload waits for anything before it fails.
 const stallTimeout = time.Minute
 
-// env is one round of a workload on one binary. It closes the connections that it has made.
+// env holds the servers and connections of one benchmark round on one binary.
 type env struct {
 	ctx    context.Context
 	binary binary
 	dir    string // for configurations, logs and stores
 
 	servers                 []*server
-	entryServer, exitServer *server // where the load enters and leaves
+	entryServer, exitServer *server // the servers of the publishers and of the subscribers
 	webSocketAddr           string
 	closers                 []func()
-	probeCount              int // sent by awaitInterest
+	probeCount              int // number of probe messages that awaitInterest has used
 }
 
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
@@ -52,7 +52,7 @@ func runWorkload(ctx context.Context, w workload, n int, b binary) (f figures, e
 	return f, errors.Join(err, os.RemoveAll(dir))
 }
 
-// usage returns what all servers have used.
+// usage returns the total CPU time and memory of all servers.
 func (e *env) usage() (sum resources) {
 	for _, s := range e.servers {
 		r := readUsage(s.process.Pid)
@@ -61,9 +61,9 @@ func (e *env) usage() (sum resources) {
 	return sum
 }
 
-// measureTasks measures tasks that together move n messages.
+// measureTasks runs tasks that together move n messages, and measures the rate and the servers' resource usage.
 func (e *env) measureTasks(n int, tasks ...func() error) (figures, error) {
-	// With less processor time than this the kernel's share is off by more than a tenth.
+	// The kernel reports system time in steps of 10 ms, so below this CPU time its share would be off by more than 10%.
 	const minForKernelShare = 100 * time.Millisecond
 	before, began := e.usage(), time.Now()
 	if err := runConcurrently(tasks...); err != nil {
@@ -81,7 +81,7 @@ func (e *env) measureTasks(n int, tasks ...func() error) (figures, error) {
 	return f, nil
 }
 
-// addMemory sets a figure to the growth of the servers' memory since before, in units of unitBytes.
+// addMemory records how much the servers' memory has grown since the reading before, in units of unitBytes.
 func (e *env) addMemory(f figures, name figure, before resources, unitBytes float64) {
 	if now := e.usage().memoryBytes; now > 0 {
 		f[name] = float64(now-before.memoryBytes) / unitBytes
@@ -140,7 +140,7 @@ func runConcurrently(tasks ...func() error) error {
 	return nil
 }
 
-// workers returns n tasks, each of which calls work with its number and then 0 to times-1.
+// workers returns n tasks. Each calls work the given number of times, with the task's index and the iteration's index.
 func workers(n, times int, work func(worker, i int) error) (tasks []func() error) {
 	for worker := range n {
 		tasks = append(tasks, func() error {

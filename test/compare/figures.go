@@ -17,13 +17,13 @@ const (
 	rate            figure = "rate"         // messages per second; deliveries, where there are subscribers
 	cpu             figure = "cpu-µs"       // processor time per message
 	kernelShare     figure = "kernel-%"     // the kernel's share of that time
-	memory          figure = "memory-MB"    // resident
-	memoryPerItem   figure = "each-KB"      // resident, per connection or subscription
+	memory          figure = "memory-MB"    // resident memory
+	memoryPerItem   figure = "each-KB"      // resident memory per connection or subscription
 	latency50       figure = "p50-µs"       // median
 	latency99       figure = "p99-µs"       // 99th percentile
 	latency999      figure = "p999-µs"      // 99.9th percentile
 	baselineLatency figure = "usual-p99-µs" // 99th percentile before a disturbance
-	startTime       figure = "start-ms"     // until the server serves
+	startTime       figure = "start-ms"     // time until the server accepts requests
 	failoverTime    figure = "failover-ms"  // from the leader's death to the next acknowledgement
 	catchUpTime     figure = "catch-up-ms"  // until a replica that returns is current
 	idleCoreShare   figure = "core-%"       // processor time while idle
@@ -32,10 +32,10 @@ const (
 // figures are the outcome of one round on one binary.
 type figures map[figure]float64
 
-// result has the rounds of a workload by the name of the binary.
+// result holds the figures of each round of a workload, by binary name.
 type result map[string][]figures
 
-// median returns false unless every round has the figure.
+// median returns the median of a figure over all rounds, or false if a round lacks the figure.
 func (r result) median(binary string, f figure) (float64, bool) {
 	var values []float64
 	for _, round := range r[binary] {
@@ -51,7 +51,7 @@ func (r result) median(binary string, f figure) (float64, bool) {
 	return (values[(n-1)/2] + values[n/2]) / 2, true
 }
 
-// factor returns how many times better a binary is than the baseline, or 0 if that is unknown.
+// factor returns how many times better a binary is than the baseline binary, or 0 if that is unknown.
 func (r result) factor(binary, baseline string, f figure) float64 {
 	own, _ := r.median(binary, f)
 	other, _ := r.median(baseline, f)
@@ -64,7 +64,7 @@ func (r result) factor(binary, baseline string, f figure) float64 {
 	return other / own
 }
 
-// printResult writes a line for each figure: each binary's median, and its factor.
+// printResult prints one line per figure, with each binary's median and its ratio to the baseline.
 func printResult(w io.Writer, workload string, binaries []binary, r result) {
 	measured := figures{}
 	for _, rounds := range r {
@@ -104,7 +104,7 @@ func (f figures) addLatencies(all []time.Duration) {
 	f[latency50], f[latency99], f[latency999] = percentile(all, 50), percentile(all, 99), percentile(all, 99.9)
 }
 
-// percentile sorts all, which must not be empty, and returns microseconds.
+// percentile returns a percentile of the latencies, in microseconds. It sorts the slice, which must not be empty.
 func percentile(all []time.Duration, p float64) float64 {
 	slices.Sort(all)
 	return microseconds(all[int(float64(len(all))*p/100)])

@@ -18,7 +18,7 @@ const (
 	streamSubjects = 1000 // number of subjects that publishAll spreads messages over
 )
 
-// connect returns a connection of the client library. It stays with its server.
+// connect returns a nats.go connection that does not move to another server.
 func (e *env) connect(url string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(url, append(options, nats.NoReconnect(), nats.Timeout(stallTimeout))...)
 	if err == nil {
@@ -27,7 +27,7 @@ func (e *env) connect(url string, options ...nats.Option) (*nats.Conn, error) {
 	return nc, err
 }
 
-// jetStream connects to the server where the load enters.
+// jetStream returns a JetStream client on the server that publishers use.
 func (e *env) jetStream() (jetstream.JetStream, error) {
 	nc, err := e.connect("nats://" + e.entryServer.addr)
 	if err != nil {
@@ -109,7 +109,7 @@ const ackInbox = "_INBOX.js"
 // dialPublisher returns a connection for publishAll.
 func (e *env) dialPublisher() (*conn, error) { return e.dial(e.entryServer, ackInbox) }
 
-// publishAll publishes n messages to the stream, of which some may be unacknowledged at a time.
+// publishAll publishes n messages to the stream, with a limited number of acknowledgements outstanding.
 func (c *conn) publishAll(n, outstanding, size int) error {
 	data, sent := bytes.Repeat([]byte("x"), size), 0
 	for acked := range n {

@@ -1,7 +1,7 @@
 package main
 
-// Workloads as applications make them, with the Go client. The client takes much of the machine, so
-// cpu says more than rate. Streams and buckets have a replica on each server.
+// These workloads use nats.go, as applications do. The client takes much of the machine, so the server's CPU time is
+// more telling than the rate. Streams and buckets have a replica on each server.
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// clientCount is how many goroutines share the work where several do.
+// clientCount is the number of client goroutines in a concurrent workload.
 const clientCount = 8
 
 func overTLS(e *env) (*nats.Conn, error) {
@@ -26,7 +26,7 @@ func overWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.we
 
 // libraryPubSub publishes to some subscribers. It counts deliveries.
 func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load {
-	const maxAhead = 20_000 // messages; the client library drops them if a subscriber is far behind
+	const maxAhead = 20_000 // a publisher's lead in messages; nats.go drops messages if a subscriber lags far
 	return func(e *env, n int) (figures, error) {
 		var got atomic.Int64
 		for range subscribers {
@@ -59,7 +59,7 @@ func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load
 	}
 }
 
-// application returns a load that begins with a connection to JetStream.
+// application returns a workload function that first connects a JetStream client.
 func application(run func(e *env, js jetstream.JetStream, n int) (figures, error)) load {
 	return func(e *env, n int) (figures, error) {
 		js, err := e.jetStream()
@@ -101,7 +101,7 @@ func (e *env) consume(s jetstream.Stream, config jetstream.ConsumerConfig, handl
 	return err
 }
 
-// workQueue has workers that wait for the server to confirm each acknowledgement.
+// workQueue measures workers that consume a work queue, and wait for the server to confirm each acknowledgement.
 func workQueue(e *env, js jetstream.JetStream, n int) (figures, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy})
 	if err != nil {
@@ -178,7 +178,7 @@ func consumerChurn(e *env, js jetstream.JetStream, n int) (figures, error) {
 	})...)
 }
 
-// keyValuePut waits for each put.
+// keyValuePut measures synchronous puts to a key-value bucket.
 func keyValuePut(e *env, js jetstream.JetStream, n int) (figures, error) {
 	const keys = 10_000
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B", History: 5})

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// requests keeps some requests outstanding with one responder.
+// requests measures request-reply latency, with one responder and a fixed number of outstanding requests.
 func requests(outstanding int) load {
 	const inbox = "_INBOX.perf."
 	return func(e *env, n int) (figures, error) {
@@ -59,15 +59,15 @@ func respond(c *conn) {
 	}
 }
 
-// schedule says when each message of a steady load is due. It does not wait for the server, and
-// latencies count from the due time: otherwise a stall would delay the very messages that show it.
+// schedule gives the send time of each message of a steady load. Latencies count from the scheduled time, not the
+// actual one, to avoid coordinated omission.
 type schedule struct {
 	first    time.Time
 	interval time.Duration
 }
 
 func newSchedule(perSecond int) schedule {
-	const headStart = 5 * time.Millisecond // for starting the goroutines
+	const headStart = 5 * time.Millisecond // time for the goroutines to start
 	return schedule{time.Now().Add(headStart), time.Second / time.Duration(perSecond)}
 }
 

@@ -17,7 +17,7 @@ func startup(e *env, _ int) (figures, error) {
 
 // idleConnections opens n connections with one subscription each.
 func idleConnections(e *env, n int) (figures, error) {
-	const restEach = 500 * time.Microsecond // for the server to release the buffers of the handshakes
+	const restEach = 500 * time.Microsecond // wait per connection, for the server to free its handshake buffers
 	before := e.usage()
 	f, err := e.measureTasks(n, func() error {
 		return repeat(n, func(i int) error {

@@ -73,7 +73,7 @@ func deliver(publishers, subscribers int, operation func(subject string) string)
 	}
 }
 
-// tracedPubSub publishes traced messages to one subscriber, and also waits for each server's trace of each.
+// tracedPubSub publishes traced messages to one subscriber, and also waits for all their trace messages.
 func tracedPubSub(e *env, n int) (figures, error) {
 	sub, err := e.dial(e.exitServer, "perf.h")
 	if err != nil {
@@ -115,18 +115,18 @@ func queueGroup(size int) load {
 		for _, member := range members {
 			go func() { ended <- member.drain(left) }()
 		}
-		// The member that reads the last byte ends first. The others end with their connections.
+		// Wait only for the queue member that reads the last byte. The others return when their connections close.
 		return e.measureTasks(n, func() error { return <-ended }, func() error { return pub.writeRepeated(line, n) })
 	}
 }
 
-// manySubjects publishes at random to the wildcard subscriptions of one connection. It measures
-// matching, which one hot subject does not need.
+// manySubjects measures subject matching. It publishes to random subjects that match the wildcard subscriptions of one
+// connection.
 func manySubjects(most int) load {
 	const (
 		chunks   = 64
 		perChunk = 1024    // messages
-		firstSID = 100_000 // so that all have six digits
+		firstSID = 100_000 // gives all sids six digits, and so all deliveries the same size
 	)
 	return func(e *env, n int) (figures, error) {
 		subjects := min(most, n)

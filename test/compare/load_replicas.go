@@ -87,7 +87,7 @@ func (e *env) publishUntilAcknowledged(js jetstream.JetStream, data []byte) erro
 	})
 }
 
-// The load of catchUp.
+// The message size and rate of the workload catchUp.
 const (
 	catchUpBytes = 16 << 10 // size of one message
 	catchUpRate  = 500      // messages per second
@@ -138,8 +138,7 @@ func catchUp(e *env, n int) (figures, error) {
 	return f, nil
 }
 
-// rejoin starts a server and waits until its own replica has n messages. It may take any time as long
-// as the replica grows.
+// rejoin starts a server and waits until its replica has n messages. It times out only if the replica stops growing.
 func (e *env) rejoin(s *server, n int) error {
 	if err := s.start(e.ctx); err != nil {
 		return err
@@ -174,8 +173,8 @@ func (s *server) storedMessages() (int, error) {
 	return jsz.Messages, err
 }
 
-// publishSteadily publishes on a schedule while more says so, at least once, and returns how long
-// after its due time each message was acknowledged.
+// publishSteadily publishes at a fixed rate, at least once and until more returns false. It returns each message's
+// latency from its scheduled time to its acknowledgement.
 func (e *env) publishSteadily(js jetstream.JetStream, more func(sent int) bool) (latencies []time.Duration, err error) {
 	data, plan := make([]byte, catchUpBytes), newSchedule(catchUpRate)
 	for i := 0; i == 0 || more(i); i++ {

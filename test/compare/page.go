@@ -20,7 +20,7 @@ const (
 	pageColumns   = 5
 )
 
-// page is a Markdown file with a table of factors.
+// page is a Markdown file with a table of performance ratios.
 type page struct {
 	before, after string // the text around the markers
 	rows          []pageRow
@@ -33,7 +33,7 @@ type pageRow struct {
 	run             pageRun // zero if the row was never measured
 }
 
-// pageRun says when, with what and where rows were measured.
+// pageRun records the date, the versions and the machine of a measurement.
 type pageRun struct{ date, servers, method, machine string }
 
 func readPage(file string) (*page, error) {
@@ -48,7 +48,7 @@ func readPage(file string) (*page, error) {
 	return p, nil
 }
 
-// parsePage refuses anything between the markers that String would not write back.
+// parsePage parses a results page. It rejects unknown text between the markers, because a rewrite would lose it.
 func parsePage(text string) (*page, error) {
 	before, rest, _ := strings.Cut(text, beginMarker)
 	tables, after, ok := strings.Cut(rest, endMarker)
@@ -108,8 +108,8 @@ func (p *page) has(workload string) bool {
 	return slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.workload == workload })
 }
 
-// set replaces the factors of a workload, and reports whether the page shows it. A factor of 0
-// leaves its cell empty, since the old figure is not of this run.
+// set replaces the ratios of a workload, and reports whether the page lists that workload. A ratio of 0 clears its
+// cell, so that no figure of an earlier run remains.
 func (p *page) set(workload string, rate, cpu float64, run pageRun) bool {
 	for i := range p.rows {
 		if r := &p.rows[i]; r.workload == workload {
@@ -119,7 +119,7 @@ func (p *page) set(workload string, rate, cpu float64, run pageRun) bool {
 	return p.has(workload)
 }
 
-// formatFactor keeps two digits: runs differ by more than the third.
+// formatFactor formats a ratio with two significant digits. A third would be noise.
 func formatFactor(x float64) string {
 	switch {
 	case x == 0:

@@ -19,7 +19,7 @@ const stopTimeout = 5 * time.Second
 // server is a configured server, which can be started and stopped repeatedly.
 type server struct {
 	name        string
-	addr        string // for clients
+	addr        string // address of the client listener
 	monitorAddr string // for HTTP; only in a cluster with JetStream
 	binary      string
 	basePath    string // the path of its configuration and its log, without the extension
@@ -31,14 +31,15 @@ type server struct {
 	startupDuration time.Duration // from exec to the first PONG
 }
 
-// resources are what processes have used. They are zero where the system does not tell.
+// resources are the CPU time and memory that processes have used. They are zero if the operating system does not report
+// them.
 type resources struct {
 	cpu         time.Duration // user and system time
 	kernelCPU   time.Duration // system time, in steps of 10 ms
-	memoryBytes int64         // resident
+	memoryBytes int64         // resident set size
 }
 
-// addServer starts a server whose configuration is config and a port for clients.
+// addServer starts a server with the given configuration and a free client port.
 func (e *env) addServer(name, config string) (*server, error) {
 	addr, err := freeAddrs(1)
 	if err != nil {
@@ -126,7 +127,7 @@ func freeAddrs(n int) (addrs []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		freeport.Release(port) // its server has long ended when it comes again
+		freeport.Release(port) // by the time the port is reused, its server has long stopped
 		addrs = append(addrs, fmt.Sprint("127.0.0.1:", port))
 	}
 	return addrs, nil

@@ -16,7 +16,7 @@ import (
 // tick is the unit of processor time in /proc.
 const tick = 10 * time.Millisecond
 
-// processAttributes make a server end with this program, however that ends.
+// processAttributes returns attributes that make the kernel kill a server when this program exits.
 func processAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }
@@ -34,8 +34,8 @@ func readUsage(pid int) resources {
 		return resources{}
 	}
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	field := func(number int) int64 { // as numbered in proc_pid_stat(5), where the name is 2
-		n, _ := strconv.ParseInt(fields[number-3], 10, 64) // the kernel writes numbers
+	field := func(number int) int64 { // fields are numbered as in proc_pid_stat(5)
+		n, _ := strconv.ParseInt(fields[number-3], 10, 64) // the field is always a number
 		return n
 	}
 	return resources{
@@ -48,7 +48,7 @@ func readUsage(pid int) resources {
 // describeMachine returns the hardware and the system, without anything that names the host.
 func describeMachine() string {
 	text := fmt.Sprintf("%d cores", runtime.NumCPU())
-	info, _ := os.ReadFile("/proc/cpuinfo") // without it the description is shorter
+	info, _ := os.ReadFile("/proc/cpuinfo") // after an error, the CPU model is left out
 	if bytes.Contains(info, []byte(" hypervisor")) {
 		text = fmt.Sprintf("%d virtual cores", runtime.NumCPU())
 	}

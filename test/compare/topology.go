@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// topology starts the servers of a workload, and sets where the load enters and leaves.
+// topology starts the servers of a workload, and chooses the servers for publishers and subscribers.
 type topology func(*env) error
 
-// syncInterval is the setting that says what an acknowledgement promises. The servers' defaults
-// differ, so they are compared with the same one.
+// syncInterval is a sync_interval setting. The defaults of midge and nats-server differ in durability, so both get the
+// same explicit setting.
 type syncInterval string
 
 const (

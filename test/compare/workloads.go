@@ -6,19 +6,19 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// workload is one way of loading servers.
+// workload is one benchmark: a server topology and the load to put on it.
 type workload struct {
 	name, doc string
-	count     int // messages, or what else the load counts, at scale 1
+	count     int // number of messages or other operations at scale 1
 	topology  topology
 	load      load
 }
 
-// load measures n messages, or about as many, for any n from 1. It has no more subjects, streams or
-// consumers than that, so a small n is quick.
+// load runs and measures about n operations, for any n of at least 1. It creates at most n subjects, streams or
+// consumers, so a small n runs quickly.
 type load func(e *env, n int) (figures, error)
 
-// payload is that of all messages for which no size is given.
+// payload is the default message payload.
 var payload = bytes.Repeat([]byte("x"), 128)
 
 var workloads = []workload{

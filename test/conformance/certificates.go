@@ -16,12 +16,12 @@ import (
 	"time"
 )
 
-// certificates are made for each run that names one. Unlike those of
-// harness.Authority they cover each way in which a certificate maps to a user.
+// certificates holds the TLS certificates that are generated for a scenario. Unlike those of harness.Authority, they
+// cover each way in which a certificate maps to a user.
 type certificates struct {
 	dir   string
 	pairs map[string]*tls.Certificate // by name
-	files map[string]string           // by NAME and NAME_key
+	files map[string]string           // file paths: NAME for a certificate, NAME_key for its key
 }
 
 func newCertificates(t testing.TB, dir string) *certificates {
@@ -41,7 +41,7 @@ func newCertificates(t testing.TB, dir string) *certificates {
 	return c
 }
 
-// issue signs a certificate, by itself if authority is "", and writes its files.
+// issue creates a certificate and writes its files. It is self-signed if authority is "".
 func (c *certificates) issue(t testing.TB, name, authority string, template *x509.Certificate) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)
@@ -65,8 +65,8 @@ func (c *certificates) issue(t testing.TB, name, authority string, template *x50
 	}
 }
 
-// clientConfig trusts "ca", and presents the certificate of a name, if there is one,
-// whichever authorities the server asks for.
+// clientConfig returns a client TLS configuration that trusts the authority "ca". The client presents the named
+// certificate, if any, even if the server asks for another authority.
 func (c *certificates) clientConfig(name string) *tls.Config {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	config.RootCAs.AddCert(c.pairs["ca"].Leaf)

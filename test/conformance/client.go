@@ -44,7 +44,7 @@ type connSpec struct {
 	SmallBuffer bool     `json:"small_buffer"`
 }
 
-// serverInfo is what a run needs of an INFO line.
+// serverInfo holds the fields of INFO that the scenario runner uses.
 type serverInfo struct {
 	ServerID   string `json:"server_id"`
 	ServerName string `json:"server_name"`
@@ -137,10 +137,10 @@ func (c *client) upgrade() error {
 	return nil
 }
 
-// readGreeting reads the first INFO. A raw connection shows whatever comes instead.
+// readGreeting reads the first INFO. On a raw connection, any other first line becomes part of the outcome.
 func (c *client) readGreeting() error {
 	if c.spec.Raw {
-		_ = c.readRaw() // an error comes again in the read loop, which reports the end
+		_ = c.readRaw() // the read loop gets the same error, and reports it
 		return nil
 	}
 	op, args, err := c.readLine()
@@ -153,7 +153,7 @@ func (c *client) readGreeting() error {
 	return json.Unmarshal([]byte(args), &c.info)
 }
 
-// logIn sends CONNECT. The response to a PING reports whether it was accepted.
+// logIn sends CONNECT, followed by a PING to find out whether the server accepted it.
 func (c *client) logIn() error {
 	options, err := c.spec.connectOptions(c.info.Nonce)
 	if err != nil {
@@ -206,8 +206,8 @@ func (c *client) serverInfo() serverInfo {
 	return c.info
 }
 
-// send writes text in one piece. A failure is not returned: the server has closed
-// the connection then, which the read loop makes part of the outcome.
+// send writes text in one piece. It ignores errors: they mean that the server has closed the connection, and the read
+// loop records that.
 func (c *client) send(text string) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -216,11 +216,11 @@ func (c *client) send(text string) {
 
 func (c *client) sendLocked(text string) {
 	if text != "" && c.conn.SetWriteDeadline(time.Now().Add(waitTimeout)) == nil {
-		_, _ = io.WriteString(c.conn, text) // see send
+		_, _ = io.WriteString(c.conn, text) // the read loop reports a closed connection
 	}
 }
 
-// subscribe returns the sid. The handler runs in the read loop.
+// subscribe subscribes and returns the sid. The handler runs in the read loop.
 func (c *client) subscribe(subject, queue string, maxMessages int, handler func(*message)) string {
 	c.mu.Lock()
 	sid := strconv.Itoa(len(c.handlers) + 1)

@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// maxOutputLines bounds what is shown of a command's stdout or stderr.
+// maxOutputLines is the maximum number of lines of a command's stdout or stderr in an outcome.
 const maxOutputLines = 40
 
-// cliSpec is a run of the program under test with other arguments than a server's.
+// cliSpec describes a step that runs the server binary as a command, for example with --help.
 type cliSpec struct {
 	Args  []string          `json:"args"`
 	Env   map[string]string `json:"env"`
@@ -38,7 +38,7 @@ type fileSpec struct {
 	Match []string `json:"match"`
 }
 
-// command runs the program and shows its exit code, output and files.
+// command runs the program and returns its exit code, output and files.
 func (r *run) command(spec cliSpec) any {
 	r.serial++
 	stdout, stderr := r.path(fmt.Sprintf("%d.stdout", r.serial)), r.path(fmt.Sprintf("%d.stderr", r.serial))
@@ -72,7 +72,7 @@ func (r *run) command(spec cliSpec) any {
 	return shown
 }
 
-// awaitFiles waits until something is written for each pattern.
+// awaitFiles waits until each pattern matches a file that is not empty.
 func (r *run) awaitFiles(patterns []string) {
 	for _, pattern := range patterns {
 		r.await(func() error {
@@ -95,11 +95,11 @@ func (r *run) showFiles(shown map[string]any, key string, patterns []string, pid
 func (r *run) outputLines(spec cliSpec, output string, pid int) []string {
 	lines := r.matchingLines(output, spec.Match, pid)
 	for i, line := range lines {
-		if !ipv4Address.MatchString(line) { // which looks like a version
+		if !ipv4Address.MatchString(line) { // an IPv4 address would be mistaken for a version
 			lines[i] = versionNumber.ReplaceAllString(line, "<version>")
 		}
 		if spec.Sort {
-			lines[i] = strings.TrimPrefix(lines[i], "<bin>: ") // only the first line has it
+			lines[i] = strings.TrimPrefix(lines[i], "<bin>: ") // only the first line has the prefix
 		}
 	}
 	if spec.Sort {
@@ -117,8 +117,8 @@ func (r *run) glob(pattern string) []string {
 	return names
 }
 
-// files shows the files that match a pattern. pid is that of their writer, if it is
-// none of the servers.
+// files returns the files that match a pattern, for an outcome. pid is the process that wrote them, unless a server
+// did.
 func (r *run) files(spec fileSpec, pid int) any {
 	var files []any
 	for _, name := range r.glob(spec.Path) {
@@ -146,7 +146,7 @@ func (r *run) files(spec fileSpec, pid int) any {
 	return files
 }
 
-// log shows the lines that a server has logged since the last log step.
+// log returns the lines that a server has logged since the last log step.
 func (r *run) log(spec logSpec) any {
 	if len(spec.Match) == 0 {
 		spec.Match = []string{`Reload|reload`, `\[ERR\]`, `\[FTL\]`}
@@ -164,7 +164,7 @@ func (r *run) log(spec logSpec) any {
 // markLog makes the next log step start where this one has ended.
 func (s *server) markLog() { s.logShownBytes = s.logReadBytes }
 
-// What differs from run to run in printed text.
+// These expressions match output that differs from run to run.
 var (
 	logPrefix     = regexp.MustCompile(`^\[\d+\] (\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d+ )?`)
 	connLabel     = regexp.MustCompile(`127\.0\.0\.1:\d+ - [a-z]+:\d+`)
@@ -175,8 +175,8 @@ var (
 	ipv4Address   = regexp.MustCompile(`\b\d+\.\d+\.\d+\.\d+\b`)
 )
 
-// matchingLines returns the lines of a text that are not empty and match one of the
-// expressions, if there are any, without what differs from run to run.
+// matchingLines returns the non-empty lines of a text, normalized. If expressions are given, a line must match one of
+// them.
 func (r *run) matchingLines(text string, match []string, pid int) (matchingLines []string) {
 	wanted := regexp.MustCompile(strings.Join(match, "|"))
 	pids := map[string]string{strconv.Itoa(pid): "<pid>"}
@@ -205,7 +205,7 @@ func (r *run) normalizeText(text string) string {
 	return program.ReplaceAllString(text, "<bin>")
 }
 
-// addressName replaces the port of an address by whose listener it is.
+// addressName replaces the port in an address with the name of its server and listener.
 func (r *run) addressName(address string) string {
 	host, port, _ := strings.Cut(address, ":")
 	for _, variables := range r.variables {

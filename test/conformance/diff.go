@@ -8,7 +8,7 @@ import (
 // contextLines is how many equal lines are shown around a difference.
 const contextLines = 3
 
-// lineDiff marks the lines that only want has with "-", and those of got with "+".
+// lineDiff returns a diff. Lines that are only in want begin with "-", and lines that are only in got with "+".
 func lineDiff(want, got string) string {
 	lines := markLines(strings.Split(want, "\n"), strings.Split(got, "\n"))
 	var shown []string
@@ -26,7 +26,7 @@ func lineDiff(want, got string) string {
 
 // markLines merges two texts along their longest common subsequence.
 func markLines(a, b []string) (lines []string) {
-	common := make([][]int, len(a)+1) // its length for a[i:] and b[j:]
+	common := make([][]int, len(a)+1) // common[i][j] is the LCS length of a[i:] and b[j:]
 	for i := range common {
 		common[i] = make([]int, len(b)+1)
 	}

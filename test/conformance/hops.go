@@ -8,19 +8,18 @@ import (
 	"strings"
 )
 
-// maxHopDepth ends the walk through traces whose hops form a cycle.
+// maxHopDepth limits the recursion through trace messages, in case their hop ids form a cycle.
 const maxHopDepth = 12
 
 // hopTree is the trace messages of one traced message.
 type hopTree struct {
-	byHop      map[string]*trace // by hop as received
-	renumbered map[string]string // maps a hop as received to the hop in the outcome
+	byHop      map[string]*trace // by the hop id that the server sent
+	renumbered map[string]string // maps each original hop id to its normalized id
 }
 
-// renumberHops numbers the hops by what happened behind them, and returns the new
-// number of each. Which of several remotes gets which number is the server's choice;
-// that the numbers are 1 to n below the parent's is not, and is checked. The traces
-// of several messages stay as they are.
+// renumberHops gives the hops deterministic ids, and returns a map from old to new ids. A server may number its
+// outgoing hops in any order, so they are sorted by their downstream events. renumberHops also checks that each
+// server's hops are numbered 1 to n. It changes nothing if the traces belong to several messages.
 func renumberHops(traces []*trace) map[string]string {
 	tree := hopTree{byHop: make(map[string]*trace), renumbered: make(map[string]string)}
 	for _, t := range traces {
@@ -39,7 +38,7 @@ func renumberHops(traces []*trace) map[string]string {
 			asObject(t.request()["header"])[hopHeader] = []any{t.renumberedHop}
 			t.resize(len(t.renumberedHop) - len(t.hop))
 		}
-		// A new number can change the sorted place of an event.
+		// Sort the events again, because their order depends on the hop ids.
 		sortRuns(t.events(), func(event any) string {
 			if asObject(event)["hop"] == nil {
 				return ""
@@ -50,7 +49,7 @@ func renumberHops(traces []*trace) map[string]string {
 	return tree.renumbered
 }
 
-// renumber gives new numbers to the hops that leave t, and to all behind them.
+// renumber assigns new ids to the outgoing hops of t and, recursively, to all hops downstream.
 func (tree hopTree) renumber(t *trace, depth int) {
 	events := t.hopEvents()
 	var received, proper []string
@@ -78,7 +77,7 @@ func (tree hopTree) renumber(t *trace, depth int) {
 	}
 }
 
-// eventSignature describes an event and all that followed from it, without numbers.
+// eventSignature returns a sort key that describes an event and all events downstream of it, without hop ids.
 func (tree hopTree) eventSignature(event map[string]any, depth int) string {
 	return canonicalJSON(withoutMember(event, "hop")) + tree.traceSignature(tree.byHop[asString(event["hop"])], depth+1)
 }

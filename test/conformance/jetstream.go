@@ -30,11 +30,11 @@ type jsSpec struct {
 	Pick   []string        `json:"pick"`
 }
 
-// errorPaths are compared in every response of the API.
+// errorPaths are the JSON paths of the error fields, which are compared in every API response.
 var errorPaths = []string{"error.code", "error.err_code", "error.description"}
 
-// jetStream returns the picked members of a response. A request that changes
-// something is sent again only if nobody got it, or if until says so.
+// jetStream sends a JetStream API request, and returns the selected fields of the response. A request with side effects
+// is retried only if it had no responders, or if the step has an "until" condition.
 func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
 	c := r.conn(spec.Conn)
 	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
@@ -54,7 +54,8 @@ func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
 	}), slices.Concat(errorPaths, spec.Pick))
 }
 
-// requestPayload returns the payload of the first response to a request. No outcome shows it.
+// requestPayload returns the payload of the first response to a request. The response is not part of the step's
+// outcome.
 func (r *run) requestPayload(c *client, subject, body string, limit time.Duration) ([]byte, error) {
 	responses := make(chan *message, 1)
 	reply := r.newReplySubject()
@@ -81,8 +82,8 @@ func (r *run) awaitJetStream(c *client) {
 	r.jetStream(jsSpec{Conn: c.spec.ID, API: "INFO"}, condition{"error": json.RawMessage("null")}, true)
 }
 
-// leaderSpec waits for a leader and gives roles to the servers: which of them leads
-// is the cluster's choice, so a scenario speaks of roles.
+// leaderSpec describes a step that waits for a leader, and then assigns role names to the servers. Scenarios refer to
+// roles because they cannot know which server will lead.
 type leaderSpec struct {
 	Conn     string   `json:"conn"`
 	Of       string   `json:"of"`
@@ -95,7 +96,7 @@ type leaderSpec struct {
 // groupInfo is the "cluster" of a stream or consumer, or the "meta_cluster" of /jsz.
 type groupInfo struct {
 	Leader   string          `json:"leader"`
-	Desired  json.RawMessage `json:"desired"` // there while replicas are added or moved
+	Desired  json.RawMessage `json:"desired"` // present while replicas are being added or moved
 	Replicas []replicaInfo   `json:"replicas"`
 }
 
@@ -137,7 +138,8 @@ func (r *run) group(spec leaderSpec) (groupInfo, error) {
 	return response.Cluster, err
 }
 
-// metaGroup asks the leader: only it knows how far the others are.
+// metaGroup returns the state of the meta group. It asks the meta leader, because only the leader knows the followers'
+// progress.
 func (r *run) metaGroup() groupInfo {
 	for name, s := range r.servers {
 		var jsz struct {
@@ -150,8 +152,8 @@ func (r *run) metaGroup() groupInfo {
 	return groupInfo{}
 }
 
-// checkReady says why the group is not yet led by another server than not, with so
-// many followers that are up to date.
+// checkReady returns an error unless the group has a leader and the given number of current followers. The leader must
+// not be the server in the argument not.
 func (g groupInfo) checkReady(followers int, not string) error {
 	current := 0
 	for _, replica := range g.Replicas {
@@ -172,8 +174,8 @@ func (g groupInfo) checkReady(followers int, not string) error {
 	return nil
 }
 
-// assignRoles assigns spec.Others to running servers first, among them to those with a replica first, and then by
-// name.
+// assignRoles assigns the role names in spec.Others to servers. Running servers come first, then those with a replica;
+// ties are broken by name.
 func (r *run) assignRoles(spec leaderSpec, group groupInfo) {
 	rank := func(name string) int {
 		switch {

@@ -81,7 +81,7 @@ func sortValues(list []any) {
 	slices.SortStableFunc(list, func(a, b any) int { return cmp.Compare(canonicalJSON(a), canonicalJSON(b)) })
 }
 
-// sortRuns sorts each run of neighbors that have the same key, unless that is "".
+// sortRuns sorts each run of adjacent elements that have the same non-empty key.
 func sortRuns(list []any, key func(any) string) {
 	for len(list) > 0 {
 		n := 1
@@ -96,13 +96,13 @@ func sortRuns(list []any, key func(any) string) {
 // lineWidth is the longest line on which pretty keeps a whole value.
 const lineWidth = 150
 
-// leadingKeys are those that a reader looks for first.
+// leadingKeys are the JSON keys that are printed first, because they are the most informative.
 var leadingKeys = []string{"recorded", "reach", "step", "type", "subj", "server", "request", "hops", "events", "got", "traces", "errs"}
 
-// pretty returns v as want.json has it.
+// pretty formats v in the style of want.json.
 func pretty(v any) string { return indented(roundTripJSON(v), "", 0) }
 
-// indented breaks v into lines unless it fits behind a prefix of so many bytes.
+// indented formats v on one line if it fits after a prefix of the given length, and on several lines otherwise.
 func indented(v any, indent string, prefix int) string {
 	line := oneLine(v)
 	open, labels, values, end := members(v)
@@ -127,8 +127,8 @@ func oneLine(v any) string {
 	return open + strings.Join(labels, ", ") + end
 }
 
-// members takes an object or an array apart: its brackets, its values, and what is
-// written before each of them.
+// members splits a JSON object or array into its brackets, its values, and the text (such as a key) that precedes each
+// value.
 func members(v any) (open string, labels []string, values []any, end string) {
 	switch v := v.(type) {
 	case []any:

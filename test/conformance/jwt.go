@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// jwtSpec is a token of a scenario. It is put together here and not by the JWT
-// library, which would refuse or repair the faulty ones.
+// jwtSpec describes a JWT in a scenario. The runner encodes it without the JWT library, which would reject or correct
+// deliberately invalid claims.
 type jwtSpec struct {
 	Type             string          `json:"type"`
 	Subject          string          `json:"sub"`
@@ -32,7 +32,8 @@ var keyKinds = map[string]nkeys.PrefixByte{
 
 type keyPair struct{ public, seed string }
 
-// key derives a key from a name such as "A:APP". Recorded outcomes contain the results.
+// key derives an nkey from a name such as "A:APP". The derivation must not change, because recorded outcomes contain
+// the keys.
 func (r *run) key(name string) keyPair {
 	kind, rest, _ := strings.Cut(name, ":")
 	prefix, ok := keyKinds[kind]
@@ -57,7 +58,7 @@ func sign(seed, text string) ([]byte, error) {
 	return pair.Sign([]byte(text))
 }
 
-// token signs a JWT when it is first used; its times count from then.
+// token returns the named JWT, and signs it at its first use. Times in its claims are relative to that moment.
 func (r *run) token(name string) string {
 	if token, ok := r.tokens[name]; ok {
 		return token
@@ -87,7 +88,8 @@ func (r *run) token(name string) string {
 	return r.tokens[name]
 }
 
-// natsClaims lifts the limits that a scenario leaves out: in a JWT they would be 0.
+// natsClaims returns the "nats" claims of a JWT. Limits that the scenario omits are set to unlimited, because they
+// would otherwise be 0.
 func (r *run) natsClaims(spec jwtSpec) map[string]any {
 	claims := map[string]any{"type": spec.Type, "version": 2}
 	if len(spec.NATS) > 0 {

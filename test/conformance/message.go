@@ -17,14 +17,14 @@ const headerVersion = "NATS/1.0"
 // message is a MSG or an HMSG.
 type message struct {
 	sid, subject, reply string
-	status              string // what follows the version in the header block
+	status              string // the status code and text in the header block's first line
 	headers             []header
 	data                []byte
 }
 
 type header struct{ key, value string }
 
-// readMessage reads what follows a control line with these arguments.
+// readMessage reads the headers and payload of a message, given the arguments of its control line.
 func readMessage(r io.Reader, hasHeaders bool, args []string) (*message, error) {
 	sizes := 1
 	if hasHeaders {
@@ -106,7 +106,7 @@ func (m *message) decompressed() ([]byte, error) {
 	return nil, fmt.Errorf("unknown Content-Encoding %q", m.encoding())
 }
 
-// headerBlock keeps the order and case of the pairs.
+// headerBlock encodes name-value pairs as a header block, keeping their order and case.
 func headerBlock(pairs [][2]string) string {
 	if len(pairs) == 0 {
 		return ""

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// replyID stands for the subscription of a request's responses in outcomes.
+// replyID is the subscription id under which an outcome lists the responses to a request.
 const replyID = "(reply)"
 
 // subSpec is a subscription of a scenario.
@@ -107,7 +107,7 @@ func (r *run) subscribe(spec subSpec) {
 		if strings.Contains(m.subject, probeToken) {
 			return
 		}
-		// The response goes first, so that the barrier after the step is behind it.
+		// Respond before recording the message, so that the flush at the end of the step also covers the response.
 		if spec.Respond != nil && m.reply != "" {
 			c.send(spec.responses(m))
 		}
@@ -167,7 +167,7 @@ func (r *run) withdrawRequest() {
 	r.inbox.drop(replyID)
 }
 
-// newReplySubject returns subjects of one length: sizes in outcomes include it.
+// newReplySubject returns a unique reply subject. All have the same length, because recorded message sizes include it.
 func (r *run) newReplySubject() string {
 	r.serial++
 	return fmt.Sprintf("_INBOX.CONF%07d", r.serial)
@@ -178,8 +178,8 @@ func (r *run) sendRaw(spec rawSpec) {
 	c.sendInChunks(r.expandFor(spec.Send, c), spec.Chunk)
 }
 
-// flushAll is the barrier for one server: when it returns, the server has read
-// what was sent, and the clients what was queued for them before.
+// flushAll makes PING round trips on all connections. Afterwards each server has read its clients' input, and the
+// clients have read their pending messages.
 func (r *run) flushAll() {
 	for _, id := range sortedKeys(r.conns) {
 		if c := r.conns[id]; !c.spec.Raw {

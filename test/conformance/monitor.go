@@ -34,7 +34,8 @@ type links struct {
 	Leafs    int      `json:"leafs"`
 }
 
-// monitorClient keeps no connections: ports go from server to server.
+// monitorClient is the HTTP client for monitoring pages. It keeps no idle connections, because another server may reuse
+// a port.
 var monitorClient = &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
 // fetch makes a request to the monitoring port and reads the whole response.
@@ -76,7 +77,7 @@ func (r *run) monitor(spec monitorSpec, until condition) any {
 	}), spec.Pick)
 }
 
-// http shows a response whatever its status is.
+// http requests a monitoring page, and returns the response as an outcome, whatever its status.
 func (r *run) http(spec httpSpec) any {
 	spec.Path = r.expand(spec.Path)
 	status, headers, body, err := r.server(spec.Server).fetch(spec)
@@ -106,7 +107,7 @@ func (r *run) awaitLinks(ready map[string]links) {
 	}
 }
 
-// linkPages has the members of /routez, /gatewayz and /leafz that tell of links.
+// linkPages holds the fields of /routez, /gatewayz and /leafz that list connections.
 type linkPages struct {
 	Routes   []linkInfo                   `json:"routes"`
 	Leafs    []linkInfo                   `json:"leafs"`
@@ -128,7 +129,8 @@ func (s *server) linkPages(paths ...string) (pages linkPages, err error) {
 	return pages, nil
 }
 
-// missingLinks asks only for the pages that it needs: /varz counts the requests.
+// missingLinks reports which expected connections a server lacks. It requests only the pages that it needs, because
+// /varz counts the requests.
 func (s *server) missingLinks(want links) error {
 	var paths []string
 	for path, wanted := range map[string]int{"/routez": want.Routes, "/gatewayz": len(want.Gateways) + len(want.Inbound), "/leafz": want.Leafs} {
@@ -153,8 +155,8 @@ func (s *server) missingLinks(want links) error {
 	return nil
 }
 
-// awaitInterest waits until servers know of subscriptions behind their routes or
-// leafnodes. It is the barrier where a probe cannot follow the scenario's messages.
+// awaitInterest waits until servers know of the given remote subscriptions. Scenarios use it where a probe message
+// (probe.go) cannot take the same path as their own messages.
 func (r *run) awaitInterest(interest map[string][]string) {
 	for _, name := range sortedKeys(interest) {
 		s := r.server(name)

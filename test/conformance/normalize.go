@@ -17,14 +17,13 @@ const (
 	// by its checksum.
 	longValueBytes = 160
 
-	// minKeyBytes is the size from which an alias is taken for a public key, and is
-	// also replaced inside of texts.
+	// minKeyBytes is the length from which a name counts as a public key. Keys are also replaced inside longer strings.
 	minKeyBytes = 40
 
 	hopHeader = "Nats-Trace-Hop"
 )
 
-// What is random in subjects and texts.
+// These expressions match the random parts of subjects and texts.
 var (
 	serverID      = regexp.MustCompile(`\bN[A-Z2-7]{55}\b`)
 	gatewayPrefix = regexp.MustCompile(`^_GR_\.[^.\s]+\.[^.\s]+\.`)
@@ -33,15 +32,15 @@ var (
 	ackSubject    = regexp.MustCompile(`^(\$JS\.ACK\.[^.]+\.[^.]+\.\d+\.\d+\.\d+\.)\d+(\.\d+)$`)
 )
 
-// normalizer turns what was seen into what is the same on every run: ids, times and
-// random subjects go, and lists whose order is the server's choice are sorted.
+// normalizer makes observations comparable across runs. It removes ids, times and random subjects, and sorts lists that
+// have no defined order.
 type normalizer struct {
 	aliases map[string]string
-	roles   map[string]string    // by server
+	roles   map[string]string    // role names, by server name
 	clients map[clientKey]string // ids of the scenario's connections
 }
 
-// clientKey is how a server knows a connection.
+// clientKey identifies a connection by its server and its client id.
 type clientKey struct {
 	server string
 	cid    uint64
@@ -51,7 +50,7 @@ func newNormalizer(aliases map[string]string) *normalizer {
 	return &normalizer{aliases: aliases, roles: make(map[string]string), clients: make(map[clientKey]string)}
 }
 
-// assignRole takes a role from whoever had it. A server is shown by its newest role.
+// assignRole moves a role, such as "leader", to a server. Outcomes refer to a server by its latest role.
 func (n *normalizer) assignRole(role, server string) {
 	maps.DeleteFunc(n.roles, func(_, has string) bool { return has == role })
 	n.roles[server] = role
@@ -82,8 +81,8 @@ func (n *normalizer) withoutKeys(text string) string {
 	return serverID.ReplaceAllString(text, "<server id>")
 }
 
-// message shows a message that is no trace. paths, if any, select from its payload;
-// hops renumbers its Nats-Trace-Hop as in the traces.
+// message normalizes a message other than a trace message. paths, if any, select fields of the payload. hops maps the
+// Nats-Trace-Hop header to its normalized id.
 func (n *normalizer) message(m *message, paths []string, hops map[string]string) map[string]any {
 	shown := envelope(m)
 	shown["subj"] = n.withoutKeys(subjectShape(m.subject))
@@ -106,7 +105,7 @@ func (n *normalizer) message(m *message, paths []string, hops map[string]string)
 	return shown
 }
 
-// envelope shows the subject, reply subject and status.
+// envelope returns the normalized subject, reply subject and status.
 func envelope(m *message) map[string]any {
 	shown := map[string]any{"subj": subjectShape(m.subject)}
 	if m.reply != "" {
@@ -163,7 +162,7 @@ func (n *normalizer) requestInfo(info map[string]any) string {
 	return "{" + strings.Join(kept, " ") + "}"
 }
 
-// subjectShape hides what is random in a reply subject.
+// subjectShape replaces the random parts of a reply subject with placeholders.
 func subjectShape(subject string) string {
 	subject = gatewayPrefix.ReplaceAllString(subject, "")
 	subject = replySubject.ReplaceAllString(subject, "$1.*")
@@ -172,7 +171,8 @@ func subjectShape(subject string) string {
 
 func hideInboxes(text string) string { return replyInText.ReplaceAllString(text, "$1.*") }
 
-// payloadShape returns JSON without its times, short text as it is, and else a checksum.
+// payloadShape normalizes a payload. JSON loses its timestamps, short text is unchanged, and anything else becomes a
+// checksum.
 func payloadShape(data []byte) any {
 	var v any
 	switch {

@@ -25,7 +25,7 @@ type event struct {
 	text    string
 	arrival time.Time
 
-	// Only of a message.
+	// These fields are set only if the event is a message.
 	message *message
 	trace   bool
 	pick    []string
@@ -33,7 +33,7 @@ type event struct {
 
 // inbox collects the events of all connections until a step takes them.
 type inbox struct {
-	arrived chan struct{} // holds a token after an event was added
+	arrived chan struct{} // signaled when an event is added
 
 	// Guarded by mu.
 	mu     sync.Mutex
@@ -53,7 +53,7 @@ func (in *inbox) add(e event) {
 	}
 }
 
-// await reports whether there are at least n events within a time.
+// await waits until there are at least n events. It returns false after the timeout.
 func (in *inbox) await(n int, limit time.Duration) bool {
 	for deadline := time.After(limit); len(in.peek()) < n; {
 		select {
@@ -71,8 +71,8 @@ func (in *inbox) peek() []event {
 	return in.events
 }
 
-// take removes the first n events and those behind them that came before a time.
-// The zero time takes all.
+// take removes and returns the first n events, and any further events that arrived before the given time. With the zero
+// time, it takes all events.
 func (in *inbox) take(n int, before time.Time) []event {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -92,10 +92,10 @@ func (in *inbox) drop(source string) {
 	in.events = slices.DeleteFunc(in.events, func(e event) bool { return e.source == source })
 }
 
-// outcome is all that could be seen in a step, as it is written to want.json.
+// outcome is everything that clients observed during a step, in the form in which want.json stores it.
 type outcome map[string]any
 
-// outcome adds events to what a step has learned directly.
+// outcome combines the direct result of a step with the events that clients observed.
 func (r *run) outcome(direct outcome, events []event) outcome {
 	lists := make(map[string]map[string][]any) // by kind and source
 	add := func(kind, source string, values ...any) {
@@ -104,7 +104,7 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 		}
 		lists[kind][source] = append(lists[kind][source], values...)
 	}
-	// Traces come first: they say how hops in the other messages are renumbered.
+	// Process the traces first, because they determine the normalized hop ids of the other messages.
 	hops := make(map[string]string)
 	traced := r.tracesBySource(events)
 	for _, source := range sortedKeys(traced) {
@@ -162,7 +162,7 @@ func (o outcome) eventCount() int {
 	return n
 }
 
-// expectation lists the outcomes that are right for a step: nearly always one.
+// expectation lists the acceptable outcomes of a step. There is nearly always just one.
 type expectation []outcome
 
 // UnmarshalJSON reads an outcome, or {"any": [outcomes]}.
@@ -199,8 +199,7 @@ func (e expectation) allowsResult(result any) bool {
 	return slices.ContainsFunc(e, func(o outcome) bool { return equal(o["result"], result) })
 }
 
-// diff returns "" if got is right, and else how it differs from the first outcome
-// that would be.
+// diff returns "" if got is an acceptable outcome, and otherwise its difference from the first acceptable one.
 func (e expectation) diff(got outcome) string {
 	if slices.ContainsFunc(e, func(o outcome) bool { return equal(o, got) }) {
 		return ""

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// pick returns the values that paths lead to in v, by path. What is not there is
-// left out. README.md has the grammar.
+// pick returns the values at the given JSON paths in v, by path. Missing values are omitted. README.md has the grammar.
 func pick(v any, paths []string) map[string]any {
 	picked := make(map[string]any)
 	for _, full := range paths {
@@ -27,12 +26,12 @@ func pick(v any, paths []string) map[string]any {
 	return picked
 }
 
-// segment is a filter in brackets, or what stands between dots.
+// segment matches one element of a JSON path: a filter in brackets, or a name between dots.
 var segment = regexp.MustCompile(`\[[^\]]*\]|[^.\[]+`)
 
 func segments(path string) []string { return segment.FindAllString(path, -1) }
 
-// follow returns what a path leads to: a list of all matches behind "*" or a filter.
+// follow returns the value at a JSON path. For a path with "*" or a filter, it returns a list of all matches.
 func follow(v any, path []string) (any, bool) {
 	if len(path) == 0 {
 		return v, true
@@ -83,8 +82,8 @@ func filter(list []any, rule string) []any {
 	})
 }
 
-// applyForm returns a form of v; of each of its elements if v lists several matches,
-// except for the forms that are about lists.
+// applyForm applies a path's final transformation (its "form" in README.md) to v. If v is a list of matches, it
+// transforms each element, unless the form operates on lists.
 func applyForm(v any, form string, several bool) any {
 	list, isList := v.([]any)
 	switch {
@@ -137,7 +136,7 @@ func sorted(list []any, distinct bool) []any {
 	return list
 }
 
-// shape returns the types at every depth.
+// shape returns the structure of a JSON value, with each leaf replaced by the name of its type.
 func shape(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -172,10 +171,10 @@ func typeName(v any) string {
 	return "number"
 }
 
-// condition maps paths to the values that they must have; null is for none.
+// condition maps paths to the values that they must have; null means that the path must be absent.
 type condition map[string]json.RawMessage
 
-// evaluate says what of the condition does not hold for v.
+// evaluate reports which parts of the condition v does not satisfy.
 func (c condition) evaluate(v any) error {
 	for _, path := range sortedKeys(c) {
 		if have := pick(v, []string{path})[path]; !equal(have, c[path]) {
@@ -185,7 +184,7 @@ func (c condition) evaluate(v any) error {
 	return nil
 }
 
-// awaitCondition returns the first value of look for which a condition holds.
+// awaitCondition calls look until its result satisfies a condition, and returns that result.
 func (r *run) awaitCondition(c condition, look func() (any, error)) (v any) {
 	r.await(func() (err error) {
 		if v, err = look(); err != nil {

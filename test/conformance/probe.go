@@ -8,16 +8,14 @@ import (
 	"time"
 )
 
-// A probe is the barrier between servers. A new subscription on one server is
-// announced behind all interest before it, and a message to it travels behind all
-// messages before it. So once such a message has arrived, the two servers are up to
-// date with each other in that account.
+// A probe synchronizes two servers: one subscribes to a new subject, and the other publishes to it. Links keep their
+// order, so when the message arrives, all earlier interest and messages of that account have arrived too.
 //
-// Which logins connect which servers is learned while recording, and kept in
-// want.json as "LOGIN FROM>TO".
+// The recording finds out which logins can reach which servers, and saves that in want.json as "LOGIN FROM>TO".
 
 const (
-	// probeToken marks the subjects of probes, wherever a wildcard or an import takes them.
+	// probeToken is a token in the subject of every probe message. It identifies probes that reach a scenario's
+	// subscriptions through a wildcard or an import.
 	probeToken = "_probe_"
 
 	// learnReachTimeout is how long a recording waits for a probe between a pair of servers.
@@ -44,14 +42,14 @@ type probePath struct {
 	arrived       atomic.Bool
 }
 
-// probe waits until a message has passed between all pairs that the recording lists.
+// probe sends a message between each pair of servers that the recording lists, and waits until all have arrived.
 func (r *run) probe() {
 	if _, stuck := r.probePairs(r.reachablePairs, waitTimeout); len(stuck) > 0 {
 		r.fatalf("no message passes for %q", stuck)
 	}
 }
 
-// learnReach tries every login between every two servers.
+// learnReach finds out, for each set of credentials, between which servers a message can travel.
 func (r *run) learnReach() {
 	var pairs []string
 	for _, login := range sortedKeys(r.logins) {
@@ -66,8 +64,8 @@ func (r *run) learnReach() {
 	r.reachablePairs, _ = r.probePairs(pairs, learnReachTimeout)
 }
 
-// probePairs returns the pairs on which a message has passed, and those on which none
-// has in time. A pair is in neither if one of its servers takes no such client now.
+// probePairs sends a message between pairs of servers. It returns the pairs where it arrived, and those where it timed
+// out. It omits a pair if one of its servers refuses the client.
 func (r *run) probePairs(pairs []string, limit time.Duration) (passed, stuck []string) {
 	clients := make(map[string]*client) // by login and server; nil if refused
 	var paths []*probePath
@@ -104,7 +102,7 @@ func (r *run) probePairs(pairs []string, limit time.Duration) (passed, stuck []s
 	return passed, stuck
 }
 
-// probeClient returns the connection of a login to a server, nil if there can be none.
+// probeClient returns a connection to a server with the given credentials, or nil if the server refuses it.
 func (r *run) probeClient(clients map[string]*client, login, server string) *client {
 	key := login + " " + server
 	spec, known := r.logins[login]

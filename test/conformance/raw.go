@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// A raw connection sends nothing of its own accord but a PONG for each PING, and
-// shows every line that it gets, in order.
+// A raw connection sends only what the scenario says, and a PONG for each PING. It records every line that it receives,
+// in order.
 
 const (
 	// chunkInterval spaces the pieces of a split write, so that the server reads
 	// most of them one by one. No outcome depends on it.
 	chunkInterval = 150 * time.Microsecond
 
-	// longLineBytes is the size from which a line is shown by its checksum.
+	// longLineBytes is the length from which an outcome has a line's checksum instead of its text.
 	longLineBytes = 400
 )
 
@@ -43,7 +43,7 @@ func (c *client) sendInChunks(text string, size int) {
 // pause makes the connection a slow consumer: it stops reading for good.
 func (c *client) pause() { c.paused.Store(true) }
 
-// readRaw shows one line, with its payload if it has one.
+// readRaw reads one protocol line, and adds it to the output together with any payload.
 func (c *client) readRaw() error {
 	line, err := c.reader.ReadString('\n')
 	if c.paused.Load() {
@@ -62,7 +62,7 @@ func (c *client) readRaw() error {
 	return err
 }
 
-// describe returns how a line is shown, "" if it is not.
+// describe returns the form of a protocol line in an outcome, or "" if the line is omitted.
 func (c *client) describe(raw string) (shown string, err error) {
 	shown = strings.TrimRight(raw, "\r\n")
 	switch op, args, _ := strings.Cut(shown, " "); op {
@@ -86,7 +86,7 @@ func (c *client) describe(raw string) (shown string, err error) {
 	return shown, err
 }
 
-// describeInfo shows the members that the scenario asks for, or else two flags.
+// describeInfo returns the INFO fields that the scenario selects, or two default flags if it selects none.
 func (c *client) describeInfo(text []byte) string {
 	var members map[string]any
 	info := c.serverInfo()
@@ -108,8 +108,7 @@ func (c *client) describeInfo(text []byte) string {
 	return shown
 }
 
-// describePayload reads a payload and shows it behind a "|", which also stands for
-// each CRLF in it.
+// describePayload reads a payload and returns it with a leading "|". Each CRLF in it also becomes "|".
 func (c *client) describePayload(args string) (string, error) {
 	size, err := strconv.ParseUint(args[strings.LastIndexByte(args, ' ')+1:], 10, 30)
 	if err != nil {
@@ -137,8 +136,8 @@ func shortenLine(line string) string {
 	return hideInboxes(line)
 }
 
-// sortCopies orders the copies of one message for several subscriptions of a
-// connection: which comes first is the server's choice.
+// sortCopies sorts the deliveries of one message to several subscriptions of a connection, because a server may send
+// them in any order.
 func sortCopies(lines []any) {
 	sortRuns(lines, func(v any) string {
 		head, payload, ok := strings.Cut(fmt.Sprint(v), "|")

@@ -15,14 +15,14 @@ const (
 	// recordRuns is how many runs have to agree before an outcome is written.
 	recordRuns = 3
 
-	// silenceMillis ends a step while recording, when nothing says what to wait for.
+	// silenceMillis is how long a recording waits for further events before it ends a step.
 	silenceMillis = 300
 )
 
-// recording is a want.json.
+// recording is the content of a want.json: the outcomes that nats-server produced for a scenario.
 type recording struct {
 	Recorded string        `json:"recorded"`        // the server's version
-	Reach    []string      `json:"reach,omitempty"` // see probe
+	Reach    []string      `json:"reach,omitempty"` // the server pairs that probe messages can travel between
 	Steps    []expectation `json:"steps"`
 }
 
@@ -38,8 +38,8 @@ func loadRecording(t testing.TB, sc *scenario) *recording {
 	return rec
 }
 
-// record writes the want.json of a scenario from what p.main does. A step that has
-// alternatives keeps them as long as the server's outcome is among them.
+// record runs a scenario against p.main, and writes the outcomes to its want.json. A step with several acceptable
+// outcomes keeps them if the new outcome is one of them.
 func record(t *testing.T, sc *scenario, p programs) {
 	before := loadRecording(t, sc)
 	version, err := exec.CommandContext(t.Context(), p.main, "--version").Output()
@@ -64,7 +64,8 @@ func record(t *testing.T, sc *scenario, p programs) {
 	check(t, os.WriteFile(filepath.Join(sc.dir, recordingFile), []byte(pretty(rec)+"\n"), 0o644))
 }
 
-// mergeExpectation returns what step i accepted so far if that includes got, else only got.
+// mergeExpectation returns the existing expectation of step i if it accepts got, and otherwise a new one that accepts
+// only got.
 func (rec *recording) mergeExpectation(i int, got outcome) expectation {
 	if i < len(rec.Steps) && rec.Steps[i].diff(got) == "" {
 		return rec.Steps[i]
@@ -72,7 +73,7 @@ func (rec *recording) mergeExpectation(i int, got outcome) expectation {
 	return expectation{got}
 }
 
-// observe plays the scenario without knowing what to expect.
+// observe runs the scenario and returns its outcomes, without comparing them with a recording.
 func (r *run) observe() (outcomes []outcome) {
 	r.setUp()
 	r.learnReach()

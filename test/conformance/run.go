@@ -16,7 +16,7 @@ import (
 type programs struct {
 	main        string   // the one under test, or the one to record from
 	old         string   // for the servers that a scenario lists as "old"
-	peer        string   // for the servers named below
+	peer        string   // the binary for the servers in peerServers
 	peerServers []string // names of servers
 }
 
@@ -41,13 +41,13 @@ type run struct {
 	normalizer *normalizer
 
 	servers        map[string]*server
-	processes      []*process                   // all that were started
-	variables      map[string]map[string]string // of templates: by server or role, and "tls"
+	processes      []*process                   // all processes that this run has started
+	variables      map[string]map[string]string // template variables, by server, role or "tls"
 	certificates   *certificates
 	tokens         map[string]string // JWTs that are signed already
 	conns          map[string]*client
 	subs           map[string]subscription
-	logins         map[string]connSpec // for probes, by loginName
+	logins         map[string]connSpec // credentials for probe messages, by loginName
 	reachablePairs []string            // the pairs that probes connect
 	serial         int                 // makes subjects unique
 	nextStepStart  time.Time           // later events belong to the next step, if that has after_ms
@@ -85,8 +85,8 @@ func newRun(t testing.TB, sc *scenario, p programs) *run {
 	return r
 }
 
-// serverVariables returns what templates know about a server. Only listeners
-// that the scenario may use get a port: a test process has a few hundred.
+// serverVariables returns the template variables of a server. It allocates ports only for listeners that the scenario
+// may use, because a test process has just a few hundred.
 func (r *run) serverVariables(name string) map[string]string {
 	variables := map[string]string{"name": name, "store": r.path("store-" + name), "dir": r.dir}
 	for _, listener := range listeners {
@@ -132,7 +132,7 @@ func (r *run) verify(want *recording) {
 	}
 	r.activity = "after the last step"
 	if len(want.Steps[len(want.Steps)-1]) > 1 {
-		return // the events of another right outcome may still come
+		return // wait: more events may turn this into another acceptable outcome
 	}
 	if late := r.lateEvents(); len(late) > 0 {
 		r.fatalf("more has arrived:\n%s", pretty(late))

@@ -47,7 +47,7 @@ type stage struct {
 type step struct {
 	Note string `json:"note"`
 
-	// At most one of these.
+	// A step sets at most one of these actions.
 	Connect *connSpec    `json:"connect"`
 	Close   string       `json:"close"`
 	Sub     []subSpec    `json:"sub"`
@@ -104,7 +104,7 @@ func (sc *scenario) name() string {
 	return filepath.Base(filepath.Dir(sc.dir)) + "/" + filepath.Base(sc.dir)
 }
 
-// serverNames returns the servers: each has a NAME.conf.
+// serverNames returns the names of the scenario's servers, one for each NAME.conf.
 func (sc *scenario) serverNames() (names []string) {
 	for _, file := range sortedKeys(sc.files) {
 		if name, ok := strings.CutSuffix(file, ".conf"); ok {

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// listeners are the addresses that a template may ask of a server.
+// listeners are the names of the listeners whose addresses a template can refer to.
 var listeners = []string{"client", "cluster", "gateway", "leaf", "mon"}
 
 // process is a program that a run has started.
@@ -25,8 +25,8 @@ type process struct {
 	ended chan struct{}
 }
 
-// launch starts a program in the run's directory. It is killed with the test at the
-// latest. Its output is appended to files, which may be the same.
+// launch starts a program in the run's directory, and kills it when the test ends. Its stdout and stderr are appended
+// to the given files, which may be the same.
 func (r *run) launch(program string, args []string, env map[string]string, stdout, stderr string) *process {
 	cmd := exec.Command(program)
 	for _, arg := range args {
@@ -56,7 +56,7 @@ func (r *run) appendTo(name string) *os.File {
 	return file
 }
 
-// running may be called on nil, a process that was never started.
+// running reports whether the process is running. It returns false for a nil process.
 func (p *process) running() bool { return p != nil && !isClosed(p.ended) }
 
 func (p *process) signal(sig syscall.Signal) {
@@ -74,14 +74,14 @@ func (r *run) stop(p *process, sig syscall.Signal) int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// server is a NAME.conf of a scenario, and the process that last ran it.
+// server is one server of a scenario: its configuration NAME.conf, and its latest process.
 type server struct {
 	*process
 	name            string
 	variables       map[string]string
 	config, logFile string
 	logShownBytes   int // bytes of the log that earlier log steps have shown
-	logReadBytes    int // bytes that the current one has read
+	logReadBytes    int // bytes of the log that the current step has read
 }
 
 // start starts servers side by side and waits until each takes clients.
@@ -140,9 +140,9 @@ func (s *server) closeProbe(conn net.Conn) {
 
 func (s *server) log() string { return readText(s.logFile) }
 
-// readText returns "" for a file that is not there.
+// readText returns the content of a file, or "" if the file does not exist.
 func readText(name string) string {
-	text, _ := os.ReadFile(name) // see above
+	text, _ := os.ReadFile(name) // a missing file counts as empty
 	return string(text)
 }
 
@@ -168,7 +168,7 @@ type signalSpec struct {
 	How    string `json:"how"`
 }
 
-// signal returns the exit code for the signals that show it, else nil.
+// signal sends a signal to a server. It returns the exit code if that belongs in the outcome, and otherwise nil.
 func (r *run) signal(spec signalSpec) any {
 	switch s := r.server(spec.Server); spec.How {
 	case "kill":

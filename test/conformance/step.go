@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// rawGraceMillis is how long raw connections are watched after the last step. They take no PING, so there is no
-// barrier for them; on a busy host this can miss a line too many, but never fails a scenario that is right.
+// rawGraceMillis is how long raw connections are watched for unexpected lines after the last step. They cannot be
+// flushed with a PING. On a busy host the wait may miss such a line, but it never fails a correct server.
 const rawGraceMillis = 50
 
 // beginStep notes that step i starts now, and returns it.
@@ -22,10 +22,10 @@ func (r *run) beginStep(i int) step {
 	return steps[i]
 }
 
-// play does a step and returns its outcome, as soon as that can be the wanted one.
+// play runs a step, and returns its outcome as soon as the expected events have arrived.
 //
-// That nothing else arrives is shown by barriers: a probe over the links, and a
-// PING on each connection. What comes even later spoils the next step.
+// To detect unexpected events, it then flushes the links with a probe message, and each connection with a PING. An
+// event that arrives even later fails the next step.
 func (r *run) play(st step, want expectation) outcome {
 	var direct outcome
 	if st.onlyReads() && !st.Ignore {
@@ -38,8 +38,8 @@ func (r *run) play(st step, want expectation) outcome {
 	return r.collectOutcome(st, direct, want.minEventCount())
 }
 
-// actWhenAvailable does a step once. That means waiting while the JetStream API refuses requests because it has no
-// leader: a starved cluster may hold an election at any time.
+// actWhenAvailable runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
+// may hold an election at any time.
 func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		direct = r.act(st)
@@ -49,8 +49,8 @@ func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
 	return direct
 }
 
-// readUntil repeats a step that only reads until it shows what is wanted. State
-// such as counters, mirrors and followers trails what a client was told.
+// readUntil repeats a read-only step until it has the expected outcome. Counters, mirrors and followers may lag behind
+// the responses that a client has received.
 func (r *run) readUntil(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		if direct != nil && st.Request != nil {
@@ -65,8 +65,7 @@ func (r *run) readUntil(st step, want expectation) (direct outcome) {
 	return direct
 }
 
-// synchronize waits until the servers have seen all that a step sent, and for what
-// the step itself says to wait for.
+// synchronize waits until the servers have processed a step's input, and until the step's own wait conditions hold.
 func (r *run) synchronize(st step) {
 	r.flushAll()
 	r.awaitLinks(st.Ready)
@@ -77,7 +76,7 @@ func (r *run) synchronize(st step) {
 	sleepMillis(st.WaitMillis)
 }
 
-// collectOutcome takes what has arrived since the step before, expected events at least.
+// collectOutcome waits for the expected number of events, and takes all events since the previous step.
 func (r *run) collectOutcome(st step, direct outcome, expected int) outcome {
 	sleepMillis(st.QuietMillis)
 	r.flushAll()
@@ -101,8 +100,7 @@ func (r *run) lateEvents() outcome {
 	return r.outcome(outcome{}, r.inbox.peek())
 }
 
-// act does what a step says, and returns the part of the outcome that it learns by
-// doing so.
+// act performs a step's action and returns its direct result, without asynchronous events.
 func (r *run) act(st step) outcome {
 	direct := outcome{"step": st.title()}
 	switch {

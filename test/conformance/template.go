@@ -7,14 +7,14 @@ import (
 	"text/template"
 )
 
-// templateAction tells the strings of a scenario that are templates from those that
-// hold a subject transform for the server, such as {{wildcard(1)}}.
+// templateAction matches a template action in a scenario's string. It does not match subject transforms, such as
+// {{wildcard(1)}}, which are meant for the server.
 var templateAction = regexp.MustCompile("\\{\\{(\\.|`|(key|seed|jwt|cid|rep|sig|sigstd|slice) )")
 
 // expand renders a string of scenario.json, if it is a template.
 func (r *run) expand(text string) string { return r.expandFor(text, nil) }
 
-// expandFor is expand for what a raw connection sends, which may sign its nonce.
+// expandFor is like expand, for text that a raw connection sends. The template may sign that connection's nonce.
 func (r *run) expandFor(text string, sender *client) string {
 	if !templateAction.MatchString(text) {
 		return text

@@ -13,19 +13,19 @@ import (
 // clientKind is the "kind" of a client connection in a trace event.
 const clientKind = json.Number("0")
 
-// trace is a trace message on its way into an outcome. Ids and times are dropped
-// after a check; what fails one is listed in the outcome.
+// trace is a trace message that is being normalized. Its ids and times are validated and then removed. The outcome
+// lists those that were invalid.
 type trace struct {
 	normalized      map[string]any
-	server          string   // its real name
-	hop             string   // as received; "" at the origin
+	server          string   // the server's name, not its role
+	hop             string   // the original hop id; "" on the first server
 	renumberedHop   string   // the hop as the outcome shows it
 	missingMembers  []string // members that are absent or invalid
 	misplacedEvents []string // events that are out of order
 }
 
-// traces shows the trace messages that one subscription got in a step, and returns
-// how their hops were renumbered.
+// traces normalizes the trace messages that one subscription received in a step. It also returns a map from original to
+// normalized hop ids.
 func (n *normalizer) traces(messages []*message) (shown []any, hops map[string]string) {
 	var traces []*trace
 	for _, m := range messages {
@@ -84,7 +84,7 @@ func (n *normalizer) trace(m *message) *trace {
 func (t *trace) events() []any           { return asList(t.normalized["events"]) }
 func (t *trace) request() map[string]any { return asObject(t.normalized["request"]) }
 
-// traceServer keeps the name, cluster and domain.
+// traceServer reduces the "server" object of a trace message to its name, cluster and domain.
 func (n *normalizer) traceServer(t *trace) {
 	server := asObject(t.normalized["server"])
 	t.server = asString(server["name"])
@@ -102,7 +102,8 @@ func (n *normalizer) traceServer(t *trace) {
 	t.normalized["server"] = shown
 }
 
-// traceRequest shortens header values, and the size as if they had been sent so.
+// traceRequest normalizes the "request" object of a trace message. It shortens header values, and adjusts the message
+// size to match.
 func (n *normalizer) traceRequest(t *trace) {
 	for key, list := range asObject(t.request()["header"]) {
 		values := asList(list)
@@ -138,7 +139,7 @@ func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
 		delete(event, "cid")
 		if cid, err := strconv.ParseUint(number.String(), 10, 64); err != nil || cid == 0 {
 			t.missingMembers = append(t.missingMembers, kind+".cid")
-		} else if event["kind"] == clientKind { // it must be the one that INFO announced
+		} else if event["kind"] == clientKind { // a client's cid must match the one in its INFO
 			event["cid"] = n.name(cmp.Or(n.clients[clientKey{t.server, cid}], "?"))
 		}
 	}

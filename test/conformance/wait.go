@@ -24,7 +24,7 @@ func poll(limit time.Duration, done func() bool) bool {
 	return true
 }
 
-// await polls until missing returns nil, and else fails with what it said last.
+// await polls until missing returns nil. After a timeout, it fails the test with the last error.
 func (r *run) await(missing func() error) {
 	r.t.Helper()
 	var err error
@@ -33,7 +33,7 @@ func (r *run) await(missing func() error) {
 	}
 }
 
-// sleepMillis lets the time pass that a scenario states, for a timer of the server.
+// sleepMillis sleeps for a time given in the scenario, so that a timer of the server can fire.
 func sleepMillis(millis int) { <-time.After(duration(millis)) }
 
 func duration(millis int) time.Duration { return time.Duration(millis) * time.Millisecond }

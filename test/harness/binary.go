@@ -38,7 +38,7 @@ func Main(m *testing.M) {
 // builtBinary is the binary under test, made once per test process.
 var builtBinary struct {
 	once sync.Once
-	dir  string // to remove; empty if it was not built here
+	dir  string // temporary directory to remove; empty if the binary was supplied
 	path string
 	err  error
 }

@@ -18,9 +18,9 @@ type Cable struct {
 	mu    sync.Mutex // guards the fields below
 	conns []net.Conn
 	muted bool          // data is dropped while the connections stay open
-	delay time.Duration // of each write
+	delay time.Duration // added to each write
 
-	holdAt   []string      // see Hold
+	holdAt   []string      // texts at which traffic stalls; see Hold
 	released chan struct{} // nil while nothing is held
 }
 
@@ -93,7 +93,7 @@ func (l faultWriter) Write(b []byte) (int, error) {
 	return l.to.Write(b)
 }
 
-// Slow delays each further write of up to 32 KB, and so everything behind it. A delay of 0 ends that.
+// Slow delays each further write of up to 32 KB by the given time. A delay of 0 restores full speed.
 func (c *Cable) Slow(delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -40,7 +40,7 @@ func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
 		nats.Timeout(timeout),
 		nats.MaxReconnects(0),
-		nats.SyncQueueLen(16 << 10), // half a million by default, 4 MB each
+		nats.SyncQueueLen(16 << 10), // the default of half a million takes 4 MB per subscription
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
 	}
 	options = append(defaults, options...)
@@ -74,8 +74,8 @@ func QueueSubscribe(t testing.TB, nc *nats.Conn, subject, queue string) *nats.Su
 	return sub
 }
 
-// Flush waits for the PONG behind everything sent so far: the server has
-// processed it, and what was queued for this client before is here.
+// Flush makes a PING round trip. Afterwards the server has processed the client's input, and the client has received
+// its pending messages.
 func Flush(t testing.TB, nc *nats.Conn) {
 	t.Helper()
 	if err := nc.FlushTimeout(timeout); err != nil {
@@ -121,8 +121,8 @@ func Expect(t testing.TB, sub *nats.Subscription, subject, data string) *nats.Ms
 	return m
 }
 
-// AwaitDelivery waits until what one client publishes another one gets: interest is
-// there, on every server between them.
+// AwaitDelivery publishes from one client until another receives a message, which shows that the interest has reached
+// every server between them.
 func AwaitDelivery(t testing.TB, from, to *nats.Conn, subject string) {
 	t.Helper()
 	sub := Subscribe(t, to, subject)

@@ -90,7 +90,7 @@ func joinCrowd(addr string, i int) (net.Conn, error) {
 	}
 	var known sync.WaitGroup
 	known.Add(1)
-	const lineLength = 1 << 10 // INFO is longer, and read in parts
+	const lineLength = 1 << 10 // buffer size; the longer INFO line is read in parts
 	go func() {
 		for r := bufio.NewReaderSize(nc, lineLength); ; {
 			line, err := r.ReadSlice('\n')
@@ -112,7 +112,7 @@ func joinCrowd(addr string, i int) (net.Conn, error) {
 
 // publishLoop sends messages from one client to the next until the test is over.
 func (c Crowd) publishLoop(conns []net.Conn, gone <-chan struct{}) error {
-	const ticks = 100 // per second
+	const ticks = 100 // publishing rounds per second
 	tick := time.NewTicker(time.Second / ticks)
 	defer tick.Stop()
 	for n := 0; ; {

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// Releases of nats-server that tests connect midge with: the oldest one that
-// many people still run, from before message tracing, and the current one.
+// The releases of nats-server that tests connect to midge: an old one without message tracing that is still widely
+// used, and the current one.
 const (
 	OldNATS     = "2.9"
 	CurrentNATS = "2.15"
@@ -39,10 +39,10 @@ func StartPeer(t testing.TB, release, config string) Server {
 	return startProgram(t, Peer(t, release), config)
 }
 
-// peers are looked for once per test process.
+// peers caches the installed nats-server binaries, which are searched for once per test process.
 var peers struct {
 	once      sync.Once
-	byRelease map[string]string // paths
+	byRelease map[string]string // paths of the binaries
 }
 
 // PeerDirs returns the directories in which Peer looks for programs called nats-server or nats-server-something:
@@ -71,7 +71,7 @@ func findPeers(dirs []string) map[string]string {
 		for _, name := range names {
 			file, err := filepath.EvalSymlinks(name)
 			if err != nil || slices.Contains(seen, file) || strings.HasPrefix(filepath.Base(file), "midge") {
-				continue // midge may stand in for nats-server, but not as its own peer
+				continue // skip a midge binary that is installed under the name nats-server
 			}
 			seen = append(seen, file)
 			if release := releaseOf(file); release != "" && found[release] == "" {
@@ -99,7 +99,7 @@ func EachPeer(t *testing.T, scenario func(t *testing.T, start Starter)) {
 	for _, release := range []string{OldNATS, CurrentNATS} {
 		t.Run(fmt.Sprintf("nats-server %s", release), func(t *testing.T) {
 			t.Parallel()
-			Peer(t, release) // skips here, once
+			Peer(t, release) // skips the whole subtest if the release is not installed
 			scenario(t, func(t testing.TB, config string) Server { return StartPeer(t, release, config) })
 		})
 	}

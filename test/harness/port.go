@@ -6,9 +6,8 @@ import (
 	"github.com/midge-nats/midge/test/harness/freeport"
 )
 
-// FreePort returns a port of the loopback address on which nobody listens, for a
-// server whose address is known before it runs, or is to stay after a restart.
-// No other test gets the port until this one has ended.
+// FreePort reserves an unused loopback port until the test ends. Use it if a server's address must be known before the
+// start, or must survive a restart.
 func FreePort(t testing.TB) int {
 	t.Helper()
 	port, err := freeport.Next()

@@ -64,5 +64,5 @@ func buildReleased(root, commit string) (path string, err error) {
 			return "", fmt.Errorf("%s: %w\n%s", args[0], err, out)
 		}
 	}
-	return path, os.Rename(filepath.Join(dir, "midge"), path) // another process sees it whole or not at all
+	return path, os.Rename(filepath.Join(dir, "midge"), path) // the rename is atomic, so other processes never see a partial binary
 }

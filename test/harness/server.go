@@ -12,7 +12,7 @@ import (
 type Server interface {
 	// URL is where clients connect: nats://127.0.0.1:4222.
 	URL() string
-	// Addr is the same as host:port.
+	// Addr is the host:port of the client listener.
 	Addr() string
 	// ClusterAddr is the host:port of the route listener, empty without one.
 	ClusterAddr() string
@@ -23,9 +23,8 @@ type Server interface {
 	WebURL() string
 	// MonitorURL is the base of the monitoring pages, without a slash behind it.
 	MonitorURL() string
-	// Reload puts a new configuration in the place of the old one and has the
-	// server read it. It does not wait for the effects. Listeners stay as they
-	// were: they are left out, or are the same.
+	// Reload replaces the configuration and tells the server to reload it, without waiting for the result. The new
+	// configuration must omit the listeners or leave them unchanged.
 	Reload(t testing.TB, config string)
 	// LameDuck starts lame duck mode and does not wait for its end.
 	LameDuck(t testing.TB)
@@ -46,12 +45,11 @@ func Everywhere(t *testing.T, config string, scenario func(t *testing.T, srv Ser
 	EverywhereStarted(t, func(t *testing.T, start Starter) { scenario(t, start(t, config)) })
 }
 
-// Starter starts a server with a configuration. Without listen and http in it
-// they are put on free ports of the loopback address.
+// Starter starts a server with a configuration. If that sets no listen or http address, free loopback ports are used.
 type Starter func(t testing.TB, config string) Server
 
-// EverywhereStarted is Everywhere for scenarios that start servers themselves:
-// several, or one again.
+// EverywhereStarted is like Everywhere, but the scenario starts the servers itself, so that it can run several or
+// restart one.
 func EverywhereStarted(t *testing.T, scenario func(t *testing.T, start Starter)) {
 	t.Helper()
 	t.Parallel()
@@ -75,8 +73,7 @@ var runModes = []struct {
 	{"embedded", StartEmbedded},
 }
 
-// StartAny starts the server that MIDGE_TEST_ONLY asks for, an embedded one if it is
-// not set: for benchmarks.
+// StartAny starts a server for a benchmark. It is embedded, unless MIDGE_TEST_ONLY selects the binary.
 func StartAny(t testing.TB, config string) Server {
 	if os.Getenv("MIDGE_TEST_ONLY") == "binary" {
 		return StartBinary(t, config)
@@ -84,7 +81,7 @@ func StartAny(t testing.TB, config string) Server {
 	return StartEmbedded(t, config)
 }
 
-// The server's own listeners are at the start of a line, unlike those inside a block.
+// These expressions match top-level listeners, which start a line, unlike listeners inside a block.
 var (
 	hasListen = regexp.MustCompile(`(?m)^listen:`)
 	hasHTTP   = regexp.MustCompile(`(?m)^http:`)
@@ -123,7 +120,7 @@ func olderThan(have, want string) bool {
 func majorMinor(version string) (n [2]int) {
 	for i, part := range strings.SplitN(strings.TrimPrefix(version, "v"), ".", 3) {
 		if i < len(n) {
-			n[i], _ = strconv.Atoi(part) // 0 for what is no number
+			n[i], _ = strconv.Atoi(part) // a part that is not a number counts as 0
 		}
 	}
 	return n

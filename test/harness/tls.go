@@ -26,7 +26,7 @@ type Authority struct {
 
 	// File is the authority's certificate.
 	File string
-	// Pool holds it for a client.
+	// Pool contains the authority's certificate, for use by clients.
 	Pool *x509.CertPool
 }
 
@@ -55,7 +55,7 @@ func NewAuthority(t testing.TB) *Authority {
 // may call it at once.
 func (a *Authority) Issue(t testing.TB, name, email string) (certFile, keyFile string) {
 	t.Helper()
-	serial := a.serial.Add(1) + 1 // 1 is the authority's own
+	serial := a.serial.Add(1) + 1 // the authority's certificate has serial number 1
 	key := newKey(t)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name},

@@ -31,8 +31,8 @@ func Missing(t testing.TB, what string) {
 	t.Skipf("SKIPPED: %s is missing; docs/design/contributing.md says how to get it", what)
 }
 
-// needTool skips a test under make test, which does the same whatever is installed. internal/dev/testsum
-// recognizes the text, and fails CI if no other target runs the test.
+// needTool skips a test under make test, so that its result does not depend on installed programs. internal/dev/testsum
+// recognizes the skip message, and fails CI if no other target runs the test.
 func needTool(t testing.TB, what string) {
 	t.Helper()
 	if os.Getenv("MIDGE_SKIP_TOOLS") != "" {

@@ -37,7 +37,7 @@ type Info struct {
 // Wire is a connection that is driven byte by byte.
 type Wire struct {
 	net.Conn
-	Info Info // the first one
+	Info Info // the first INFO from the server
 	r    *bufio.Reader
 }
 
@@ -201,8 +201,8 @@ func (w *Wire) ExpectAlive(t testing.TB) []string {
 	}
 }
 
-// awaitReady waits until a server accepts connections and has closed the probing one. The ports file is written before the
-// ports are served.
+// awaitReady connects to a server until that succeeds, and waits until the server has closed that connection. The ports
+// file is not enough, because it is written before connections are accepted.
 func awaitReady(t testing.TB, srv Server) {
 	t.Helper()
 	var port int
@@ -233,7 +233,7 @@ func (w *Wire) Drain(t testing.TB) int64 {
 	return n
 }
 
-// Printable shows bytes of a connection in a failure, cut to a sane length.
+// Printable formats received bytes for a failure message, truncating long input.
 func Printable(data []byte) string {
 	const most = 200
 	if len(data) > most {

@@ -20,7 +20,7 @@ import (
 	"testing"
 )
 
-// Kind says what a sample is a sample of.
+// Kind is the type of a sample: a single store, a cluster's stores, or a backup.
 type Kind string
 
 // The kinds, with what their directories hold.
@@ -30,7 +30,7 @@ const (
 	Backup  Kind = "backup"  // backup/, as "nats account backup" writes it
 )
 
-// ExpectFile is the file of a sample that says what its server found in it.
+// ExpectFile is the file that lists a sample's contents as nats-server reported them.
 const ExpectFile = "expect.json"
 
 //go:embed testdata/*.tar.gz

@@ -10,7 +10,7 @@ import (
 
 const (
 	info      = `INFO {"server_id":"floor","max_payload":65536}` + "\r\n"
-	readBytes = 128 << 10 // an operation must fit
+	readBytes = 128 << 10 // size of the read buffer, which must hold a whole operation
 )
 
 // table has all subscriptions. None is ever removed.
@@ -32,10 +32,10 @@ type conn struct {
 	table  *table
 
 	// Owned by serve.
-	subject   []byte // of the last message
+	subject   []byte // the subject of the last message
 	receivers []subscription
-	version   int64   // of the table when receivers were looked up
-	toFlush   []*conn // at the end of this read
+	version   int64   // the table's version when the receivers were looked up
+	toFlush   []*conn // connections to flush at the end of this read
 
 	// Guarded by mu, which is also held while writing.
 	mu      sync.Mutex
@@ -110,7 +110,7 @@ func (c *conn) subscribe(subject, sid string) {
 
 func (c *conn) reply(line string) { c.enqueue(c, line, nil) }
 
-// enqueue adds to what is pending for a connection. Whoever adds the first bytes flushes.
+// enqueue appends to a connection's output buffer. The publisher that finds the buffer empty must flush it later.
 func (c *conn) enqueue(to *conn, lead string, rest []byte) {
 	to.mu.Lock()
 	if len(to.pending) == 0 {
@@ -123,6 +123,6 @@ func (c *conn) enqueue(to *conn, lead string, rest []byte) {
 func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, _ = c.socket.Write(c.pending) // the connection's own read fails too, and closes it
+	_, _ = c.socket.Write(c.pending) // after an error, the connection's read loop fails too and closes it
 	c.pending = c.pending[:0]
 }

@@ -42,7 +42,7 @@ func main() {
 	}
 }
 
-// serve returns only with an error.
+// serve accepts connections until that fails, and returns the error.
 func serve(configFile string) error {
 	config, err := os.ReadFile(configFile)
 	if err != nil {

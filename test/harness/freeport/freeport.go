@@ -11,27 +11,26 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// The ports that Next returns. Those above are the system's, for whoever asks
-// for any: one of them may be taken again before a server listens on it.
+// The range of ports that Next returns. Higher ports are ephemeral: the kernel could give one away before the server
+// listens on it.
 const (
 	lowestPort  = 10_000
 	highestPort = 32_000
 	blockSize   = 500 // ports that one test process has to itself
 )
 
-// block is this process's share of the ports. Several test processes run at once,
-// and between Next and the server's start nobody listens on a port: without
-// shares another process could take it.
+// block is the range of ports that this process has reserved. Without a reservation, another test process could take a
+// port between the call of Next and the server's start.
 var block struct {
 	sync.Mutex
-	guard net.Listener // listens on the first port while the process runs: the block is taken
+	guard net.Listener // listens on the block's first port, to mark the block as reserved
 	first int
-	tried int             // how many ports were tried, over and over from the first
+	tried int             // number of ports tried; the search wraps around
 	taken [blockSize]bool // by offset: returned by Next, and not released
 }
 
-// Next returns a port of the loopback address on which nobody listens. It does not return that port again
-// before Release, since its server may be starting or restarting, and then only after hundreds of others.
+// Next returns an unused loopback port. The port is not returned again before Release, since its server may be starting
+// or restarting. After Release, hundreds of other ports are used first.
 func Next() (int, error) {
 	block.Lock()
 	defer block.Unlock()
@@ -71,7 +70,7 @@ func reserveBlock() bool {
 	return false
 }
 
-// listenOn returns nil if somebody has the port.
+// listenOn listens on a loopback port. It returns nil if the port is in use.
 func listenOn(port int) net.Listener {
 	l, err := netx.Listen(fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {

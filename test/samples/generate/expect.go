@@ -48,7 +48,7 @@ type message struct {
 	Seq     uint64    `json:"seq"`
 	Subject string    `json:"subject"`
 	Time    time.Time `json:"time"`
-	Headers string    `json:"headers,omitempty"` // the whole block
+	Headers string    `json:"headers,omitempty"` // the raw header block
 	Size    int       `json:"size"`
 	Data    string    `json:"data,omitempty"`
 	SHA256  string    `json:"sha256,omitempty"`
@@ -63,7 +63,7 @@ type consumer struct {
 	NumAckPending  int               `json:"num_ack_pending"`
 	NumRedelivered int               `json:"num_redelivered"`
 	NumPending     uint64            `json:"num_pending"`
-	Outstanding    map[uint64]uint64 `json:"outstanding,omitempty"` // as the client saw it
+	Outstanding    map[uint64]uint64 `json:"outstanding,omitempty"` // delivery counts of unacknowledged messages, as the client saw them
 }
 
 func (e expectation) write(file string) {
@@ -109,7 +109,7 @@ func streamNames(nc *nats.Conn) []string {
 	return response.Streams
 }
 
-// readStreams returns all that an account has.
+// readStreams returns all streams of an account, with their contents.
 func readStreams(nc *nats.Conn, pending outstanding) (streams []stream) {
 	for _, name := range streamNames(nc) {
 		s := stream{Name: name, Messages: []message{}}
@@ -155,7 +155,8 @@ func readMessage(nc *nats.Conn, stream string, seq uint64) (m message, found boo
 	return m, true
 }
 
-// readConsumers waits until n are listed: in a cluster each needs a leader first.
+// readConsumers returns a stream's n consumers. It waits until all are listed, because in a cluster each needs a leader
+// first.
 func readConsumers(nc *nats.Conn, stream string, n int) []consumer {
 	var list struct{ Consumers []consumer }
 	await(func() error {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	waitTimeout  = 30 * time.Second // for anything that a server does
+	waitTimeout  = 30 * time.Second // limit for any wait on a server
 	pollInterval = 50 * time.Millisecond
 )
 
-// job is the making of one sample.
+// job holds the state of generating one sample.
 type job struct {
 	recipe
-	workDir   string // of the servers
+	workDir   string // working directory of the servers
 	sampleDir string // what goes into the archive
 	expect    expectation
 	servers   []*server
@@ -105,7 +105,7 @@ func (s *server) stop() { s.end(syscall.SIGTERM) }
 func (s *server) end(sig syscall.Signal) {
 	if s.cmd != nil {
 		check(s.cmd.Process.Signal(sig))
-		_ = s.cmd.Wait() // the exit code only tells of the signal
+		_ = s.cmd.Wait() // the exit status only reports the signal
 		s.cmd = nil
 	}
 }

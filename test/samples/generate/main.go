@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/test/samples"
 )
 
-// encryptionKey is that of all encrypted samples.
+// encryptionKey is the key of all encrypted samples.
 const encryptionKey = "a key for samples only"
 
 // recipe says how a sample is made. Its name starts with the release that makes it.
@@ -24,7 +24,7 @@ type recipe struct {
 	name, note string
 	make       func(*job)
 	cipher     string
-	small      bool // without the streams that only show more features
+	small      bool // omit the streams that only demonstrate further features
 }
 
 var recipes = []recipe{
@@ -114,7 +114,7 @@ func pack(dir fs.FS) []byte {
 	return archive.Bytes()
 }
 
-// check gives up on any error. It panics, so that the job's servers are ended.
+// check panics on an error. Unlike an exit, the panic lets deferred calls stop the job's servers.
 func check(err error) {
 	if err != nil {
 		panic(err)
