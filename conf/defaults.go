@@ -87,9 +87,9 @@ func setListenerDefaults(port int, host *string, authTimeout, tlsTimeout *float6
 	setDefault(authTimeout, DefaultAuthTimeout)
 }
 
-// withImplicitDefaults returns a copy of o for Diff, in which a non-reloadable option that is left out equals one that
-// is set to its default. SetDefaults leaves these options zero, and the packages that use them supply the default.
-// TestReferenceRows checks the values here, and those in the other packages, against the configuration reference.
+// withImplicitDefaults returns a copy of o with defaults filled in for the non-reloadable options. Diff uses it, so
+// that writing out a default does not count as a change. SetDefaults leaves these options zero, because other packages
+// supply their defaults. TestReferenceRows checks both sets of defaults against the configuration reference.
 func (o *Options) withImplicitDefaults() *Options {
 	c := *o
 	for _, policy := range []*string{&c.WriteTimeout, &c.Cluster.WriteTimeout, &c.Gateway.WriteTimeout, &c.LeafNode.WriteTimeout} {

@@ -44,8 +44,8 @@ func (o *Options) Clone() *Options {
 	return c.clone(reflect.ValueOf(o)).Interface().(*Options)
 }
 
-// cloner makes deep copies of values. It maps each pointer that it has visited to its copy, so that pointers to the
-// same value, such as two users' pointers to one account, are also equal in the copy.
+// cloner makes deep copies. It copies each pointer's target only once, so two users that share an account still share
+// it in the copy.
 type cloner map[pointerKey]reflect.Value
 
 // pointerKey identifies a pointer that the cloner has already copied. It includes the type because a struct and its

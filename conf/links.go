@@ -227,8 +227,9 @@ type AuthCallout struct {
 	AuthUsers []string // users that bypass the callout, such as the service's own
 	XKey      string   // public key to which requests are encrypted; optional
 
-	// AllowedAccounts lists the accounts to which the service may assign users, besides its own; empty means all.
-	// Users that the configuration defines in any other account bypass the callout, unless that is the global account.
+	// AllowedAccounts lists the accounts to which the callout service may assign users, besides its own account. An
+	// empty list allows all. Configured users of unlisted accounts bypass the callout, except for users of the global
+	// account.
 	AllowedAccounts []string
 }
 

@@ -54,8 +54,8 @@ var leafnodeKinds = kindSetOf(KindLeafHub, KindLeafSpoke)
 // advertisedToRoutes lists the kinds of link whose subscriptions this server announces to its routes. [L-12]
 var advertisedToRoutes = kindSetOf(KindLeafHub)
 
-// alwaysGetResponses lists the kinds of link to which the response to a service import is always forwarded, even if the
-// forwarding rules in the audience table forbid it. [L-11]
+// alwaysGetResponses lists the kinds of link that always receive the response to a service import, even where the usual
+// forwarding rules (see audience) forbid it. [L-11]
 var alwaysGetResponses = kindSetOf(KindLeafSpoke)
 
 // advertisedToLeafnodes lists the kinds of subscriber whose interest is announced over a leafnode connection, indexed

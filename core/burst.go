@@ -1,6 +1,6 @@
 package core
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"sync"
@@ -107,7 +107,7 @@ func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	b.msgBytes += msg.Size
 }
 
-// endBurst delivers the buffered messages and ends the burst.
+// endBurst delivers the buffered run of messages to one subject, and stops buffering.
 func (p *Publisher) endBurst() {
 	if p.publishState == nil || p.burst.prefix == nil {
 		return

@@ -1,6 +1,6 @@
 package core
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"bytes"
@@ -98,8 +98,8 @@ func (b *burst) fitsPayloadLimit(c *Conn) bool {
 // maxSizeFieldsLen is the maximum length of the header size and total size fields of a control line.
 const maxSizeFieldsLen = len("999999999 999999999")
 
-// placeholderSize stands in for the header size when the control line of a burst is formatted. With any header size the
-// line gets the HMSG form; the placeholder is then cut off.
+// placeholderSize is a dummy header size. Formatting a control line with it yields the HMSG form. The dummy is then cut
+// off, so that each message of a burst can append its real sizes.
 var placeholderSize = []byte("0")
 
 // queueBurst queues the buffered messages for c, each preceded by line, and flushes c if its backlog reaches

@@ -1,13 +1,13 @@
 package core
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// findBurstReceivers looks up the receivers of the burst, and reports whether its messages
-// can be delivered together.
+// findBurstReceivers looks up the receivers of a burst (consecutive messages to one subject). It reports whether the
+// messages can be delivered together.
 func (p *Publisher) findBurstReceivers() bool {
 	b := &p.burst
 	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.hasAllowResponses.Load() || IsGatewayReply(b.subject) {
@@ -63,7 +63,7 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 	return note
 }
 
-// findBurstLinks adds the links that receive the burst to p.links.
+// findBurstLinks adds to p.links the routes, gateways and leafnodes that must receive the buffered messages.
 func (p *Publisher) findBurstLinks() {
 	b := &p.burst
 	m := p.pushBurstMsg()

@@ -51,7 +51,7 @@ type Conn struct {
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
-	peerSupportsIntents atomic.Bool                        // whether the other server of a link understands intent marks
+	peerSupportsIntents atomic.Bool                        // whether the remote server can decode a message's Intent
 	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetForwardsAPI
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
@@ -67,7 +67,7 @@ type Conn struct {
 
 	gatewayReplies   gatewayReplies                   // gateway reply subjects of requests delivered to this client
 	requestTimes     atomic.Pointer[requestTimes]     // delivery times of requests whose latency another server measures; may be nil
-	writtenPositions atomic.Pointer[writtenPositions] // stream positions of acknowledged writes; nil until the first one
+	writtenPositions atomic.Pointer[writtenPositions] // the last acknowledged write per stream, for read-your-writes; may be nil
 
 	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu. A
 	// reply subject is recorded before the request is written to the socket, so that the permission exists when the
@@ -77,7 +77,7 @@ type Conn struct {
 	mu          sync.Mutex // guards the fields below
 	subs        map[string]*Subscription
 	maxSubs     int         // 0 means unlimited
-	expiryTimer *time.Timer // closes the connection when its grant expires; nil if it never does
+	expiryTimer *time.Timer // closes the connection when its credentials expire; nil if they never do
 }
 
 // NewConn returns a connection on nc whose protocol is implemented by peer. Nothing is read from nc until Serve is

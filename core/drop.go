@@ -1,6 +1,6 @@
 package core
 
-// Hot path, but only for messages that are dropped.
+// Hot path: this code runs for every message that is dropped.
 
 import (
 	"cmp"

@@ -1,6 +1,6 @@
 package core
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // maxFrames is the number of messages that a publisher's message stack can hold. It limits the length of a chain of
 // imports, because each import pushes a copy of the message. A message that would need a longer chain is not delivered.

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // gatewayReplyPrefix begins the reply subject of a request from another cluster. The full prefix,
 // "_GR_.CCCCCC.SSSSSS.", precedes the requester's own reply subject, and identifies the cluster and the server to

@@ -40,7 +40,7 @@ type UserLimits struct {
 	PayloadBytes  int64
 }
 
-// Grant returns the connection's grant, or nil before authentication.
+// Grant returns the connection's account, user, permissions and limits, or nil before authentication.
 func (c *Conn) Grant() *Grant { return c.grant.Load() }
 
 // Account returns the account that the connection is bound to, nil before
@@ -52,8 +52,8 @@ func (c *Conn) Account() *Account {
 	return nil
 }
 
-// Admit binds the connection to the grant g and adds it to g's account. Call it on the read loop. A connection that
-// already had a grant loses its subscriptions and leaves its previous account. [P-28]
+// Admit gives an authenticated connection the account, permissions and limits in g. Call it on the read loop. A
+// connection that was admitted before loses its subscriptions and leaves its previous account. [P-28]
 func (c *Conn) Admit(g *Grant) error {
 	old := c.grant.Load()
 	if old != nil {
@@ -82,7 +82,7 @@ func (c *Conn) NotifyOpened() {
 	}
 }
 
-// setGrant replaces the connection's grant.
+// setGrant replaces the connection's user, permissions and limits with those in g.
 func (c *Conn) setGrant(g *Grant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,7 +95,7 @@ func (c *Conn) setGrant(g *Grant) {
 	}
 }
 
-// stopExpiryLocked stops the timer that closes the connection when its grant expires.
+// stopExpiryLocked stops the timer that closes the connection when its credentials expire.
 func (c *Conn) stopExpiryLocked() {
 	if c.expiryTimer != nil {
 		c.expiryTimer.Stop()

@@ -6,9 +6,8 @@ import (
 	"runtime/debug"
 )
 
-// A panic is a bug in midge, but a request that triggers one must not crash the server for everybody, so Guard
-// recovers from it. Code that runs under Guard must therefore release its locks with defer, unless it only reads or
-// sets fields while it holds them.
+// A panic is a bug in midge, but one request must not crash the server for everybody, so Guard recovers from it. Code
+// under Guard must therefore release its locks with defer. A critical section that only reads or sets fields is exempt.
 
 // ErrInternal is the error that a requester gets after a panic. The details are in the log only.
 var ErrInternal = errors.New("internal error, see the server's log")

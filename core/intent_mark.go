@@ -2,7 +2,7 @@ package core
 
 import "github.com/midge-nats/midge/internal/pubsub/subject"
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // A server applies its mappings and imports to the messages that it receives from a leafnode, and they may turn an
 // ordinary subject into an API subject. The receiving server therefore needs the message's Intent. The intent is sent
@@ -21,11 +21,12 @@ var intentMarks = [IntentServer + 1]string{
 // exception: their intent also limits who receives them, so it is always sent.
 var unmarkedPrefixes = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
-// SetPeerSupportsIntents sets whether the server at the other end of the link understands intent marks.
+// SetPeerSupportsIntents sets whether the remote server can decode an Intent, which says why a server has published a
+// message.
 func (c *Conn) SetPeerSupportsIntents(on bool) { c.peerSupportsIntents.Store(on) }
 
-// markIntent passes m's intent to the other server if that server needs it. The intent is encoded as an extra queue
-// group name in the control line.
+// markIntent passes m's Intent (why this server published it) to the other server if that server needs it. The intent
+// is encoded as an extra queue group name in the control line.
 func (t *linkTarget) markIntent(m *Msg) {
 	if m.intent == intentPeer || m.intent == IntentServer {
 		return

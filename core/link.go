@@ -64,8 +64,8 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 	return nil
 }
 
-// Bind gives a leafnode connection the grant g and adds the connection to g's account. It returns an error if the
-// account has reached its limit of leafnodes. [leafnode.md 5]
+// Bind gives a leafnode connection the permissions and limits in g, and adds the connection to g's account. It returns
+// an error if the account has reached its limit of leafnodes. [leafnode.md 5]
 func (c *Conn) Bind(g *Grant) error {
 	if !g.Account.addLeafnode(c) {
 		return protocol.ErrMaxAccountConnections
@@ -74,7 +74,7 @@ func (c *Conn) Bind(g *Grant) error {
 	return nil
 }
 
-// Rebind replaces a leafnode's grant by another one for the same account.
+// Rebind replaces a leafnode's user, permissions and limits. The account must stay the same.
 func (c *Conn) Rebind(g *Grant) { c.setGrant(g) }
 
 // SetSendPermissions restricts the messages sent over a link to the subjects on which p allows publishing; nil

@@ -20,7 +20,7 @@ type Publisher struct {
 	kind   Kind
 
 	*publishState        // nil until something is published
-	depth         int    // number of messages in the frames array that are in use
+	depth         int    // number of messages on the delivery stack, frames
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
 	current  *accountState // state for the last message's account; nil when a batch begins

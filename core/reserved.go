@@ -1,6 +1,6 @@
 package core
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"bytes"
@@ -61,8 +61,8 @@ const (
 	classReplication                 // Raft messages and requests between servers
 )
 
-// allowedClassesByIntent holds, for each intent, a bit set of the subject classes that the server may publish to with
-// that intent.
+// allowedClassesByIntent limits where the server may publish its own messages. For each Intent (the reason for
+// publishing), it holds a bit set of the allowed classes of reserved subjects.
 var allowedClassesByIntent = [...]uint8{
 	IntentUserSubject: 1<<classOrdinary | 1<<classServerResponse,
 	IntentAPIResponse: 1 << classOrdinary,
@@ -273,9 +273,9 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 // than the system account.
 func (c *Conn) SetForwardsAPI(on bool) { c.forwardsAPI.Store(on) }
 
-// MarkRemoteEvent marks m as coming from a leafnode that this server cannot send JetStream API requests to, so that the
-// sender is not taken for a server that could serve this cluster's streams. It marks only server events, such as
-// STATSZ. The mark is forwarded to other servers with the message.
+// MarkRemoteEvent marks a server event, such as STATSZ, that came from a leafnode outside this JetStream system. The
+// mark keeps receivers from counting the sender as one of their JetStream servers. It travels to other servers with the
+// message. Other kinds of message are not marked.
 func (m *Msg) MarkRemoteEvent() {
 	if m.intent == intentPeer && m.Account.classifySubject(m.Subject) == classServerEvent {
 		m.intent = intentRemoteEvent

@@ -1,6 +1,6 @@
 package core
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"github.com/midge-nats/midge/protocol"

@@ -118,7 +118,8 @@ func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payloa
 	return p.PublishInternalWithIntent(IntentUserSubject, acc, subject, reply, header, payload)
 }
 
-// PublishInternalWithIntent is like PublishInternal, but uses the given intent.
+// PublishInternalWithIntent is like PublishInternal, but the caller chooses the Intent, which determines the reserved
+// subjects that the message may reach.
 func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }

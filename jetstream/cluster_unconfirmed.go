@@ -58,7 +58,8 @@ func (acc *account) holdUnconfirmedStream(s *stream.Stream, m *layout.StreamFile
 	return true
 }
 
-// unconfirmedStream returns the unconfirmed stream with the given name, or nil if there is none.
+// unconfirmedStream returns the named stream if it was found on disk, empty and without an assignment. Otherwise it
+// returns nil.
 func (acc *account) unconfirmedStream(name string) *stream.Stream {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		if s, ok := ce.interruptedCreates.unconfirmed.Load(meta.Key{Account: acc.name, Stream: name}); ok && s.(*stream.Stream).Env == acc.streamEnv {
@@ -124,11 +125,11 @@ func (ce *clusterEngine) withdrawAbandonedCreate(k meta.Key, want *meta.Assignme
 	return nil
 }
 
-// isBootstrapServerLost reports whether the server that bootstraps a new stream's Raft group is offline or has lost its
-// disk. The group then cannot finish forming.
+// isBootstrapServerLost reports whether the server that was creating a replicated stream is offline or has lost its
+// disk. The new Raft group can then never elect a leader.
 //
-// The result is false for a replica that has had messages, because they prove that the group did form. In that case the
-// assignment is outdated, for example after the meta group was restored from a backup.
+// The result is false for a replica that has had messages, because they prove that the creation finished. In that case
+// the assignment is outdated, for example after the meta group was restored from a backup.
 func (ce *clusterEngine) isBootstrapServerLost(rep *replica.Replica, a *meta.Assignment) bool {
 	switch who := rep.Leadership(); {
 	case a == nil || !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages():
@@ -141,9 +142,9 @@ func (ce *clusterEngine) isBootstrapServerLost(rep *replica.Replica, a *meta.Ass
 	return !ce.node.State().IsPresent(a.BootstrapServer)
 }
 
-// withdrawIfNoMajority deletes a stream whose Raft group is still forming if at least half of its servers are
-// offline. The client's next attempt is then placed on other servers. If the deletion fails, the group forms when the
-// offline servers return.
+// withdrawIfNoMajority deletes a half-created stream if at least half of its servers are offline. The client's next
+// attempt is then placed on other servers. If the deletion fails, the creation finishes when the offline servers
+// return.
 func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
 	offline := slices.DeleteFunc(slices.Clone(a.Members), ce.node.State().IsPresent)
 	if !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages() || 2*len(offline) < len(a.Members) {
@@ -158,8 +159,8 @@ func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, 
 	}
 }
 
-// withdrawFormingStream deletes a new stream whose bootstrap server is lost, unless the stream's leader has meanwhile
-// confirmed that the Raft group has formed.
+// withdrawFormingStream deletes a half-created stream whose creating server is lost. It does nothing if the stream's
+// leader has meanwhile confirmed the creation.
 func (acc *account) withdrawFormingStream(k meta.Key, want *meta.Assignment) error {
 	ce := acc.engine.cluster.Load()
 	if err := ce.registrar.Withdraw(k, want.ID); err != nil {

@@ -1,6 +1,6 @@
 package protocol
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // maxKeptQueues is the largest capacity of Parser.Queues that is reused for the next message, so that one line with
 // thousands of queue names does not hold on to memory.

@@ -163,7 +163,7 @@ subscribers and one member of a queue group.`,
 	return c
 }
 
-// demo runs midge demo: it starts the demo servers and clients, traces one message, and stops them again.
+// demo implements `midge demo`. It starts servers and clients, traces one message, and shuts everything down.
 func (p *program) demo(d *demoFlags) error {
 	f := &traceFlags{pages: d.pages, deliver: true, timeout: demoTimeout, inboxPrefix: "_INBOX", header: []string{"Order-Id: 42"}}
 	var span *demoSpan
@@ -218,7 +218,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 	if fault != nil {
 		fault.printStory(p.stdout)
 		f.connect.user = fault.user
-		// Turn on --explain, unless the fault is that a stream rejects the message, which --explain does not cover.
+		// Turn on --explain for all faults except a rejection by a stream, which --explain does not cover.
 		if fault.stream == nil {
 			f.explain = strings.Replace(first, "://", "://admin:demo@", 1)
 		}

@@ -76,8 +76,8 @@ type survivor struct {
 	*api.RaftGroup
 }
 
-// stuckGroup describes a Raft group that may need a rescue: its surviving replicas, and the servers that did not
-// respond.
+// stuckGroup describes a Raft group that may have lost its majority. It lists the surviving replicas, and the servers
+// that did not respond.
 type stuckGroup struct {
 	account, name  string     // the group's account, and its Raft group name
 	survivors      []survivor // replicas that responded, most up-to-date first
@@ -92,7 +92,7 @@ func (g *stuckGroup) String() string {
 	return fmt.Sprintf("stream %s of account %s", cmp.Or(g.survivors[0].Stream, g.name), g.account)
 }
 
-// rescue runs midge js rescue.
+// rescue implements `midge js rescue`, which lets Raft groups continue after they have lost their majority for good.
 func (p *program) rescue(f *rescueFlags, streams []string) error {
 	nc, err := f.connect.connect("midge js rescue", f.timeout)
 	if err != nil {

@@ -59,8 +59,8 @@ func (m *Monitor) Interestz() *Interestz {
 	return z
 }
 
-// InterestDifference describes a subject for which the interest that one server has announced differs from the interest
-// that its peer has recorded.
+// InterestDifference describes a subject on which two connected servers disagree: one has announced a different
+// interest than the other has recorded.
 type InterestDifference struct {
 	Type    string `json:"type"`  // route, gateway or leafnode
 	Wants   string `json:"wants"` // name of the server that announced the interest

@@ -58,7 +58,7 @@ const (
 )
 
 // ReadTar reads a backup of nats-server 2.9 to 2.14 and passes its contents to v. r must yield the tar archive of the
-// stream's directory, neither encrypted nor compressed. The returned notes describe any damage that was found.
+// stream's directory, neither encrypted nor compressed. The returned texts describe any damage that was found.
 func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	b := tarReader{v: v, archive: tar.NewReader(r)}
 	b.stream.blocksDir = msgsDir

@@ -41,9 +41,8 @@ type export struct {
 	core  *core.Export
 }
 
-// parseAccount decodes an account JWT and checks that it is valid, that its JWT subject equals the id argument, and
-// that it is signed by a key that the server trusts. It does not reject an expired JWT; account.expired checks for
-// that.
+// parseAccount decodes and validates an account JWT. The JWT's subject must equal id, and its issuer must be trusted.
+// An expired JWT is accepted; account.expired checks for that.
 func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	c, err := resolver.Decode(token)
 	if err != nil {

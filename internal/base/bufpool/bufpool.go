@@ -3,7 +3,7 @@
 // pointers, so the garbage collector does not scan them.
 package bufpool
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import "sync"
 

@@ -1,6 +1,6 @@
 package netx
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"net"

@@ -1,6 +1,6 @@
 package queue
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // Deque is a queue that reuses its memory. It is not safe for concurrent use.
 type Deque[T any] struct {

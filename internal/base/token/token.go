@@ -1,7 +1,7 @@
 // Package token makes alphanumeric subject tokens: random ones that others cannot guess, and digests of names.
 package token
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"crypto/sha256"

@@ -63,8 +63,8 @@ type spanKey struct {
 	span  trace.SpanID
 }
 
-// forwardKey identifies the server that a message was forwarded to, by the span id that is derived for that server and
-// by its name.
+// forwardKey identifies the server that a message was forwarded to. It consists of that server's name and derived span
+// id.
 type forwardKey struct {
 	spanKey
 	server trace.SpanID // hash of the server's name

@@ -1,6 +1,6 @@
 package access
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // Cache remembers the results of publish permission checks by subject, so that the rules are not searched for each
 // message. It holds the results for one Permissions value at a time.

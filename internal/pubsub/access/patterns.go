@@ -1,6 +1,6 @@
 package access
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"fmt"

@@ -12,8 +12,8 @@ type Mapping struct {
 	Dests  []MappingDest
 }
 
-// MappingDest is one destination of a mapping. Destinations that name a cluster apply only on the servers of that
-// cluster, where they replace the destinations that name no cluster.
+// MappingDest is one destination of a mapping. A destination may be limited to a cluster. In that cluster, such
+// destinations replace the general ones.
 type MappingDest struct {
 	Subject string
 	Percent int

@@ -1,6 +1,6 @@
 package sublist
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // inlineLeaves is the number of matching leaves that a lookup can collect without allocating.
 const inlineLeaves = 16

@@ -16,7 +16,7 @@ type Clock struct {
 	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
 	lastReadAt  time.Time             // time of the last Read, with a monotonic reading
 	lastReading int64                 // result of the last Read, Unix nanoseconds
-	now         int64                 // the time at the start of this turn, Unix nanoseconds
+	now         int64                 // the time of the last call of Advance, in Unix nanoseconds
 
 	timers timerHeap
 }

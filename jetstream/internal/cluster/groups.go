@@ -133,7 +133,7 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 }
 
 // quarantineMeta quarantines the local store of the meta group, so that this server can catch up from the leader. It is
-// called when an operator has rescued the group while this server was offline.
+// called when an operator has run `midge js rescue` on the group while this server was offline.
 func (node *Node) quarantineMeta(group string) {
 	to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, group))
 	if err != nil {

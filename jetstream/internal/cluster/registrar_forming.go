@@ -39,7 +39,8 @@ func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
 	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id})
 }
 
-// Withdraw deletes the stream with the given ID if it is still forming, that is, if ConfirmFormed has not confirmed it.
+// Withdraw deletes the half-created stream with the given ID. It does nothing once ConfirmFormed has recorded that the
+// creation is complete.
 func (r *Registrar) Withdraw(k meta.Key, id string) *api.Error {
 	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id, Withdraw: true})
 }

@@ -28,7 +28,7 @@ type pushState struct {
 	rateUsedUntil int64
 
 	// Flow control.
-	window           int    // maximum number of unconfirmed bytes
+	window           int    // maximum bytes in flight without a flow control response
 	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
 	flowReplySubject string // reply subject of the outstanding flow control request, or "" if there is none
 	flowRequestBytes int    // bytes that will count as confirmed when the flow control request gets its response
@@ -105,7 +105,7 @@ func (p *pushState) heartbeat() {
 	p.requestAcks()
 }
 
-// isWindowFull reports whether delivery must wait for a flow control response, because too many bytes are unconfirmed.
+// isWindowFull reports whether delivery must wait for a flow control response, because too many bytes are in flight.
 func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconfirmedBytes >= p.window }
 
 // responsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.

@@ -45,7 +45,7 @@ func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last ui
 		}
 		cfg, err := parseConsumerConfig(from.Config, from.Name)
 		if err != nil {
-			return nil, 0, nil //nolint:nilerr // it was left out, with a note
+			return nil, 0, nil //nolint:nilerr // the import has skipped it and reported that
 		}
 		position, err := si.store.Consumer(from.Name)
 		if err != nil {
@@ -89,7 +89,7 @@ func (si *streamImport) handleReappearedMessages() error {
 		return nil
 	}
 	queue := si.config.Retention == api.WorkQueueRetention
-	count, first := 0, "" // first lists up to ten sequences, for the note
+	count, first := 0, "" // first lists up to ten sequences for the report.
 	err := si.eachFullyAcked(func(seq uint64) error {
 		if count++; count <= 10 {
 			first += fmt.Sprint(" ", seq)

@@ -237,7 +237,7 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	return g.log.Append(nil)
 }
 
-// membersAt returns the membership as of index, which must not be before the base of the log.
+// membersAt returns the membership as of index, which must not precede the last compacted entry.
 func (g *Group) membersAt(index uint64) members {
 	m := g.saved.members
 	for _, c := range g.changes {

@@ -38,7 +38,7 @@ type Group struct {
 	// What has been applied so far.
 	applied      uint64             // the index of the last applied entry
 	members      members            // the membership at the applied index
-	changes      []membershipChange // the applied membership changes after the base of the log
+	changes      []membershipChange // the applied membership changes that are still in the log
 	machineIndex uint64             // the last index that the state machine contains; may be ahead of applied
 	// leaderCommit is the commit index in the leader's last MsgApp. It is kept here because etcd/raft caps its own
 	// commit index at the end of the local log.
@@ -226,8 +226,8 @@ func (h *Host) newGroup(name string, machine StateMachine, s persistentState) (*
 	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, machineIndex: machine.Applied()}, nil
 }
 
-// start opens the Raft node at the base of the log. When the log is replayed, entries that the state machine already
-// contains are skipped, except for membership changes.
+// start opens the Raft node at the last compacted entry. When the log is replayed, entries that the state machine
+// already contains are skipped, except for membership changes.
 func (g *Group) start() error {
 	base := g.log.Base()
 	g.applied, g.lastIndex, g.members = base.Index, g.log.Last().Index, g.saved.members

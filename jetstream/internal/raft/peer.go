@@ -52,7 +52,7 @@ type peer struct {
 	name         string
 	disk         uint64 // the ID of the server's current disk, 0 if unknown
 	run          uint64 // the ID of the server's last accepted run
-	out          []byte // the frame that is being filled
+	out          []byte // the outgoing frame, which bundles the messages of all groups
 	mustFlush    bool   // the next call of Work must send the frame in out
 	sentThisTick bool   // a frame was sent since the last tick
 	silentTicks  int    // ticks since the last frame from the server
@@ -181,13 +181,13 @@ func (h *Host) addPeers(m *members) {
 	}
 }
 
-// send adds a part to the outgoing frame for a server, and makes the next call of Work send that frame.
+// send queues a message for a server. The next call of Work sends it.
 func (h *Host) send(p *peer, x *framePart) {
 	p.mustFlush = true
 	h.sendLater(p, x)
 }
 
-// sendLater adds a part to the outgoing frame for a server, but lets the frame wait until the next tick.
+// sendLater queues a message for a server, but lets it wait until the next tick.
 func (h *Host) sendLater(p *peer, x *framePart) {
 	if len(p.out) == 0 {
 		h.beginFrame(p)
@@ -204,7 +204,7 @@ func (h *Host) beginFrame(p *peer) {
 	p.out = append(appendJournalPosition(append(p.out, frameVersion), h.self), make([]byte, 8)...)
 }
 
-// sendFrame sends the outgoing frame for a server, if there is one.
+// sendFrame sends all messages that are queued for a server, as one frame.
 func (h *Host) sendFrame(p *peer) {
 	if len(p.out) == 0 {
 		return

@@ -101,10 +101,10 @@ func (g *Group) mayHaveMoreVoters() bool {
 	return false
 }
 
-// WasRescued reports whether the group has ever been rescued.
+// WasRescued reports whether the group has ever been forced to continue without its majority (see Host.Rescue).
 func (g *Group) WasRescued() bool { return g.members.rescuedID > 0 }
 
-// checkRescue returns an error if this member must not rescue the group.
+// checkRescue returns an error if this member must not take over the group alone.
 func (g *Group) checkRescue() error {
 	if leader := g.node.BasicStatus().Lead; g.err != nil || leader != 0 {
 		server := ""

@@ -488,8 +488,8 @@ func (rep *Replica) serveIfReady() {
 	})
 }
 
-// awaitsSecondReplica reports whether a replicated stream that has never stored a message is still waiting for its second
-// replica. A rescued stream does not wait.
+// awaitsSecondReplica reports whether a replicated stream that has never stored a message is still waiting for its
+// second replica. A stream that an operator has forced to continue alone (`midge js rescue`) does not wait.
 func (rep *Replica) awaitsSecondReplica() bool {
 	voters, bootstrapped := 0, false
 	for _, x := range rep.group.Members() {

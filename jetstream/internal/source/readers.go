@@ -184,8 +184,9 @@ func (r *ConsumerCleaner) EnableDeletion() {
 	r.deletionEnabled = true
 }
 
-// DeleteUnused advances the pending deletion of each consumer that no mirror or source uses: it handles the origin's
-// response if one has arrived, and otherwise sends a request when one is due. It is called about once a second.
+// DeleteUnused deletes the upstream consumers that no mirror or source uses any more. It does not block: each call
+// sends the delete requests that are due, and handles the responses that have arrived. It is called about once a
+// second.
 func (r *ConsumerCleaner) DeleteUnused() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

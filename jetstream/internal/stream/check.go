@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 var errSubjectTooLong = errors.New("subject is too long")
 

@@ -63,7 +63,7 @@ func (s *Stream) commit() (done bool) {
 	return true
 }
 
-// commitChanges passes the turn's changes to the log.
+// commitChanges commits the pending changes, either to the local store or through Raft.
 func (s *Stream) commitChanges() error {
 	index, committed, err := s.log.Commit(s.index, s.changed, s.notes)
 	if errors.Is(err, errNotProposed) {

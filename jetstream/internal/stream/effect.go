@@ -34,7 +34,7 @@ type effect struct {
 	fn      func(err error)  // if not nil, called with the result of the commit
 }
 
-// effectKind selects the message that an effect sends.
+// effectKind selects which kind of response or other message is sent after a commit.
 type effectKind uint8
 
 const (
@@ -50,14 +50,14 @@ const (
 // outgoingMessage is an outgoing message, held until the changes it depends on are committed.
 type outgoingMessage struct{ to, reply, deliverSubject, header, payload []byte }
 
-// waitingTurn is a finished turn whose effects are held back until its log index is committed.
+// waitingTurn is a processed batch of input (a turn) whose responses must wait until its Raft entry is committed.
 type waitingTurn struct {
 	index     uint64
 	readIndex uint64 // the output also waits until Raft confirms this read index request; 0 if none
 	lastSeq   uint64 // the stream's last sequence after the turn
 	notes     []note
 	turnBuffers
-	chunks [][]byte // the inbox's buffers that the effects point into
+	chunks [][]byte // the inbox buffers that the unsent responses point into
 }
 
 // turnBuffers holds the pending output of one turn and the records that this output refers to. Later turns reuse the
@@ -72,8 +72,8 @@ const (
 	maxSpareEffects = 4096 // buffers with a larger capacity are freed instead of reused
 )
 
-// finishEffects sends the current turn's responses and other output. If the turn is not committed yet, it queues them
-// instead.
+// finishEffects sends the responses and other output for the input just processed. If its changes are not committed
+// yet, it queues the output instead.
 func (s *Stream) finishEffects() {
 	if s.needsLeaderCheck && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
@@ -95,8 +95,9 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// completeTurns finishes the leader's turns up to the committed log index. It writes their configuration and consumer
-// metadata changes to disk, and sends their responses. Then it tells the store to write their other changes.
+// completeTurns is called on the leader when its Raft entries are committed up to a log index. It writes their
+// configuration and consumer metadata changes to disk, and sends their responses. Then it tells the store to write
+// their other changes.
 func (s *Stream) completeTurns(index uint64) error {
 	for i := range s.waitingTurns {
 		if o := &s.waitingTurns[i]; o.index <= index {
@@ -127,8 +128,8 @@ func (s *Stream) advanceCommitted(index uint64) {
 	}
 }
 
-// finishWaitingTurns sends the held-back output of finished turns, oldest first. It stops at the first turn that still
-// waits for its commit or for the confirmation of its read index request.
+// finishWaitingTurns sends the responses that were held back for Raft, oldest first. It stops at the first batch that
+// still waits for its commit or its read index.
 func (s *Stream) finishWaitingTurns() {
 	for len(s.waitingTurns) > 0 {
 		o := &s.waitingTurns[0]
@@ -195,7 +196,7 @@ func (s *Stream) handleCommitFailure(err error) {
 		s.makeReadOnly(err)
 	}
 	// Find the last sequence that survived the failure. The store's value may be too high: if the store could not
-	// reread its files, it still includes the failed turn.
+	// reread its files, it still includes the failed commit.
 	last := min(s.Messages.State().LastSeq, s.lastCommittedSeq)
 	for i := range s.effects {
 		e := &s.effects[i]

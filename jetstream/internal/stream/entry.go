@@ -27,7 +27,7 @@ import (
 type note struct {
 	Kind     noteKind
 	Consumer layout.ConsumerRecord // for noteConsumer
-	ID       msgIDRecord           // for noteID: a message id, not the ID of the note
+	ID       msgIDRecord           // the Nats-Msg-Id to remember
 	Config   *api.StreamConfig     // for noteConfig
 	Totals   catchup.Totals        // for noteTotals
 }
@@ -54,8 +54,8 @@ const (
 // errMalformedEntry is returned for a log entry that cannot be decoded.
 var errMalformedEntry = errors.New("entry of the stream's log is malformed")
 
-// encodeEntry encodes notes and the store's changes as a log entry. It returns nil if there are neither notes nor
-// changes.
+// encodeEntry encodes a Raft entry from metadata changes (notes) and store changes. It returns nil if there are
+// neither.
 func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 	if len(notes) == 0 && changes == nil {
 		return nil, nil
@@ -92,7 +92,7 @@ func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 	return append(b, changes...), nil
 }
 
-// ParseEntry splits an entry into its notes and the store's changes, which alias b.
+// ParseEntry splits a Raft entry into its metadata changes and its store changes. The latter alias b.
 func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	v := store.Varints{Rest: b}
 	if v.Byte() != entryVersion {
@@ -131,8 +131,8 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	return notes, v.Rest, nil
 }
 
-// skippedMsgIDs returns the message ids in notes. They belong to messages that were not stored because no consumer was
-// interested.
+// skippedMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not stored
+// because no consumer was interested.
 func skippedMsgIDs(notes []note) (list []msgIDRecord) {
 	for _, n := range notes {
 		if n.Kind == noteID {
@@ -142,7 +142,7 @@ func skippedMsgIDs(notes []note) (list []msgIDRecord) {
 	return list
 }
 
-// noteBytesPerEntry is roughly how many bytes of notes encodeMetadataEntry puts into an entry.
+// noteBytesPerEntry is roughly how many bytes of metadata encodeMetadataEntry puts into an entry.
 const noteBytesPerEntry = 256 << 10
 
 // encodeMetadataEntry encodes about noteBytesPerEntry bytes of notes, starting at notes[from], as a log entry. It also returns

@@ -4,8 +4,8 @@ package stream
 // the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is closed
 // without writing. The server then reopens the stream from disk, which contains only complete commits.
 
-// runGuarded calls the turn function and recovers from any panic in it. It returns false after a panic. The caller
-// holds s.busy. After a panic s.busy is still held, and the stream must halt.
+// runGuarded calls a function that processes the stream's input, and recovers from any panic in it. It returns false
+// after a panic. The caller holds s.busy. After a panic s.busy is still held, and the stream must halt.
 func (s *Stream) runGuarded(turn func()) bool {
 	err := s.publisher.Guard("JetStream stream", s.Name, turn)
 	if err == nil {

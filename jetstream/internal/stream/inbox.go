@@ -1,6 +1,6 @@
 package stream
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 import (
 	"math"
@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// item is one entry of a stream's inbox. The slices point into the inbox's memory and are valid
-// until the end of the turn that takes the item.
+// item is one entry of a stream's inbox. The slices point into the inbox's memory and are valid until the item's batch
+// has been processed.
 type item struct {
 	kind        itemKind
 	requeued    bool // this publish was held back during a leader change and is now queued again
@@ -65,7 +65,7 @@ const (
 )
 
 // inbox is a stream's input queue. Many goroutines add items, and the stream's goroutine takes all items at once.
-// Messages are copied into shared chunks of memory, which are reused after the turn, so a publish allocates nothing.
+// Messages are copied into shared chunks of memory, which are reused after processing, so a publish allocates nothing.
 type inbox struct {
 	// Immutable after construction.
 	ready              chan struct{} // wakes the stream's goroutine
@@ -80,7 +80,7 @@ type inbox struct {
 	freeChunks    [][]byte
 	queuedBytes   int   // total size of the queued items
 	receivedBytes int64 // bytes ever enqueued
-	peakChunks    int   // most chunks used by one turn since the last call of shrink
+	peakChunks    int   // most chunks used by one batch since the last call of shrink
 	woken         bool  // the stream's goroutine has been woken for the queued items
 	closed        bool
 }
@@ -163,13 +163,14 @@ func (b *inbox) signal() {
 	}
 }
 
-// turnInput is the input of one turn: the items taken from the inbox and the chunks that they point to.
+// turnInput is the batch that a stream processes in one round (a turn): the items from the inbox, and the chunks that
+// they point to.
 type turnInput struct {
 	items  []item
 	chunks [][]byte
 }
 
-// takeAll removes and returns all queued items. It reuses the memory of t, the input of the previous turn.
+// takeAll removes and returns all queued items. It reuses the memory of t, the previous batch.
 func (b *inbox) takeAll(t turnInput) turnInput { return b.take(t, math.MaxInt) }
 
 // take is like takeAll, but takes only the oldest items that fit into maxBytes. It takes at least one item if the
@@ -194,7 +195,7 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	return turnInput{items: items}
 }
 
-// takeUnlessWoken removes and returns all queued items, so that a client's goroutine can run the turn itself. If the
+// takeUnlessWoken removes and returns all queued items, so that a client's goroutine can process them itself. If the
 // stream's goroutine has already been woken for the items, it takes nothing and returns false.
 func (b *inbox) takeUnlessWoken(t turnInput) (turnInput, bool) {
 	b.mu.Lock()

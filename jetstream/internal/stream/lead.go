@@ -16,29 +16,29 @@ import (
 // leaderState is the state that only a stream's leader has, apart from its subscriptions. All of it is derived from the
 // store, so it can be discarded and rebuilt at each leader change.
 type leaderState struct {
-	recs                []store.Record // the publishes accepted in this turn
+	recs                []store.Record // the publishes accepted from the current batch of input
 	pendingAcks         []pendingAck   // element i has what is needed to acknowledge recs[i]
 	numAppended         int            // number of leading elements of recs that are already in the store
 	uncountedBytes      int64          // accepted bytes not yet counted in the account's usage
 	restoredBytes       uint64         // bytes that a restore has stored since its last commit
 	lastSeq             uint64         // the stream's last sequence, including the messages in recs
 	lastTime            int64          // timestamp of the last message, in Unix nanoseconds
-	mustCommit          bool           // the turn must be committed before it ends
-	pause               pause          // stops new turns while a follower waits for a snapshot
+	mustCommit          bool           // the current batch of input needs a commit
+	pause               pause          // suspends processing while a follower waits for a snapshot
 	lazyCommitTimer     clock.Timer    // triggers a delayed commit of changes that no response waits for
 	flushTimer          clock.Timer    // flushes a stream with asynchronous persistence
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
-	notes            []note        // the current turn's changes to state that is kept outside the store
-	effects          []effect      // responses and other output that wait for the current turn's commit
-	waitingTurns     []waitingTurn // turns that are not committed yet
-	spareMemory      []turnBuffers // memory of finished turns, for reuse
+	notes            []note        // pending changes to metadata, such as the configuration
+	effects          []effect      // responses and other output that wait for the next commit
+	waitingTurns     []waitingTurn // processed batches whose Raft entries are not committed yet
+	spareMemory      []turnBuffers // buffers of finished batches, for reuse
 	lastCommittedSeq uint64        // sequence of the last committed message
 
 	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
 	// next entry is committed, or the Raft group confirms a read index request.
-	needsLeaderCheck   bool   // a response in the current turn depends on the stream's state being current
+	needsLeaderCheck   bool   // a pending response needs proof that this replica still leads
 	readIndex          uint64 // number of the latest read index request, or 0 if an entry was proposed after it
 	confirmedReadIndex uint64 // number of the latest read index request that the Raft group has confirmed
 

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// entryLog commits a stream's turns, either directly to the store or through Raft. Each turn that changes something
-// gets a log index, and the turn's responses wait until that index is committed.
+// entryLog commits a stream's changes, either directly to the store or through Raft. Each batch of changes gets a log
+// index, and its responses wait until that index is committed.
 type entryLog interface {
 	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes
 	// argument, which holds the changes to state outside the store. The argument named last is the index that the
@@ -25,9 +25,9 @@ type entryLog interface {
 	ReadIndex() (request uint64)
 }
 
-// These limits keep a Raft entry, which holds the changes of one turn, small enough for one record of the journal.
+// These limits keep a Raft entry small enough for one record of the journal.
 const (
-	// maxTurnBytes is the maximum number of bytes that one turn of a replicated stream takes from the inbox.
+	// maxTurnBytes is the maximum number of bytes that a replicated stream takes from its inbox for one Raft entry.
 	maxTurnBytes = 1 << 20
 	// maxMessageBytes is the maximum size of a message of a replicated stream. It also limits the total size of an
 	// atomic batch on such a stream.

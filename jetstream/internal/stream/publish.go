@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // maxHeaderBytes is the size of the largest header block that is stored. [J-25]
 const maxHeaderBytes = 65535

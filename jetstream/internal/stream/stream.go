@@ -37,7 +37,7 @@ type Stream struct {
 	quit     chan struct{} // closed to stop the stream's goroutine
 	done     chan struct{} // closed when the stream's goroutine has exited
 	Messages store.Stream  // the store, which holds the messages and the consumers' states
-	log      entryLog      // commits turns, locally or through Raft; immutable once the store is open
+	log      entryLog      // commits changes, locally or through Raft; immutable once the store is open
 	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
 	groupEvents *queue.Queue[func()]
@@ -57,7 +57,7 @@ type Stream struct {
 	drain               drain                            // lets maintenance suspend the leader until all its changes are committed
 	maintenance         maintenance
 
-	busy sync.Mutex // held by the goroutine that runs a turn; guards the fields below
+	busy sync.Mutex // held while the stream processes input; guards the fields below
 
 	// Group is the name of the stream's Raft group, as saved on disk with the configuration. It is "" until a group
 	// has been saved. It may be set before the stream's goroutine starts.
@@ -65,19 +65,19 @@ type Stream struct {
 
 	publisher     *core.Publisher
 	clock         clock.Clock
-	input         turnInput    // the inbox items of the current turn
+	input         turnInput    // the inbox items that are being processed
 	timer         *time.Timer  // wakes the stream's goroutine at the clock's next deadline
 	timerDeadline int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
 	scratch       store.Record // reusable buffer for loading a message
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
 	changed   bool   // the store has staged changes that are not in the log yet
-	index     uint64 // log index of the last turn that changed anything
-	committed uint64 // log index of the last committed turn
+	index     uint64 // log index of the latest changes
+	committed uint64 // log index of the latest committed changes
 	dedupe    msgIDs // message ids in the duplicate window, including those of removed messages
 
 	broken  error    // set when this replica fails to apply or commit an entry; see unlessBroken
-	haltErr error    // set after a turn has panicked; see halt.go
+	haltErr error    // set after a panic in the stream; see halt.go
 	divert  Diverter // intercepts publishes during a leader change; otherwise nil
 
 	subsMu    sync.Mutex           // guards subs if the stream is replicated
@@ -100,7 +100,7 @@ type Stream struct {
 // Config returns the stream's current configuration.
 func (s *Stream) Config() *api.StreamConfig { return s.config.Load() }
 
-// loop is the body of the stream's goroutine. It runs turns until quit is closed or a turn panics.
+// loop is the body of the stream's goroutine. It processes input until quit is closed or the processing panics.
 func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
@@ -110,8 +110,8 @@ func (s *Stream) loop() {
 	}
 }
 
-// runTurns runs turns until the stream is told to stop. The mutex s.busy is held when it is called and when it
-// returns.
+// runTurns processes the inbox in batches (turns) until the stream is told to stop. The mutex s.busy is held when it is
+// called and when it returns.
 func (s *Stream) runTurns() {
 	if s.haltErr != nil {
 		return
@@ -161,14 +161,14 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
-// reusableInput returns the previous turn's input buffers for reuse. It leaves out any buffer that an unsent response
-// still points to.
+// reusableInput returns the buffers of the previous batch of input for reuse. It leaves out any buffer that an unsent
+// response still points to.
 func (s *Stream) reusableInput() turnInput {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return turnInput{}
 	}
-	// The previous turn is still waiting for its commit and needs its inbox memory until then. Store the chunks with
-	// that turn, which recycles them after the commit.
+	// The previous batch still needs its inbox memory, because it is waiting for its commit. Attach the chunks to it,
+	// so that they are recycled after the commit.
 	if n := len(s.waitingTurns); n > 0 {
 		s.waitingTurns[n-1].chunks = append(s.waitingTurns[n-1].chunks, s.input.chunks...)
 		return turnInput{items: s.input.items}
@@ -176,7 +176,8 @@ func (s *Stream) reusableInput() turnInput {
 	return s.input
 }
 
-// endTurn flushes the messages that the turn has sent, schedules the next wake-up and unlocks s.busy.
+// endTurn finishes one round of processing: it flushes outgoing messages, schedules the next wake-up and unlocks
+// s.busy.
 func (s *Stream) endTurn() {
 	s.maintenance.pace.markActive()
 	s.publisher.EndBatch()
@@ -200,7 +201,7 @@ func (s *Stream) Work() {
 	}
 	if s.haltErr != nil || !s.runGuarded(s.runInlineTurn) {
 		s.busy.Unlock()
-		// A turn has panicked. Wake the stream's goroutine so that it halts the stream.
+		// The processing has panicked. Wake the stream's goroutine so that it halts the stream.
 		s.inbox.signal()
 	}
 }
@@ -253,9 +254,9 @@ func (s *Stream) runGroupEventsInline() bool {
 	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested()
 }
 
-// mustDelayTurn reports whether a replicated stream must wait before it begins another turn. That is the case if the
-// previous turn could not be proposed yet. It is also the case while something needs all turns to be committed: a
-// snapshot for a follower, the store's maintenance, or the start of a new segment.
+// mustDelayTurn reports whether a replicated stream must wait before it processes more input. It must if its last
+// changes could not be proposed yet. It must also wait while one of these needs all changes to be committed: a snapshot
+// for a follower, the store's maintenance, or the start of a new segment.
 //
 // While the stream waits, the inbox is not read, so it fills up and publishes are refused.
 func (s *Stream) mustDelayTurn() bool {
@@ -272,8 +273,8 @@ func (s *Stream) mustDelayTurn() bool {
 	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
-// yieldToGroup is called instead of running a turn when a replicated stream has to wait for its Raft group. It does not
-// block: it unlocks s.busy, and the next event from the group wakes the stream. Until then the stream's timers and
+// yieldToGroup is called instead of processing input when a replicated stream has to wait for its Raft group. It does
+// not block: it unlocks s.busy, and the next event from the group wakes the stream. Until then the stream's timers and
 // consumers do not run.
 func (s *Stream) yieldToGroup() {
 	s.publisher.EndBatch()
@@ -282,8 +283,8 @@ func (s *Stream) yieldToGroup() {
 	s.busy.Unlock()
 }
 
-// turnByteLimit returns the maximum number of bytes that one turn takes from the inbox. A turn takes at least one item,
-// even if that item is larger.
+// turnByteLimit returns the maximum number of bytes to take from the inbox at once. A single larger item is taken
+// anyway.
 func (s *Stream) turnByteLimit() int {
 	if s.groupEvents == nil {
 		return math.MaxInt
@@ -319,8 +320,7 @@ func (s *Stream) runTurn() {
 // and the inbox can grow very large if the disk is slow.
 const maxCommitBytes = 8 << 20
 
-// commitTurn commits the changes that the turn has made so far, and sends the responses that were waiting for the
-// commit.
+// commitTurn commits the pending changes, and sends the responses that were waiting for the commit.
 func (s *Stream) commitTurn() {
 	s.appendAccepted()
 	if s.mustCommit && !s.commit() {
@@ -371,8 +371,8 @@ func (s *Stream) deliver(budget int) {
 	s.spareRunnable = list
 }
 
-// commitDeliveries commits once more if consumers have queued deliveries since the turn's first commit. A replicated
-// stream sends queued deliveries only after a commit.
+// commitDeliveries commits once more if consumers have queued deliveries since the last commit. A replicated stream
+// sends queued deliveries only after a commit.
 func (s *Stream) commitDeliveries() {
 	if len(s.effects) > 0 && s.isReplicated() {
 		s.mustCommit = true
@@ -384,7 +384,7 @@ func (s *Stream) commitDeliveries() {
 // consumers and the inbox.
 const deliveryBudget = 256
 
-// Wake implements consumer.Stream: it schedules a consumer to deliver in this turn or the next.
+// Wake implements consumer.Stream: it schedules a consumer to deliver as soon as the current input has been processed.
 func (s *Stream) Wake(c *consumer.Consumer) {
 	if !c.InRunQueue && !c.Closed() {
 		c.InRunQueue = true
@@ -450,8 +450,8 @@ func (s *Stream) Inspect(fn func()) error {
 	return nil
 }
 
-// RunThen runs fn on the stream's goroutine, waits for the turn to finish, and returns the turn's error. If the turn
-// succeeds and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does anything else.
+// RunThen runs fn on the stream's goroutine, waits for any pending commit, and returns that commit's error. If there is
+// no error and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does anything else.
 func (s *Stream) RunThen(fn, onSuccess func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(item{kind: itemCall, call: func() {
@@ -479,7 +479,7 @@ func (s *Stream) RunThen(fn, onSuccess func()) error {
 	}
 }
 
-// Now returns the time of this turn, in Unix nanoseconds.
+// Now returns the time at which the stream began to process its current input, in Unix nanoseconds.
 func (s *Stream) Now() int64 { return s.clock.Now() }
 
 // Quit returns a channel that is closed when the stream is told to stop.

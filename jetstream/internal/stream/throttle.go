@@ -22,8 +22,8 @@ const (
 	// rest of the inbox has space for the windows of 14 servers.
 	queueDivisor  = 8
 	windowDivisor = 16
-	// A server requests the leader's backlog after it has sent 1/pollDivisor of the bytes that it may send unconfirmed.
-	// The response then usually arrives before any publisher has to wait.
+	// A server asks the leader for its backlog after it has used 1/pollDivisor of its send window. The response then
+	// usually arrives before any publisher has to wait.
 	pollDivisor = 4
 
 	// stallTimeout is how long publishers wait for a stream that makes no progress.

@@ -20,8 +20,8 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals fills in the totals of store s (message count, bytes and so on) in the noteTotals record of notes, if
-// there is one. Sometimes the totals cannot be compared between replicas. It then returns notes without that record.
+// withTotals fills in the noteTotals record in notes, if there is one, with the message count, size and other totals of
+// store s. If the totals cannot be compared between replicas, it removes the record instead.
 func withTotals(notes []note, s store.Stream) []note {
 	for i := range notes {
 		if notes[i].Kind == noteTotals {

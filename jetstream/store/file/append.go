@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 const (
 	// maxPreallocBytes is the maximum number of zero bytes that one preallocation adds to the active segment. Only

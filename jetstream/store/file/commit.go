@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // maxUnwrittenBytes is how many committed bytes a SyncAsync stream may keep in memory before a commit writes them.
 const maxUnwrittenBytes = 1 << 20

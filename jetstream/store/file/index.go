@@ -74,8 +74,8 @@ func (x *index) row(i int) (hash uint64, first, count int, err error) {
 	return r.Hash, first, count, nil
 }
 
-// findSubject returns the range of posts (message positions) of the subject with the given hash. The count is 0 if the
-// segment has no message on that subject.
+// findSubject returns the range of the posting list (the message positions) of the subject with the given hash. The
+// count is 0 if the segment has no message on that subject.
 //
 // Hashes are evenly distributed, so the search starts at the row estimated from the hash. From there it takes growing
 // steps until it has passed the hash, and then bisects.
@@ -136,7 +136,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 type indexBuilder struct {
 	rowOf []uint32 // for each subject ID, 1 + the index of its element in rows; 0 if it has none
 	ids   []subjects.ID
-	rows  []format.IndexRow // for each subject hash, its range in posts
+	rows  []format.IndexRow // for each subject hash, the range of its posting list
 	posts []format.Position // the positions of the messages, grouped by subject
 }
 

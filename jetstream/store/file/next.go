@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // cursor is the state that the store caches in a Filter: the matching subjects, the positions of the matching
 // messages in the segment being read, and a read-ahead window over that segment's file.

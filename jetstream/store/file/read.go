@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // initialReadBytes is the size of the first read for a message whose size is not known yet. Most messages fit in it,
 // which saves a second system call.

@@ -29,8 +29,8 @@ type write struct {
 	seq     uint64  // assigned by the store
 }
 
-// purge is a request to remove a log's old records from the store. It removes the records before the first one to
-// keep, which is either an existing record or one of the batch's writes.
+// purge is a request to remove a log's old records from the store. It names the first record to keep. That record is
+// either in the store already, or written by the same batch.
 type purge struct {
 	log          string  // the name of the log
 	firstKept    *record // the first record to keep, or nil

@@ -53,7 +53,7 @@ func (l *Log) State() []byte { return l.state }
 // Base returns the position of the last compacted entry, or the zero Mark if nothing was compacted.
 func (l *Log) Base() Mark { return l.base }
 
-// Last returns the position of the last entry, or the base if the log has no entries.
+// Last returns the position of the last entry. For an empty log, it returns that of the last compacted entry.
 func (l *Log) Last() Mark {
 	if n := len(l.records); n > 0 {
 		return l.records[n-1].last()

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // ErrFrame is the error for a frame that does not verify.
 var ErrFrame = errors.New("frame does not verify")

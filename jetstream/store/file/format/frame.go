@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // Frame is one encoded record of the log. A segment is a sequence of frames without gaps. Integers are little endian.
 //

@@ -57,7 +57,7 @@ func (p Position) Off() int64 { return int64(uint32(p)) }
 // posting list: the positions of its messages, each of which is called a post.
 type IndexRow struct {
 	Hash         uint64
-	First, Count uint32 // start and length of the subject's list of message positions in the posts section
+	First, Count uint32 // start and length of the subject's posting list (the positions of its messages)
 }
 
 // IndexHeader identifies the segment that an index belongs to, and gives the number of items in each section of the
@@ -139,7 +139,7 @@ func (h *IndexHeader) PostAt(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
 
-// ParsePosition decodes a message position from the entries or posts section of an index.
+// ParsePosition decodes a message position from an index file.
 func ParsePosition(b []byte) Position { return Position(binary.LittleEndian.Uint64(b)) }
 
 // ParseRow decodes the IndexRow at the start of b.

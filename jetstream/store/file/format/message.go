@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Hot path.
+// This file is on the hot path of message handling.
 
 // Layout of a message frame's body. In an encrypted frame the fields before the subject are not encrypted, but are
 // authenticated.
