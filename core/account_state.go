@@ -17,7 +17,7 @@ type accountState struct {
 
 // stateFor returns the publisher's state for acc, and marks that state as used in the current batch.
 func (p *Publisher) stateFor(acc *Account) *accountState {
-	if l := p.current; l != nil && l.acc == acc {
+	if l := p.currentAccount; l != nil && l.acc == acc {
 		return l
 	}
 	return p.switchAccount(acc)
@@ -36,7 +36,7 @@ func (p *Publisher) switchAccount(acc *Account) *accountState {
 		}
 		p.accounts[acc] = l
 	}
-	p.current, p.previous = l, p.current
+	p.currentAccount, p.previous = l, p.currentAccount
 	if !l.active {
 		l.active = true
 		p.active = append(p.active, l)
@@ -64,5 +64,5 @@ func (p *Publisher) commitStats() {
 		l.commitStats(p)
 	}
 	p.active = p.active[:0]
-	p.current, p.previous = nil, p.current
+	p.currentAccount, p.previous = nil, p.currentAccount
 }

@@ -18,7 +18,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		}
 	}
 	reserved := mayBeReserved(m.Subject)
-	if reserved && !p.admitReserved(m) {
+	if reserved && !p.mayPublishReserved(m) {
 		// The message may not be published to this reserved subject. If this server created the message, report it as
 		// delivered anyway, because a JetStream consumer would otherwise retry forever.
 		return m.intent != intentPeer
@@ -40,7 +40,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	r := p.match(m.Account, m.Subject)
 	first, served := len(p.links), len(p.servedQueues)
 	for _, sub := range r.Plain {
-		if p.offerPlain(sub, m, first) {
+		if p.deliverToPlainSubs(sub, m, first) {
 			delivered = true
 		}
 	}
@@ -64,10 +64,10 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	return delivered
 }
 
-// offerPlain delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription
-// belongs to a link, offerPlain only adds the link to p.links, and m is sent later. The parameter named first is the
+// deliverToPlainSubs delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription
+// belongs to a link, deliverToPlainSubs only adds the link to p.links, and m is sent later. The parameter named first is the
 // index in p.links at which m's links begin.
-func (p *Publisher) offerPlain(sub *Subscription, m *Msg, first int) bool {
+func (p *Publisher) deliverToPlainSubs(sub *Subscription, m *Msg, first int) bool {
 	c := sub.conn
 	if c == nil {
 		return sub.handler(p, sub, m)
@@ -84,15 +84,15 @@ func (p *Publisher) offerPlain(sub *Subscription, m *Msg, first int) bool {
 	if !mayReach(m.From, c.Kind()) {
 		return false
 	}
-	refused := p.offerClient(sub, m)
+	refused := p.tryClient(sub, m)
 	if refused != "" {
 		p.dropRefused(m, refused, sub.conn)
 	}
 	return refused == ""
 }
 
-// offerClient delivers m to a client's subscription. It returns "", or a trace.NotDelivered reason.
-func (p *Publisher) offerClient(sub *Subscription, m *Msg) string {
+// tryClient delivers m to a client's subscription. It returns "", or a trace.NotDelivered reason.
+func (p *Publisher) tryClient(sub *Subscription, m *Msg) string {
 	if m.Trace != nil {
 		return p.deliverTraced(sub, m)
 	}

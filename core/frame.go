@@ -20,7 +20,7 @@ func (p *Publisher) Push() *Msg {
 	m.Reply, m.DeliverSubject, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
 	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
 	m.importedBy, m.firstImport, m.originalRequest, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
-	m.marks = marks{}
+	m.linkMetadata = linkMetadata{}
 	return m
 }
 
@@ -31,9 +31,9 @@ func (p *Publisher) PushCopy(m *Msg) *Msg {
 	if n == nil {
 		return nil
 	}
-	memory := n.frameMemory
+	memory := n.msgBuffers
 	*n = *m
-	n.frameMemory = memory
+	n.msgBuffers = memory
 	return n
 }
 

@@ -9,34 +9,34 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // as a mark: the name of a queue group that has no members. (A header would be visible to subscribers.) A mark can
 // only restrict where a message goes, so it is safe to accept one from any peer. [P-31]
 
-// intentMarks maps an intent to the special queue group name that encodes it in messages to other servers. intentPeer
+// intentQueueNames maps an intent to the special queue group name that encodes it in messages to other servers. intentPeer
 // and IntentServer are not encoded.
-var intentMarks = [IntentServer + 1]string{
+var intentQueueNames = [IntentServer + 1]string{
 	IntentUserSubject: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
 }
 
-// unmarkedPrefixes lists the subject prefixes of messages that are sent to other servers without their intent: inboxes,
+// prefixesWithoutIntent lists the subject prefixes of messages that are sent to other servers without their intent: inboxes,
 // responses to service imports, and deliveries to mirrors and sources. Most of the server's own messages use these
 // prefixes. The intent is not needed, because nobody maps these subjects to an API subject. API responses are the
 // exception: their intent also limits who receives them, so it is always sent.
-var unmarkedPrefixes = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
+var prefixesWithoutIntent = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
 // SetPeerSupportsIntents sets whether the remote server can decode an Intent, which says why a server has published a
 // message.
 func (c *Conn) SetPeerSupportsIntents(on bool) { c.peerSupportsIntents.Store(on) }
 
-// markIntent passes m's Intent (why this server published it) to the other server if that server needs it. The intent
+// encodeIntent passes m's Intent (why this server published it) to the other server if that server needs it. The intent
 // is encoded as an extra queue group name in the control line.
-func (t *linkTarget) markIntent(m *Msg) {
+func (t *linkTarget) encodeIntent(m *Msg) {
 	if m.intent == intentPeer || m.intent == IntentServer {
 		return
 	}
-	for _, prefix := range unmarkedPrefixes {
+	for _, prefix := range prefixesWithoutIntent {
 		if subject.HasPrefix(m.Subject, prefix) && m.intent != IntentAPIResponse {
 			return
 		}
 	}
-	t.addQueue(intentMarks[m.intent])
+	t.addQueue(intentQueueNames[m.intent])
 }
 
 // SetQueues sets the queue group names that another server sent with m. Some special names encode metadata instead of a
@@ -50,11 +50,11 @@ func (p *Publisher) SetQueues(m *Msg, names [][]byte) {
 
 func (p *Publisher) readMarks(m *Msg) {
 	for _, name := range m.Queues {
-		if isPositionMark(name) {
+		if isEncodedPosition(name) {
 			p.readPosition(m, name)
 		}
 		for intent := IntentUserSubject; intent < IntentServer && name[0] == '$'; intent++ {
-			if string(name) == intentMarks[intent] {
+			if string(name) == intentQueueNames[intent] {
 				m.intent = intent
 			}
 		}

@@ -144,7 +144,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
 		return protocol.ErrMaxSubscriptions
 	}
-	if isPositionMark(queue) {
+	if isEncodedPosition(queue) {
 		return protocol.ErrInvalidSubject
 	}
 	if _, used := c.subs[string(sid)]; used {

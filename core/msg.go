@@ -37,8 +37,8 @@ type Msg struct {
 	// Trace is nil unless this message is traced.
 	Trace *trace.Recorder
 
-	marks
-	position Position // stream position; valid unless marks.role is noPosition
+	linkMetadata
+	position Position // stream position; valid unless linkMetadata.role is noPosition
 
 	// importedBy is the service import that forwarded the message into this account. A request may pass through a chain
 	// of imports, and firstImport is the first of them.
@@ -47,18 +47,18 @@ type Msg struct {
 	traceDest               string // if not empty, replaces the trace destination in Trace
 	crossedAccount          bool   // the message has crossed an account boundary, so stream imports skip it
 
-	frameMemory
+	msgBuffers
 }
 
-// marks is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
+// linkMetadata is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
 // messages have none.
-type marks struct {
+type linkMetadata struct {
 	intent Intent       // the message's purpose, which decides which reserved subjects it may be published to
 	role   positionRole // why the message carries a stream position, if it does
 }
 
-// frameMemory holds the buffers that a Msg owns. They are kept when the Msg is reused for another message.
-type frameMemory struct{ subject, reply, header, wire, sizes []byte }
+// msgBuffers holds the buffers that a Msg owns. They are kept when the Msg is reused for another message.
+type msgBuffers struct{ subject, reply, header, wire, sizes []byte }
 
 // Size returns the number of bytes of header block and payload.
 func (m *Msg) Size() int { return len(m.Wire) - len(crlf) }

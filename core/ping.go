@@ -19,15 +19,15 @@ const rttMaxAge = time.Hour
 
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
-	mu             sync.Mutex
-	timer          *time.Timer // nil until StartPing schedules the first PING
-	interval       time.Duration
-	maxOutstanding int       // maximum number of outstanding PINGs before the connection is stale
-	outstanding    int       // number of PINGs sent since the last PONG
-	sentAt         time.Time // when the PING that is being timed was sent; zero if there is none
-	measuredAt     time.Time // when the round-trip time was last measured
-	lastPeerPing   time.Time // when the peer last sent a PING
-	stopped        bool
+	mu              sync.Mutex
+	timer           *time.Timer // nil until StartPing schedules the first PING
+	interval        time.Duration
+	maxOutstanding  int       // maximum number of outstanding PINGs before the connection is stale
+	unansweredPings int       // number of PINGs sent since the last PONG
+	sentAt          time.Time // when the PING that is being timed was sent; zero if there is none
+	measuredAt      time.Time // when the round-trip time was last measured
+	lastPeerPing    time.Time // when the peer last sent a PING
+	stopped         bool
 	// pongWaiters has one element for each PING whose PONG has not arrived, oldest first. The element is a channel that
 	// the PONG closes, or nil if nobody waits for that PONG.
 	pongWaiters []chan struct{}
@@ -103,10 +103,10 @@ func (c *Conn) onPingTimer() {
 	stale := false
 	send := quiet || outdated
 	if send {
-		if p.outstanding+1 > p.maxOutstanding {
+		if p.unansweredPings+1 > p.maxOutstanding {
 			stale = true
 		} else {
-			p.outstanding++
+			p.unansweredPings++
 			p.sentAt, p.pongWaiters = now, append(p.pongWaiters, nil)
 		}
 	}
@@ -135,9 +135,9 @@ func (c *Conn) LastRead() time.Time { return time.Unix(0, c.lastRead.Load()) }
 func (c *Conn) MeasureRTT() {
 	p := &c.ping
 	p.mu.Lock()
-	send := !p.stopped && p.outstanding == 0 && p.measuredAt.IsZero()
+	send := !p.stopped && p.unansweredPings == 0 && p.measuredAt.IsZero()
 	if send {
-		p.outstanding++
+		p.unansweredPings++
 		p.sentAt, p.pongWaiters = time.Now(), append(p.pongWaiters, nil)
 	}
 	p.mu.Unlock()
@@ -169,7 +169,7 @@ func (c *Conn) EstimateRTT() {
 func (c *Conn) HandlePong() {
 	p := &c.ping
 	p.mu.Lock()
-	p.outstanding = 0
+	p.unansweredPings = 0
 	// Do not measure the round-trip time if this PONG responds to Probe, because p.sentAt is the time of another PING.
 	probed := len(p.pongWaiters) > 0 && p.pongWaiters[0] != nil
 	if len(p.pongWaiters) > 0 {

@@ -177,15 +177,15 @@ const (
 	positionMarkBytes = len(positionPrefix) + 1 + positionBytes/3*4 // length of the whole queue group name
 )
 
-// isPositionMark reports whether a queue group name has the form of an encoded stream position.
-func isPositionMark(name []byte) bool {
+// isEncodedPosition reports whether a queue group name has the form of an encoded stream position.
+func isEncodedPosition(name []byte) bool {
 	return len(name) == positionMarkBytes && subject.HasPrefix(name, positionPrefix)
 }
 
-// markPosition passes m's stream position, if it has one, to the other server. The position is encoded as an extra
+// encodePosition passes m's stream position, if it has one, to the other server. The position is encoded as an extra
 // queue group name in the control line. It is not sent to leafnodes, where the same stream name may refer to a
 // different stream.
-func (t *linkTarget) markPosition(m *Msg) {
+func (t *linkTarget) encodePosition(m *Msg) {
 	if m.role == noPosition || t.conn.Kind().IsLeafnode() {
 		return
 	}

@@ -40,14 +40,14 @@ func TestPositionMark(t *testing.T) {
 	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
 		c := new(Conn)
 		c.kind.Store(uint32(kind))
-		sent := &Msg{marks: marks{role: positionNeeded}, position: Position{StreamKey("A", []byte("S")), -1, LatestPosition}}
+		sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: Position{StreamKey("A", []byte("S")), -1, LatestPosition}}
 		route, target := &linkTarget{conn: new(Conn)}, &linkTarget{conn: c}
 		route.conn.kind.Store(uint32(KindRoute))
 		p, got := &Publisher{kind: kind}, new(Msg)
 		allocs := testing.AllocsPerRun(10, func() {
-			route.queues, target.queues, got.marks = route.queues[:0], target.queues[:0], marks{}
-			route.markPosition(sent)
-			target.markPosition(sent)
+			route.queues, target.queues, got.linkMetadata = route.queues[:0], target.queues[:0], linkMetadata{}
+			route.encodePosition(sent)
+			target.encodePosition(sent)
 			p.SetQueues(got, route.queues)
 			StreamKey("A", []byte("S"))
 		})

@@ -23,10 +23,10 @@ type Publisher struct {
 	depth         int    // number of messages on the delivery stack, frames
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
-	current  *accountState // state for the last message's account; nil when a batch begins
-	previous *accountState // state for the account that was used before current
-	accounts map[*Account]*accountState
-	active   []*accountState // states of the accounts that were used in this batch
+	currentAccount *accountState // state for the last message's account; nil when a batch begins
+	previous       *accountState // state for the account that was used before current
+	accounts       map[*Account]*accountState
+	active         []*accountState // states of the accounts that were used in this batch
 
 	toFlush                []*Conn            // connections with queued output that this publisher will flush
 	parallelFlush          *sharedWork[*Conn] // flushes several connections in parallel; nil until first needed

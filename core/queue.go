@@ -20,9 +20,9 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 		}
 		var served, here bool
 		if remote {
-			served, here = p.offerWeighted(g, m, first)
+			served, here = p.tryWeightedMembers(g, m, first)
 		} else {
-			here = p.offerGroup(g.Members, m)
+			here = p.deliverToQueueGroup(g.Members, m)
 			served = here
 		}
 		if p.refusal.reason != "" {
@@ -46,17 +46,17 @@ type refusal struct {
 	conn   *Conn  // the member's connection
 }
 
-// offerGroup offers m to the members of a queue group until one accepts it. All members must be on this server. It
+// deliverToQueueGroup offers m to the members of a queue group until one accepts it. All members must be on this server. It
 // starts at a random member to spread the load evenly. A member is skipped if it is closed, may not receive the
 // message, or is the sender and has echo disabled. [P-16]
-func (p *Publisher) offerGroup(members []*Subscription, m *Msg) bool {
+func (p *Publisher) deliverToQueueGroup(members []*Subscription, m *Msg) bool {
 	n := len(members)
 	at := 0
 	if n > 1 {
 		at = p.randomBelow(n)
 	}
 	for range n {
-		if p.offerMember(members[at], m) {
+		if p.tryQueueMember(members[at], m) {
 			return true
 		}
 		if at++; at == n {
@@ -71,26 +71,26 @@ func (p *Publisher) randomBelow(n int) int {
 	return int(uint64(uint32(p.random.Uint64())) * uint64(n) >> 32)
 }
 
-// offerMember delivers m to a local queue group member and reports whether the member accepted it.
-func (p *Publisher) offerMember(sub *Subscription, m *Msg) bool {
+// tryQueueMember delivers m to a local queue group member and reports whether the member accepted it.
+func (p *Publisher) tryQueueMember(sub *Subscription, m *Msg) bool {
 	if sub.conn == nil {
 		return sub.handler(p, sub, m)
 	}
 	if m.crossedAccount && sub.viaImport != nil {
 		return false
 	}
-	refused := p.offerClient(sub, m)
+	refused := p.tryClient(sub, m)
 	if refused != "" {
 		p.refusal = refusal{refused, sub.conn}
 	}
 	return refused == ""
 }
 
-// offerWeighted offers m to one member of a queue group that may have members on other servers. Each subscription is
+// tryWeightedMembers offers m to one member of a queue group that may have members on other servers. Each subscription is
 // chosen in proportion to its weight, the number of members that it represents. Local members are not preferred, and
 // members behind leafnodes are a last resort. It reports whether a member was found, and whether that member is on this
 // server. [P-18]
-func (p *Publisher) offerWeighted(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
+func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
 		if p.isEligibleMember(sub, m) && !sub.behindLeafnode() {
@@ -175,7 +175,7 @@ func (p *Publisher) offerStartingAt(g *sublist.Group[*Subscription], m *Msg, fir
 			p.addLinkTarget(first, m, sub, g.Name)
 			return true, false
 		}
-		if p.offerMember(sub, m) {
+		if p.tryQueueMember(sub, m) {
 			return true, true
 		}
 	}

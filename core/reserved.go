@@ -131,7 +131,7 @@ func classifyJetStream(s []byte) subjectClass {
 	case subject.HasPrefix(s, "ACK."), subject.HasPrefix(s, "SNAPSHOT.RESTORE."):
 		return classRequest
 	}
-	request, ok := cutAPI(s)
+	request, ok := cutAPIPrefix(s)
 	// $KV and $OBJ subjects under an API prefix are ordinary writes to another domain's buckets.
 	if !ok || subject.HasPrefix(request, "$KV.") || subject.HasPrefix(request, "$OBJ.") {
 		return classOrdinary
@@ -144,9 +144,9 @@ func classifyJetStream(s []byte) subjectClass {
 	return classRequest
 }
 
-// cutAPI removes the prefix "API." or "<domain>.API." from s, which is the part of a subject after "$JS.". It reports
+// cutAPIPrefix removes the prefix "API." or "<domain>.API." from s, which is the part of a subject after "$JS.". It reports
 // whether s had such a prefix.
-func cutAPI(s []byte) (request []byte, ok bool) {
+func cutAPIPrefix(s []byte) (request []byte, ok bool) {
 	if request, ok = cutPrefix(s, "API."); ok {
 		return request, true
 	}
@@ -161,7 +161,7 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 	}
 	rest, ok := cutPrefix(FinalSubject(s), protocol.StreamPrefix)
 	if ok {
-		_, ok = cutAPI(rest)
+		_, ok = cutAPIPrefix(rest)
 	}
 	return ok
 }
@@ -197,8 +197,8 @@ func (m *Msg) mayReachClass(class subjectClass) bool {
 	return true
 }
 
-// admitReserved reports whether m may be published to its subject, and counts it as dropped if not.
-func (p *Publisher) admitReserved(m *Msg) bool {
+// mayPublishReserved reports whether m may be published to its subject, and counts it as dropped if not.
+func (p *Publisher) mayPublishReserved(m *Msg) bool {
 	acc := m.Account
 	if !m.mayReachClass(acc.classifySubject(m.Subject)) {
 		if m.Trace != nil {
@@ -246,7 +246,7 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 		if c := sub.conn; c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode() && !leafnodeMayReceivePrivate(sub.subject)) {
 			continue
 		}
-		delivered = p.offerPlain(sub, m, first) || delivered
+		delivered = p.deliverToPlainSubs(sub, m, first) || delivered
 	}
 	p.addGatewayTargets(m, nil)
 	if len(p.links) > first && p.sendToLinks(first, m) {

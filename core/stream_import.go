@@ -53,7 +53,7 @@ func (im *StreamImport) remoteSubject(local string) (string, bool) {
 func (a *Account) SetStreamImports(list []*StreamImport) {
 	a.streamImports.Store(&list)
 	for _, c := range a.Conns() {
-		c.renewShadows()
+		c.rebuildShadowSubs()
 	}
 	a.handlersMu.Lock()
 	defer a.handlersMu.Unlock()
@@ -171,9 +171,9 @@ func (s *Subscription) removeShadows() {
 	s.shadows = nil
 }
 
-// renewShadows recreates the copies (shadows) of the connection's subscriptions in the exporting accounts, after the
+// rebuildShadowSubs recreates the copies (shadows) of the connection's subscriptions in the exporting accounts, after the
 // stream imports of the connection's account have changed.
-func (c *Conn) renewShadows() {
+func (c *Conn) rebuildShadowSubs() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subs {

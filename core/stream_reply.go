@@ -7,11 +7,11 @@ import (
 )
 
 // ackPrefix begins the reply subject of a message that a JetStream consumer delivers. Such a reply subject has at
-// least ackDots dots. Between servers, the message is routed by the consumer's deliver subject, but clients must see
+// least ackSubjectDots dots. Between servers, the message is routed by the consumer's deliver subject, but clients must see
 // the subject under which it was stored. So "@" and the stored subject are appended to the reply subject.
 const (
-	ackPrefix = protocol.AckPrefix
-	ackDots   = 8
+	ackPrefix      = protocol.AckPrefix
+	ackSubjectDots = 8
 )
 
 // SetReply sets the reply subject of a message that arrived over a link. For a JetStream delivery, reply has the form
@@ -34,14 +34,14 @@ func (m *Msg) SetReply(reply []byte) {
 }
 
 // indexDeliverSeparator returns the index of the "@" that separates the ack subject from the stored subject, or -1 if
-// there is none. It skips the first ackDots tokens, because stream and consumer names may contain "@" too.
+// there is none. It skips the first ackSubjectDots tokens, because stream and consumer names may contain "@" too.
 func indexDeliverSeparator(reply []byte) int {
 	dots := 0
 	for i, c := range reply {
 		switch {
 		case c == '.':
 			dots++
-		case c == '@' && dots >= ackDots:
+		case c == '@' && dots >= ackSubjectDots:
 			return i
 		}
 	}

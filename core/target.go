@@ -202,7 +202,7 @@ func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n != nil {
 		n.Account, n.Subject, n.Reply, n.DeliverSubject, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.DeliverSubject, m.From, m.Origin
-		n.marks, n.position = m.marks, m.position
+		n.linkMetadata, n.position = m.linkMetadata, m.position
 	}
 	return n
 }
@@ -255,9 +255,9 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	if len(m.DeliverSubject) > 0 {
 		reply = p.replyWithDeliver(reply, m.DeliverSubject)
 	}
-	if m.marks != (marks{}) && c.peerSupportsIntents.Load() {
-		t.markIntent(m)
-		t.markPosition(m)
+	if m.linkMetadata != (linkMetadata{}) && c.peerSupportsIntents.Load() {
+		t.encodeIntent(m)
+		t.encodePosition(m)
 	}
 	line := &p.line
 	*line = protocol.LinkMsg{

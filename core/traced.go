@@ -97,7 +97,7 @@ func (p *Publisher) publishTraces() {
 
 func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now time.Time) {
 	var acc *Account
-	if l := p.current; l != nil && l.acc.name == r.Account() {
+	if l := p.currentAccount; l != nil && l.acc.name == r.Account() {
 		acc = l.acc
 	} else {
 		acc = p.broker.LookupAccount(r.Account())

@@ -161,9 +161,9 @@ func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 
 // sentAccounts is the set of accounts for which this server has sent its complete interest to the other server.
 type sentAccounts struct {
-	mu       sync.Mutex
-	accounts map[string]bool
-	absent   map[string]bool // unknown accounts that were reported to the other server with A-
+	mu              sync.Mutex
+	accounts        map[string]bool
+	reportedUnknown map[string]bool // unknown accounts that were reported to the other server with A-
 }
 
 // add adds an account to the set. It reports whether the account was already in the set, and whether the other server
@@ -174,9 +174,9 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 	if t.accounts == nil {
 		t.accounts = make(map[string]bool)
 	}
-	already, wasAbsent = t.accounts[name], t.absent[name]
+	already, wasAbsent = t.accounts[name], t.reportedUnknown[name]
 	t.accounts[name] = true
-	delete(t.absent, name)
+	delete(t.reportedUnknown, name)
 	return already, wasAbsent
 }
 
@@ -184,17 +184,17 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 // reported name is kept in memory.
 const maxAbsentAccounts = 10000
 
-// markAbsent records that an account does not exist on this server. It reports whether the other server should be
+// markReportedUnknown records that an account does not exist on this server. It reports whether the other server should be
 // notified, which happens at most once for each account. [G-19]
-func (t *sentAccounts) markAbsent(name string) bool {
+func (t *sentAccounts) markReportedUnknown(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.absent[name] || t.accounts[name] || len(t.absent) >= maxAbsentAccounts {
+	if t.reportedUnknown[name] || t.accounts[name] || len(t.reportedUnknown) >= maxAbsentAccounts {
 		return false
 	}
-	if t.absent == nil {
-		t.absent = make(map[string]bool)
+	if t.reportedUnknown == nil {
+		t.reportedUnknown = make(map[string]bool)
 	}
-	t.absent[name] = true
+	t.reportedUnknown[name] = true
 	return true
 }

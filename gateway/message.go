@@ -19,7 +19,7 @@ func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 // Admit accepts every message whose account exists on this server. If the account does not exist, Admit notifies the
 // other cluster with A-, once for each account. [G-19]
 func (c *Conn) Admit(m *core.Msg, p *protocol.Parser) (publish bool, err error) {
-	if m.Account == nil && c.sentAccounts.markAbsent(string(p.Account)) {
+	if m.Account == nil && c.sentAccounts.markReportedUnknown(string(p.Account)) {
 		c.conn.Reply(protocol.AppendAccountUnsub(nil, string(p.Account)))
 	}
 	return m.Account != nil, nil

@@ -142,13 +142,13 @@ func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
 	}
 	pause = rand.N(dialJitter)
 	if r.config != nil && r.preferredAddress.Load() == nil || failures > 0 {
-		pause += r.manager.roundPause(failures)
+		pause += r.manager.redialDelay(failures)
 	}
 	return pause, true
 }
 
-// roundPause returns the pause after the given number of failed rounds. A round tries each address of a cluster once.
-func (m *Manager) roundPause(failures int) time.Duration {
+// redialDelay returns the pause after the given number of failed rounds. A round tries each address of a cluster once.
+func (m *Manager) redialDelay(failures int) time.Duration {
 	if !m.settings().ConnectBackoff {
 		return dialPause
 	}

@@ -125,7 +125,7 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 // With tiered limits, a message counts only once, regardless of the number of replicas. It implements stream.Host.
 // [J-25] [JC-65]
 func (acc *account) CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error {
-	return acc.checkStorage(c, size, func(tier int) int64 { return acc.storedElsewhere(tier, c.Storage) })
+	return acc.checkStorage(c, size, func(tier int) int64 { return acc.remoteStoredBytes(tier, c.Storage) })
 }
 
 // checkStorage returns an error if storing size more bytes would exceed a limit of the server or the account. The

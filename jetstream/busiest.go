@@ -37,7 +37,7 @@ func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 	for _, b := range all[:min(limit, len(all))] {
 		d := details[b.account]
 		if d == nil {
-			d = b.account.detail(api.JszOptions{})
+			d = b.account.jszDetail(api.JszOptions{})
 			details[b.account], p.Details = d, append(p.Details, d)
 		}
 		if sd := b.describe(); sd != nil {

@@ -125,7 +125,7 @@ func (e *Engine) startCluster() error {
 		return err
 	}
 	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStream, CheckLimits: e.admitOnMetaLeader}
-	ce.placer.LoadPlaces(ce.node)
+	ce.placer.LoadPlacementInfo(ce.node)
 	ce.startedWithoutMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
 	e.cluster.Store(ce)
 	ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
@@ -160,10 +160,10 @@ func (e *Engine) leaveCluster() {
 }
 
 // describeForPlacement returns the information that other servers need to place streams on this server.
-func (ce *clusterEngine) describeForPlacement() cluster.Place {
+func (ce *clusterEngine) describeForPlacement() cluster.PlacementInfo {
 	e := ce.engine
 	st, c := e.stats(), e.Capacity()
-	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
+	p := cluster.PlacementInfo{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
 	p.FreeMemory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.FreeDisk = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, acc := range e.accountList() {
@@ -308,7 +308,7 @@ func (ce *clusterEngine) maintain() {
 		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsCaughtUp() { // all replicas are open by now
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
-		ce.placer.SavePlaces(ce.node)
+		ce.placer.SavePlacementInfo(ce.node)
 	})
 }
 

@@ -324,16 +324,16 @@ func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
 	return u
 }
 
-// usageElsewhere requests the account's usage from the other servers, and returns the sums by tier.
-func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
+// fetchRemoteUsage requests the account's usage from the other servers, and returns the sums by tier.
+func (acc *account) fetchRemoteUsage() (sums rpc.UsageByTier) {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.rpc.RequestUsage(ce.node.State().OtherServers(ce.engine.opts.ServerName), acc.name)
 	}
 	return sums
 }
 
-// storedElsewhere returns the account's bytes in a tier as the other servers last reported them.
-func (acc *account) storedElsewhere(tier int, kind api.Storage) int64 {
+// remoteStoredBytes returns the account's bytes in a tier as the other servers last reported them.
+func (acc *account) remoteStoredBytes(tier int, kind api.Storage) int64 {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.remoteUsage.OfAccount(acc.name, tier).Of(kind)
 	}

@@ -39,7 +39,7 @@ type reconcilePass struct {
 // may wait for the account resolver and for the meta leader.
 func (ce *clusterEngine) reconcileStreams(account string, streams []string) (results []reconcile.Result) {
 	if ce.recoveryPending.Load() {
-		return slices.Repeat([]reconcile.Result{{State: reconcile.Starting, Why: "the server waits for the meta group"}}, len(streams))
+		return slices.Repeat([]reconcile.Result{{State: reconcile.Starting, Reason: "the server waits for the meta group"}}, len(streams))
 	}
 	p := &reconcilePass{clusterEngine: ce, accountName: account, metaCurrent: ce.isMetaCurrent()}
 	for len(results) < len(streams) {
@@ -76,7 +76,7 @@ func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 		want := p.assignments.Get(p.accountName, name)
 		have := p.readLocalState(k, want)
 		step := reconcile.Next(want, have)
-		r := reconcile.Result{State: reconcile.Waiting, Why: step.Why, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
+		r := reconcile.Result{State: reconcile.Waiting, Reason: step.Reason, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
 		switch {
 		case step.Action == reconcile.Done:
 			return reconcile.Result{}
@@ -89,9 +89,9 @@ func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 		}
 		taken = append(taken, step.Action)
 		if err := p.runAction(step.Action, k, want); err != nil {
-			r.State, r.Why = reconcile.Failed, step.Why+": "+err.Error()
+			r.State, r.Reason = reconcile.Failed, step.Reason+": "+err.Error()
 			if p.reconciler.Status(k).Result != r {
-				p.engine.log.Errorf("JetStream stream '%s > %s': %s", p.accountName, name, r.Why)
+				p.engine.log.Errorf("JetStream stream '%s > %s': %s", p.accountName, name, r.Reason)
 			}
 			return r
 		}
@@ -140,18 +140,18 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		return have
 	}
 	have.Replica = &reconcile.Replica{
-		Group: rep.Group(), DesiredServers: rep.DesiredServers(), Removed: rep.Ended(), LeftOut: rep.LeftOut(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
+		Group: rep.Group(), DesiredServers: rep.DesiredServers(), Removed: rep.IsRemoved(), DroppedByRescue: rep.DroppedByRescue(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
 	if rep.Leadership().Leader == "" && !rep.HasGroup() && rep.FailedAt() == nil {
 		have.Replica.NeverJoined = rep.NeverHadMessages()
-		have.Replica.LostRaftState = !have.Replica.NeverJoined && !rep.Ended()
+		have.Replica.LostRaftState = !have.Replica.NeverJoined && !rep.IsRemoved()
 	}
 	have.Replica.BootstrapServerLost = p.isBootstrapServerLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
-		have.Replica.AloneFor, have.Replica.Difference = rep.AloneFor(others), p.describeMembershipMismatch(k, want, others)
+		have.Replica.AloneFor, have.Replica.MembershipDiff = rep.AloneFor(others), p.describeMembershipMismatch(k, want, others)
 	}
 	return have
 }
@@ -215,7 +215,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.Unassign:
 		return acc.engine.cluster.Load().withdrawAbandonedCreate(k, want)
 	case reconcile.DeleteHalfCreated:
-		return acc.withdrawFormingStream(k, want)
+		return acc.deleteHalfCreatedStream(k, want)
 	case reconcile.ContinueAlone:
 		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
 		return rep.ContinueAlone()

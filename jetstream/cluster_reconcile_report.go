@@ -30,7 +30,7 @@ func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthPro
 		}
 		list = append(list, api.HealthProblem{
 			Type: "STREAM", Account: s.Account, Stream: s.Stream,
-			Text:   fmt.Sprintf("JetStream stream '%s > %s' does not match its assignment: %s", s.Account, s.Stream, s.Why),
+			Text:   fmt.Sprintf("JetStream stream '%s > %s' does not match its assignment: %s", s.Account, s.Stream, s.Reason),
 			Notice: s.State != reconcile.Failed || time.Since(s.Since) < ce.healthTimeout(),
 		})
 	}
@@ -47,7 +47,7 @@ const (
 // listObstacles returns the reasons why replicas that are assigned to this server are not open here.
 func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
 	for _, s := range ce.reconciler.OutOfSync() {
-		o := cluster.Obstacle{Account: s.Account, Stream: s.Stream, Why: s.Why[:min(len(s.Why), maxObstacleBytes)]}
+		o := cluster.Obstacle{Account: s.Account, Stream: s.Stream, Why: s.Reason[:min(len(s.Reason), maxObstacleBytes)]}
 		if s.NoAccount {
 			o.Stream = ""
 		}
@@ -66,5 +66,5 @@ func (ce *clusterEngine) describeMembershipMismatch(k meta.Key, want *meta.Assig
 		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].IsLearner()})
 	}
 	st := ce.node.State()
-	return reconcile.Difference(want.Members, members, func(server string) string { return st.Obstacle(server, k) })
+	return reconcile.DescribeMembershipDiff(want.Members, members, func(server string) string { return st.Obstacle(server, k) })
 }

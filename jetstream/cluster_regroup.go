@@ -36,7 +36,7 @@ func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bo
 
 // startMigratedStream starts a stream that was migrated from a nats-server cluster. This server's replica was chosen as
 // the stream's starting point, and the other servers catch up from it.
-func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapOrder) error {
+func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapRequest) error {
 	c := b.Replica
 	acc := ce.engine.account(c.Account)
 	if acc == nil {

@@ -51,7 +51,7 @@ func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
 	}
 	empty := true
 	p.assignments.Each(p.accountName, func(string, *meta.Assignment) bool { empty = false; return false })
-	text, err := p.engine.readersFile(p.accountName).Load()
+	text, err := p.engine.consumerDeletionsPath(p.accountName).Load()
 	return empty && (err != nil || text != nil)
 }
 
@@ -74,7 +74,7 @@ func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (
 	}
 	p.quarantinedDirs = nil
 	if p.hasStaleReadersFile(want) {
-		err = errors.Join(err, e.readersFile(p.accountName).Save(nil))
+		err = errors.Join(err, e.consumerDeletionsPath(p.accountName).Save(nil))
 	}
 	return err
 }
@@ -114,8 +114,8 @@ func (e *Engine) discardLeftoverDir(acc *account, dir string) error {
 	return nil
 }
 
-// readersFile returns the layout.ReadersFile of an account that has no JetStream on this server.
-func (e *Engine) readersFile(account string) layout.ReadersFile {
+// consumerDeletionsPath returns the layout.ReadersFile of an account that has no JetStream on this server.
+func (e *Engine) consumerDeletionsPath(account string) layout.ReadersFile {
 	return layout.ReadersFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), AccountDir: func() string {
 		// The error is ignored because the directory may not exist.
 		names, _ := e.opts.FS.List(e.dir())
@@ -129,7 +129,7 @@ func (e *Engine) purgeQuarantinedDirs(account string) (deleted int, err error) {
 	defer e.enableMu.Unlock()
 	acc := e.account(account)
 	if acc == nil {
-		err = e.readersFile(account).Save(nil)
+		err = e.consumerDeletionsPath(account).Save(nil)
 	}
 	for _, a := range layout.ListQuarantined(e.opts.FS, e.dir(), account) {
 		err = errors.Join(err, e.discardLeftoverDir(acc, a.Dir))

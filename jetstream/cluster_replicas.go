@@ -129,15 +129,15 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 	k := meta.Key{Account: acc.name, Stream: s.Name}
 	var confirm func() bool
 	if entry.Forming {
-		confirm = func() bool { return ce.registrar.ConfirmFormed(k, entry.ID) == nil }
+		confirm = func() bool { return ce.registrar.ConfirmCreated(k, entry.ID) == nil }
 	}
 	var rep *replica.Replica
 	rep, err := replica.New(s, replica.Options{
-		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, ConfirmFormed: confirm,
+		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, ConfirmCreated: confirm,
 		SendRequest: replica.NewPeerRequester(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
 		CanCompare:  func() bool { return ce.node.State().CanCompare() },
 		OnLead:      func() { acc.publishStreamElected(s, rep) },
-		OnEnded:     func() { ce.reconciler.Add(k) },
+		OnRemoved:   func() { ce.reconciler.Add(k) },
 		HasSpace:    acc.engine.reserve.claimSpace,
 		IsFull:      func(server string) bool { return ce.node.State().IsDiskFull(server) },
 	})
@@ -204,7 +204,7 @@ func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) er
 		return err
 	}
 	next := stream.New(acc.streamEnv, a.StreamConfig, s.Created, s.Dir)
-	next.Replicated, next.Identity = true, a.StoreIdentity
+	next.Replicated, next.StoreIdentity = true, a.StoreIdentity
 	err := next.Open(a.StreamConfig)
 	if err == nil {
 		err = acc.startGroup(next, a.Record)
@@ -253,7 +253,7 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 		return err
 	}
 	s := stream.New(acc.streamEnv, a.StreamConfig, a.Created, dir)
-	s.Replicated, s.Identity, s.Group = true, a.StoreIdentity, a.Group
+	s.Replicated, s.StoreIdentity, s.Group = true, a.StoreIdentity, a.Group
 	if err = s.Save(a.StreamConfig); err == nil {
 		err = s.Open(a.StreamConfig)
 	}
@@ -314,7 +314,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		return errStreamConflict
 	}
 	// Take the store's identity from the assignment: a store that has never had a message has no identity on disk.
-	s.Replicated, s.Identity = true, a.StoreIdentity
+	s.Replicated, s.StoreIdentity = true, a.StoreIdentity
 	c := a.StreamConfig
 	if s.Group == a.Group {
 		c = s.Config() // use the group's committed configuration; the assignment's may be stale or from a failed update
@@ -346,7 +346,7 @@ var (
 	errNotAssigned  = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
 	// errNoResponse means that the other servers of a new Raft group have not responded in time. The stream stays open,
 	// and begins to serve when they respond.
-	errNoResponse = errors.New("the other servers that are to have it do not answer")
+	errNoResponse = errors.New("the servers of its other replicas do not respond")
 )
 
 // reopenInterval is how long to wait before reopening a failed replica. The cause of the failure, such as a full

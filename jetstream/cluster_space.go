@@ -10,14 +10,14 @@ import (
 
 // This file handles full disks in a cluster. [J-70]
 
-// stalledTimeout is how long the journal may wait for disk space before the server reports itself as unhealthy. It is
+// journalStallTimeout is how long the journal may wait for disk space before the server reports itself as unhealthy. It is
 // shorter than the time that clients wait for a response.
-const stalledTimeout = leaderTimeout / 2
+const journalStallTimeout = leaderTimeout / 2
 
-// isJournalStalled reports whether the journal has waited for space for longer than stalledTimeout.
+// isJournalStalled reports whether the journal has waited for space for longer than journalStallTimeout.
 func (e *Engine) isJournalStalled() bool {
 	ce := e.cluster.Load()
-	return ce != nil && ce.node.StalledFor() > stalledTimeout
+	return ce != nil && ce.node.StalledFor() > journalStallTimeout
 }
 
 // announceState sends this server's state to the others without waiting for the next periodic announcement.

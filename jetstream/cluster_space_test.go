@@ -38,11 +38,11 @@ func TestStalledJournalIsUnhealthy(t *testing.T) {
 
 		full.Store(true)
 		b.request(api.Prefix+"STREAM.CREATE.S", "", []byte(`{"name":"S","storage":"memory"}`))
-		expectAfter(stalledTimeout / 2)
-		expectAfter(stalledTimeout, "JetStream cannot write its journal: free space on the disk")
+		expectAfter(journalStallTimeout / 2)
+		expectAfter(journalStallTimeout, "JetStream cannot write its journal: free space on the disk")
 
 		full.Store(false)
-		expectAfter(stalledTimeout)
+		expectAfter(journalStallTimeout)
 		if _, err := b.streamInfo("S"); err != nil {
 			t.Errorf("the stream whose create has waited: %v", err)
 		}

@@ -150,7 +150,7 @@ func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, 
 	if !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages() || 2*len(offline) < len(a.Members) {
 		return
 	}
-	if ce.registrar.Withdraw(k, a.ID) != nil {
+	if ce.registrar.DeleteHalfCreated(k, a.ID) != nil {
 		return
 	}
 	if ce.assignments.AwaitChanged(k, a); ce.assignments.Get(k.Account, k.Stream).IsDeleted() {
@@ -159,11 +159,11 @@ func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, 
 	}
 }
 
-// withdrawFormingStream deletes a half-created stream whose creating server is lost. It does nothing if the stream's
+// deleteHalfCreatedStream deletes a half-created stream whose creating server is lost. It does nothing if the stream's
 // leader has meanwhile confirmed the creation.
-func (acc *account) withdrawFormingStream(k meta.Key, want *meta.Assignment) error {
+func (acc *account) deleteHalfCreatedStream(k meta.Key, want *meta.Assignment) error {
 	ce := acc.engine.cluster.Load()
-	if err := ce.registrar.Withdraw(k, want.ID); err != nil {
+	if err := ce.registrar.DeleteHalfCreated(k, want.ID); err != nil {
 		return err
 	}
 	if ce.assignments.AwaitChanged(k, want); acc.assignment(k.Stream).IsDeleted() {

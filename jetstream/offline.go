@@ -55,7 +55,7 @@ func (acc *account) clearOffline(name string) {
 // unopenedStream is a stream that could not be opened.
 type unopenedStream struct {
 	name, dir string
-	why       error
+	err       error
 }
 
 // refusePublishers subscribes to the subjects of offline streams and replies to publishers with an error. It runs
@@ -71,7 +71,7 @@ func (acc *account) refusePublishers(list []unopenedStream) {
 		body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
 		// The overlap check below skips any stream with this name. After a conflict, the name may belong to a different
 		// stream on another server. Clear the name, so that the check covers that stream too.
-		if errors.Is(u.why, errStreamConflict) {
+		if errors.Is(u.err, errStreamConflict) {
 			name = ""
 		}
 		for _, subj := range layout.SalvageSubjects(acc.engine.opts.FS, u.dir) {

@@ -45,12 +45,12 @@ func (acc *account) recoverStreams() {
 		var other *layout.DirMismatchError
 		if layout.IsQuarantined(u.name) {
 			acc.recordIgnoredDir(u.dir, "was set aside")
-		} else if !errors.As(u.why, &other) {
-			acc.takeOffline(u.name, u.why)
+		} else if !errors.As(u.err, &other) {
+			acc.takeOffline(u.name, u.err)
 		} else if acc.stream(other.Stream) != nil {
 			acc.recordIgnoredDir(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
 		} else {
-			acc.takeOffline(u.name, u.why)
+			acc.takeOffline(u.name, u.err)
 		}
 	}
 	acc.refusePublishers(offline)

@@ -78,13 +78,13 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 		accounts = accounts[from : from+min(o.Limit, len(accounts)-from)] // avoids from+o.Limit, which may overflow
 	}
 	for _, acc := range accounts {
-		p.Details = append(p.Details, acc.detail(o))
+		p.Details = append(p.Details, acc.jszDetail(o))
 	}
 	return p
 }
 
-// detail returns the account's entry in /jsz.
-func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
+// jszDetail returns the account's entry in /jsz.
+func (acc *account) jszDetail(o api.JszOptions) *api.AccountDetail {
 	u := acc.localUsage(0)
 	d := &api.AccountDetail{Name: acc.core.DisplayName(), ID: acc.name, ServerStats: api.ServerStats{
 		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage,

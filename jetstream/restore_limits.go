@@ -39,7 +39,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	acc.pendingReplicaBytes.Add(c, others-l.pendingReplicaBytes)
 	l.pendingReplicaBytes = others
 
-	err := acc.checkStorage(c, size, l.bytesElsewhere)
+	err := acc.checkStorage(c, size, l.bytesOnOtherServers)
 	if err == nil {
 		return nil
 	}
@@ -48,18 +48,18 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	}
 	for deadline := time.Now().Add(restoreSpaceTimeout + rand.N(2*restoreSpaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
 		l.remoteUsage = nil
-		if err = acc.checkStorage(c, size, l.bytesElsewhere); err == nil {
+		if err = acc.checkStorage(c, size, l.bytesOnOtherServers); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-// bytesElsewhere returns the account's usage of a tier on other servers, in bytes. The result includes the data that
+// bytesOnOtherServers returns the account's usage of a tier on other servers, in bytes. The result includes the data that
 // running restores have yet to replicate to those servers.
-func (l *restoreLimits) bytesElsewhere(tier int) int64 {
+func (l *restoreLimits) bytesOnOtherServers(tier int) int64 {
 	if l.remoteUsage == nil {
-		l.remoteUsage = new(l.account.usageElsewhere())
+		l.remoteUsage = new(l.account.fetchRemoteUsage())
 	}
 	kind, stored := l.stream.Config().Storage, l.remoteUsage[tier].Storage
 	if kind == api.MemoryStorage {

@@ -46,14 +46,14 @@ type standbyOptions struct {
 // standbyState is the state that a Standby shares with its standbyPolicy.
 type standbyState struct {
 	// Immutable after construction.
-	opt      standbyOptions
-	replaced chan struct{} // closed when this server becomes a standby
+	opt           standbyOptions
+	becameStandby chan struct{} // closed when this server becomes a standby
 
 	mu          sync.Mutex // guards the fields below; held while the standbyRecord is saved to disk
 	record      standbyRecord
-	leader      string            // the server that serves the streams while this one is a standby; otherwise ""
-	leaderClaim api.Claim         // the leader's announcement that it serves streams
-	rivals      map[string]*rival // other servers that also serve streams although they should stand by, by name
+	leader      string                      // the server that serves the streams while this one is a standby; otherwise ""
+	leaderClaim api.Claim                   // the leader's announcement that it serves streams
+	rivals      map[string]*competingServer // other servers that also serve streams although they should stand by, by name
 }
 
 // standbyFileName is the file in the store directory that holds the standbyRecord.
@@ -83,13 +83,13 @@ const (
 // newSingleLeaderStandby returns the Standby of a server that is not clustered. The server does not announce that it
 // serves streams until InitialRole is called.
 func newSingleLeaderStandby(opt standbyOptions) *Standby {
-	st := &standbyState{opt: opt, replaced: make(chan struct{})}
+	st := &standbyState{opt: opt, becameStandby: make(chan struct{})}
 	return &Standby{st, &singleLeaderPolicy{standbyState: st, started: time.Now().UTC()}}
 }
 
 // newClusteredStandby returns the Standby of a clustered server.
 func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaBootstrapped func() bool) *Standby {
-	st := &standbyState{opt: opt, replaced: make(chan struct{})}
+	st := &standbyState{opt: opt, becameStandby: make(chan struct{})}
 	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaBootstrapped: isMetaBootstrapped}}
 }
 
@@ -111,10 +111,10 @@ func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 
 // Replaced returns a channel that is closed when another server takes over the streams, and this server becomes a
 // standby.
-func (s *Standby) Replaced() <-chan struct{} { return s.replaced }
+func (s *Standby) Replaced() <-chan struct{} { return s.becameStandby }
 
 // StandsBy reports whether this server stands by while another server serves the streams.
-func (s *Standby) StandsBy() bool { return s.standsBy() }
+func (s *Standby) StandsBy() bool { return s.isStandby() }
 
 // ClearRecord clears the saved standbyRecord, so that this server does not stand by after a restart.
 func (s *Standby) ClearRecord() {
@@ -149,16 +149,16 @@ func (s *Standby) healthProblems(account string) []api.HealthProblem {
 	}
 	for name, r := range s.rivals {
 		if r.isOverdue() {
-			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: rivalWarning(name)})
+			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: competitorWarning(name)})
 		}
 	}
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Text, b.Text) })
 	return list
 }
 
-func (s *standbyState) standsBy() bool {
+func (s *standbyState) isStandby() bool {
 	select {
-	case <-s.replaced:
+	case <-s.becameStandby:
 		return true
 	default:
 		return false
@@ -189,11 +189,11 @@ func (s *standbyState) saveLocked() {
 // when the conflict has lasted long enough to be logged.
 func (s *standbyState) recordRivalLocked(server string) bool {
 	if s.rivals == nil {
-		s.rivals = make(map[string]*rival)
+		s.rivals = make(map[string]*competingServer)
 	}
 	r := s.rivals[server]
 	if r == nil {
-		s.rivals[server] = &rival{since: time.Now()}
+		s.rivals[server] = &competingServer{since: time.Now()}
 		return false
 	}
 	if r.logged || !r.isOverdue() {
@@ -203,18 +203,18 @@ func (s *standbyState) recordRivalLocked(server string) bool {
 	return true
 }
 
-// rival is another server that serves streams although it should stand by.
-type rival struct {
+// competingServer is another server that serves streams although it should stand by.
+type competingServer struct {
 	since  time.Time // when the conflict was first noticed
 	logged bool      // the conflict has been logged
 }
 
-// rivalTimeout is how long another server may take to stand by before it is reported as a rival.
-const rivalTimeout = 2 * time.Second
+// competitorTimeout is how long another server may take to stand by before it is reported as a rival.
+const competitorTimeout = 2 * time.Second
 
-func (r *rival) isOverdue() bool { return time.Since(r.since) >= rivalTimeout }
+func (r *competingServer) isOverdue() bool { return time.Since(r.since) >= competitorTimeout }
 
-// rivalWarning returns the warning that the named server also serves streams although it should stand by.
-func rivalWarning(server string) string {
+// competitorWarning returns the warning that the named server also serves streams although it should stand by.
+func competitorWarning(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)
 }

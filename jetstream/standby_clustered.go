@@ -36,9 +36,9 @@ func (s *clusteredPolicy) ownClaim() *api.Claim {
 }
 
 func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
-	if c != nil && c.Foreign && s.ownClaim() == nil && !s.standsBy() {
+	if c != nil && c.Foreign && s.ownClaim() == nil && !s.isStandby() {
 		s.setLeaderLocked(server, *c)
-		close(s.replaced)
+		close(s.becameStandby)
 		s.opt.Log.Warnf("%s", s.explain(server))
 		return true
 	}
@@ -46,7 +46,7 @@ func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy 
 	case c == nil || c.Shared || s.ownClaim() == nil:
 		delete(s.rivals, server)
 	case s.recordRivalLocked(server):
-		s.opt.Log.Errorf("%s", rivalWarning(server))
+		s.opt.Log.Errorf("%s", competitorWarning(server))
 	}
 	return false
 }

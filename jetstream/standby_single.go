@@ -42,7 +42,7 @@ func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 		s.saveLocked()
 	}
 	if s.leader, s.leaderClaim = s.record.Leader, s.record.Claim; s.leader != "" {
-		close(s.replaced)
+		close(s.becameStandby)
 		s.opt.Log.Errorf("%s", s.explain(s.record.Leader))
 		return RoleStandby
 	}
@@ -79,13 +79,13 @@ func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (stand
 	}
 	if s.claimLocked().Before(s.opt.Server, c, server) {
 		if s.recordRivalLocked(server) {
-			s.opt.Log.Errorf("%s", rivalWarning(server))
+			s.opt.Log.Errorf("%s", competitorWarning(server))
 		}
 		return false
 	}
 	s.serving, s.rivals = false, nil
 	s.setLeaderLocked(server, *c)
-	close(s.replaced)
+	close(s.becameStandby)
 	s.opt.Log.Errorf("%s", s.explain(server))
 	return true
 }

@@ -64,7 +64,7 @@ func TestLeaderComplains(t *testing.T) {
 		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that has just come: %+v", e.healthProblems(""))
 		}
-		<-time.After(rivalTimeout)
+		<-time.After(competitorTimeout)
 		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 1 {
 			t.Errorf("with two that serve: %+v", e.healthProblems(""))
 		}

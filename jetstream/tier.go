@@ -64,7 +64,7 @@ func (acc *account) accounting() api.Accounting {
 // usageByTier returns the account's usage in total and by tier. The map is nil if the account has no tiers.
 // [jetstream-api.md 4] [JC-60] [JC-65]
 func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
-	others := acc.usageElsewhere()
+	others := acc.fetchRemoteUsage()
 	sum := func(tier int) api.Usage {
 		here, there := acc.localUsage(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}

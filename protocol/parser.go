@@ -171,7 +171,7 @@ func (p *Parser) controlLineLimit() int {
 // stay in the read buffer, so they need a limit. [P-2]
 func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err error) {
 	start := len(v.word)
-	if v.needsBlank {
+	if v.needsSeparator {
 		if start == len(buf) {
 			return nil, 0, nil
 		}

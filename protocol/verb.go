@@ -6,11 +6,11 @@ import "slices"
 
 // verb describes a keyword that can begin a control line, such as PUB.
 type verb struct {
-	word         string // upper case
-	op           Op
-	needsBlank   bool // a space or tab must follow the word
-	fromLeaf     bool // the operation originates from a leafnode: LS+, LS-, LMSG
-	sizeArgCount int  // number of size arguments that end a message's control line
+	word           string // upper case
+	op             Op
+	needsSeparator bool // a space or tab must follow the word
+	fromLeaf       bool // the operation originates from a leafnode: LS+, LS-, LMSG
+	sizeArgCount   int  // number of size arguments that end a message's control line
 }
 
 // verbs lists the verbs of each dialect, with the most frequent first. Within a dialect, no verb is a prefix of
@@ -19,80 +19,80 @@ type verb struct {
 // CONNECT and INFO need no blank before their JSON, and any text after PING, PONG and +OK is ignored. [client.md 1]
 var verbs = [...][]verb{
 	Client: {
-		{word: "PUB", op: OpPub, needsBlank: true},
-		{word: "HPUB", op: OpHPub, needsBlank: true},
-		{word: "SUB", op: OpSub, needsBlank: true},
+		{word: "PUB", op: OpPub, needsSeparator: true},
+		{word: "HPUB", op: OpHPub, needsSeparator: true},
+		{word: "SUB", op: OpSub, needsSeparator: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
-		{word: "UNSUB", op: OpUnsub, needsBlank: true},
+		{word: "UNSUB", op: OpUnsub, needsSeparator: true},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, needsBlank: true},
+		{word: "-ERR", op: OpErr, needsSeparator: true},
 	},
 	Route: {
-		{word: "RMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1},
-		{word: "HMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2},
-		{word: "LMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true},
-		{word: "RS+", op: OpSubscribe, needsBlank: true},
-		{word: "RS-", op: OpUnsubscribe, needsBlank: true},
-		{word: "LS+", op: OpSubscribe, needsBlank: true, fromLeaf: true},
-		{word: "LS-", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
+		{word: "RMSG", op: OpMsg, needsSeparator: true, sizeArgCount: 1},
+		{word: "HMSG", op: OpHMsg, needsSeparator: true, sizeArgCount: 2},
+		{word: "LMSG", op: OpHMsg, needsSeparator: true, sizeArgCount: 2, fromLeaf: true},
+		{word: "RS+", op: OpSubscribe, needsSeparator: true},
+		{word: "RS-", op: OpUnsubscribe, needsSeparator: true},
+		{word: "LS+", op: OpSubscribe, needsSeparator: true, fromLeaf: true},
+		{word: "LS-", op: OpUnsubscribe, needsSeparator: true, fromLeaf: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
-		{word: "A+", op: OpAccountSub, needsBlank: true},
-		{word: "A-", op: OpAccountUnsub, needsBlank: true},
+		{word: "A+", op: OpAccountSub, needsSeparator: true},
+		{word: "A-", op: OpAccountUnsub, needsSeparator: true},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, needsBlank: true},
+		{word: "-ERR", op: OpErr, needsSeparator: true},
 		// The following verbs are parsed, but have no effect on a route. [route.md 11]
-		{word: "PUB", op: OpPub, needsBlank: true},
-		{word: "HPUB", op: OpHPub, needsBlank: true},
-		{word: "SUB", op: OpSub, needsBlank: true},
-		{word: "UNSUB", op: OpUnsub, needsBlank: true},
+		{word: "PUB", op: OpPub, needsSeparator: true},
+		{word: "HPUB", op: OpHPub, needsSeparator: true},
+		{word: "SUB", op: OpSub, needsSeparator: true},
+		{word: "UNSUB", op: OpUnsub, needsSeparator: true},
 	},
 	Gateway: {
-		{word: "RMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1},
-		{word: "HMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2},
-		{word: "RS+", op: OpSubscribe, needsBlank: true},
-		{word: "RS-", op: OpUnsubscribe, needsBlank: true},
+		{word: "RMSG", op: OpMsg, needsSeparator: true, sizeArgCount: 1},
+		{word: "HMSG", op: OpHMsg, needsSeparator: true, sizeArgCount: 2},
+		{word: "RS+", op: OpSubscribe, needsSeparator: true},
+		{word: "RS-", op: OpUnsubscribe, needsSeparator: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
-		{word: "A+", op: OpAccountSub, needsBlank: true},
-		{word: "A-", op: OpAccountUnsub, needsBlank: true},
+		{word: "A+", op: OpAccountSub, needsSeparator: true},
+		{word: "A-", op: OpAccountUnsub, needsSeparator: true},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, needsBlank: true},
+		{word: "-ERR", op: OpErr, needsSeparator: true},
 	},
 	// On leafnode links, SUB and RS+ are synonyms of LS+, and MSG and RMSG are synonyms of LMSG. PUB is parsed but
 	// has no effect. [leafnode.md 1]
 	Leaf: {
-		{word: "LMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1, fromLeaf: true},
-		{word: "HMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true},
-		{word: "LS+", op: OpSubscribe, needsBlank: true, fromLeaf: true},
-		{word: "LS-", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
+		{word: "LMSG", op: OpMsg, needsSeparator: true, sizeArgCount: 1, fromLeaf: true},
+		{word: "HMSG", op: OpHMsg, needsSeparator: true, sizeArgCount: 2, fromLeaf: true},
+		{word: "LS+", op: OpSubscribe, needsSeparator: true, fromLeaf: true},
+		{word: "LS-", op: OpUnsubscribe, needsSeparator: true, fromLeaf: true},
 		{word: "PING", op: OpPing},
 		{word: "PONG", op: OpPong},
 		{word: "CONNECT", op: OpConnect},
 		{word: "INFO", op: OpInfo},
 		{word: "+OK", op: OpOK},
-		{word: "-ERR", op: OpErr, needsBlank: true},
-		{word: "MSG", op: OpMsg, needsBlank: true, sizeArgCount: 1, fromLeaf: true},
-		{word: "RMSG", op: OpMsg, needsBlank: true, sizeArgCount: 1, fromLeaf: true},
-		{word: "SUB", op: OpSubscribe, needsBlank: true, fromLeaf: true},
-		{word: "UNSUB", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
-		{word: "RS+", op: OpSubscribe, needsBlank: true, fromLeaf: true},
-		{word: "RS-", op: OpUnsubscribe, needsBlank: true, fromLeaf: true},
-		{word: "PUB", op: OpPub, needsBlank: true},
-		{word: "HPUB", op: OpHPub, needsBlank: true},
+		{word: "-ERR", op: OpErr, needsSeparator: true},
+		{word: "MSG", op: OpMsg, needsSeparator: true, sizeArgCount: 1, fromLeaf: true},
+		{word: "RMSG", op: OpMsg, needsSeparator: true, sizeArgCount: 1, fromLeaf: true},
+		{word: "SUB", op: OpSubscribe, needsSeparator: true, fromLeaf: true},
+		{word: "UNSUB", op: OpUnsubscribe, needsSeparator: true, fromLeaf: true},
+		{word: "RS+", op: OpSubscribe, needsSeparator: true, fromLeaf: true},
+		{word: "RS-", op: OpUnsubscribe, needsSeparator: true, fromLeaf: true},
+		{word: "PUB", op: OpPub, needsSeparator: true},
+		{word: "HPUB", op: OpHPub, needsSeparator: true},
 	},
 }
 
 // gatewayOriginVerbs lists the gateway verbs plus LMSG, which carries a message's origin cluster. The list is used if
 // both ends of a gateway link support that extension (Parser.GatewayOrigin).
-var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, needsBlank: true, sizeArgCount: 2, fromLeaf: true})
+var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, needsSeparator: true, sizeArgCount: 2, fromLeaf: true})
 
 // verbs returns the verbs that the peer may send.
 func (p *Parser) verbs() []verb {

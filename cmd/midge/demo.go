@@ -216,7 +216,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 	first := s.startOrder[0].ClientURL()
 	f.connect = connectFlags{server: first, user: "shop", password: "demo"}
 	if fault != nil {
-		fault.printStory(p.stdout)
+		fault.printScenario(p.stdout)
 		f.connect.user = fault.user
 		// Turn on --explain for all faults except a rejection by a stream, which --explain does not cover.
 		if fault.stream == nil {

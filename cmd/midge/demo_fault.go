@@ -72,8 +72,8 @@ func (f *demoFault) prepare(s *demoSystem) error {
 	return s.addStream(*f.stream, "receipts.old")
 }
 
-// printStory prints a description of the fault scenario, followed by the configuration that all servers share.
-func (f *demoFault) printStory(w io.Writer) {
+// printScenario prints a description of the fault scenario, followed by the configuration that all servers share.
+func (f *demoFault) printScenario(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", f.story)
 	fmt.Fprintf(w, "User %q publishes to %q.\n", f.user, f.subject)
 	if f.stream != nil {

@@ -186,7 +186,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 		_ = nc.FlushTimeout(time.Second)
 		nc.Close()
 	}()
-	o := exporter.Options{Version: server.Build(), Log: log, Shared: f.queue != "" || f.stream != "", RetryForever: f.stream != ""}
+	o := exporter.Options{Version: server.Build(), Log: log, SeesPartialTraces: f.queue != "" || f.stream != "", RetryForever: f.stream != ""}
 	if f.verbose {
 		o.OnMessage = log.showMessage
 	}

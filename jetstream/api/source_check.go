@@ -219,13 +219,13 @@ func (e *StreamEnv) sourcesFromAny(name string, targets, seen map[string]bool) b
 	return false
 }
 
-// flow identifies a subset of one stream's messages: those that match a subject pattern.
-type flow struct{ stream, subjects string }
+// subjectFlow identifies a subset of one stream's messages: those that match a subject pattern.
+type subjectFlow struct{ stream, subjects string }
 
 // hasMessageLoop reports whether a message of stream c could return to c through mirrors and sources, and so loop
 // forever. Streams may source from each other as long as they exchange different subjects.
 func (e *StreamEnv) hasMessageLoop(c *StreamConfig) bool {
-	for f := range e.upstreamFlows(c, flow{c.Name, ">"}) {
+	for f := range e.upstreamFlows(c, subjectFlow{c.Name, ">"}) {
 		if f.stream == c.Name && e.upstreamFlows(c, f)[f] {
 			return true
 		}
@@ -235,9 +235,9 @@ func (e *StreamEnv) hasMessageLoop(c *StreamConfig) bool {
 
 // upstreamFlows traces a flow (a stream and a subject pattern) back through mirrors and sources. It returns all flows
 // whose messages can end up in the given one, directly or through other streams.
-func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
-	found := make(map[flow]bool)
-	for next := []flow{of}; len(next) > 0; {
+func (e *StreamEnv) upstreamFlows(c *StreamConfig, of subjectFlow) map[subjectFlow]bool {
+	found := make(map[subjectFlow]bool)
+	for next := []subjectFlow{of}; len(next) > 0; {
 		f := next[len(next)-1]
 		next = next[:len(next)-1]
 		o := c
@@ -248,7 +248,7 @@ func (e *StreamEnv) upstreamFlows(c *StreamConfig, of flow) map[flow]bool {
 		}
 		for _, s := range o.origins() {
 			for _, subj := range s.originSubjects(f.subjects) {
-				from := flow{s.Name, subj}
+				from := subjectFlow{s.Name, subj}
 				if !found[from] {
 					found[from] = true
 					next = append(next, from)

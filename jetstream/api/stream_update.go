@@ -70,16 +70,16 @@ func equalAsJSON(a, b any) bool {
 
 // The metadata keys that servers add to stream and consumer configurations. [jetstream-api.md 5.5]
 const (
-	metaLevel    = "_nats.level"
-	metaRequired = "_nats.req.level"
-	metaVersion  = "_nats.ver"
+	metadataKeyLevel         = "_nats.level"
+	metadataKeyRequiredLevel = "_nats.req.level"
+	metadataKeyVersion       = "_nats.ver"
 )
 
 // userMetadata returns a copy of m without the keys that servers add, or nil if no keys remain.
 func userMetadata(m map[string]string) map[string]string {
 	var out map[string]string
 	for k, v := range m {
-		if k == metaLevel || k == metaRequired || k == metaVersion {
+		if k == metadataKeyLevel || k == metadataKeyRequiredLevel || k == metadataKeyVersion {
 			continue
 		}
 		if out == nil {
@@ -96,7 +96,7 @@ func withRequiredLevel(m map[string]string, level int) map[string]string {
 	if out == nil {
 		out = make(map[string]string, 1)
 	}
-	out[metaRequired] = strconv.Itoa(level)
+	out[metadataKeyRequiredLevel] = strconv.Itoa(level)
 	return out
 }
 
@@ -106,7 +106,7 @@ func withServerVersion(m map[string]string) map[string]string {
 	if out == nil {
 		out = make(map[string]string, 2)
 	}
-	out[metaLevel], out[metaVersion] = strconv.Itoa(Level), Version
+	out[metadataKeyLevel], out[metadataKeyVersion] = strconv.Itoa(Level), Version
 	return out
 }
 
@@ -156,7 +156,7 @@ func (c *ConsumerConfig) Shown() *ConsumerConfig {
 // RequiredLevel returns the minimum API level that is recorded in the metadata of a stream or consumer, or 0 if there
 // is none.
 func RequiredLevel(m map[string]string) int {
-	n, err := strconv.Atoi(m[metaRequired])
+	n, err := strconv.Atoi(m[metadataKeyRequiredLevel])
 	if err != nil {
 		return 0
 	}

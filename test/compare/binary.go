@@ -13,8 +13,8 @@ import (
 // midgePackage is the main package of a midge binary.
 const midgePackage = "github.com/midge-nats/midge/cmd/midge"
 
-// binary is a server program to measure.
-type binary struct {
+// serverBinary is a server program to measure.
+type serverBinary struct {
 	name    string // chosen by the user
 	path    string
 	version string // such as "nats-server 2.15.3"
@@ -26,7 +26,7 @@ func (o *options) addBinary(arg string) error {
 	if !ok || name == "" || path == "" {
 		return errors.New("want NAME=PATH")
 	}
-	if slices.ContainsFunc(o.binaries, func(b binary) bool { return b.name == name }) {
+	if slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name }) {
 		return fmt.Errorf("the name %q is taken", name)
 	}
 	path, err := exec.LookPath(path)
@@ -37,7 +37,7 @@ func (o *options) addBinary(arg string) error {
 		return err
 	}
 	version, err := askVersion(path)
-	o.binaries = append(o.binaries, binary{name, path, version})
+	o.binaries = append(o.binaries, serverBinary{name, path, version})
 	return err
 }
 
@@ -58,4 +58,4 @@ func askVersion(path string) (string, error) {
 
 // hasSyncInterval reports whether the server supports the option sync_interval. Before 2.10 the interval is fixed at
 // two minutes.
-func (b binary) hasSyncInterval() bool { return !strings.Contains(b.version, " 2.9.") }
+func (b serverBinary) hasSyncInterval() bool { return !strings.Contains(b.version, " 2.9.") }

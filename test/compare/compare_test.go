@@ -44,7 +44,7 @@ func TestEveryWorkloadRuns(t *testing.T) {
 	running.Wait()
 }
 
-func checkWorkload(t *testing.T, w workload, b binary) {
+func checkWorkload(t *testing.T, w workload, b serverBinary) {
 	f, err := runWorkload(t.Context(), w, min(w.count, 2), b)
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestRunUpdatesOnlyMeasuredRows(t *testing.T) {
 			}
 			continue
 		}
-		if want := formatFactor(results[row.workload].factor("a", "b", rate)); row.rate != want || want == "" {
+		if want := formatFactor(results[row.workload].ratioToBaseline("a", "b", rate)); row.rate != want || want == "" {
 			t.Errorf("rate %q, want %q", row.rate, want)
 		}
 		if r := row.run; r.date <= "2020-01-02" || !strings.HasSuffix(r.servers, " against floor") ||
@@ -144,7 +144,7 @@ func TestFactorsOfMedians(t *testing.T) {
 		"b": {{rate: 5, cpu: 7, memory: 1}, {rate: 15, cpu: 9, memory: 1}},
 	}
 	for f, want := range map[figure]float64{rate: 3, cpu: 4, memory: 0, latency99: 0} {
-		if got := r.factor("a", "b", f); got != want {
+		if got := r.ratioToBaseline("a", "b", f); got != want {
 			t.Errorf("factor of %s is %v, want %v", f, got, want)
 		}
 	}

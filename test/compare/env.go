@@ -16,7 +16,7 @@ const stallTimeout = time.Minute
 // env holds the servers and connections of one benchmark round on one binary.
 type env struct {
 	ctx    context.Context
-	binary binary
+	binary serverBinary
 	dir    string // for configurations, logs and stores
 
 	servers                 []*server
@@ -27,7 +27,7 @@ type env struct {
 }
 
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
-func runWorkload(ctx context.Context, w workload, n int, b binary) (f figures, err error) {
+func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f figures, err error) {
 	dir, err := os.MkdirTemp("", "midge-compare")
 	if err != nil {
 		return nil, err

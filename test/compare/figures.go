@@ -51,8 +51,8 @@ func (r result) median(binary string, f figure) (float64, bool) {
 	return (values[(n-1)/2] + values[n/2]) / 2, true
 }
 
-// factor returns how many times better a binary is than the baseline binary, or 0 if that is unknown.
-func (r result) factor(binary, baseline string, f figure) float64 {
+// ratioToBaseline returns how many times better a binary is than the baseline binary, or 0 if that is unknown.
+func (r result) ratioToBaseline(binary, baseline string, f figure) float64 {
 	own, _ := r.median(binary, f)
 	other, _ := r.median(baseline, f)
 	switch {
@@ -65,7 +65,7 @@ func (r result) factor(binary, baseline string, f figure) float64 {
 }
 
 // printResult prints one line per figure, with each binary's median and its ratio to the baseline.
-func printResult(w io.Writer, workload string, binaries []binary, r result) {
+func printResult(w io.Writer, workload string, binaries []serverBinary, r result) {
 	measured := figures{}
 	for _, rounds := range r {
 		maps.Copy(measured, rounds[0])
@@ -78,7 +78,7 @@ func printResult(w io.Writer, workload string, binaries []binary, r result) {
 			if v, ok := r.median(b.name, f); ok {
 				value = formatValue(v)
 			}
-			if x := r.factor(b.name, baseline, f); x > 0 && b.name != baseline {
+			if x := r.ratioToBaseline(b.name, baseline, f); x > 0 && b.name != baseline {
 				factor = fmt.Sprintf("x%.2f", x)
 			}
 			line += fmt.Sprintf("  %s %7s %-7s", b.name, value, factor)

@@ -59,8 +59,8 @@ func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load
 	}
 }
 
-// application returns a workload function that first connects a JetStream client.
-func application(run func(e *env, js jetstream.JetStream, n int) (figures, error)) load {
+// withJetStream returns a workload function that first connects a JetStream client.
+func withJetStream(run func(e *env, js jetstream.JetStream, n int) (figures, error)) load {
 	return func(e *env, n int) (figures, error) {
 		js, err := e.jetStream()
 		if err != nil {
@@ -72,7 +72,7 @@ func application(run func(e *env, js jetstream.JetStream, n int) (figures, error
 
 // manyStreams gives each stream a publisher that waits for each acknowledgement.
 func manyStreams(most int) load {
-	return application(func(e *env, js jetstream.JetStream, n int) (figures, error) {
+	return withJetStream(func(e *env, js jetstream.JetStream, n int) (figures, error) {
 		names := make([]string, min(most, n))
 		for i := range names {
 			names[i] = fmt.Sprint("S", i)
@@ -133,7 +133,7 @@ func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int)
 
 // manyConsumers gives each consumer of one stream a subject of its own.
 func manyConsumers(most int) load {
-	return application(func(e *env, js jetstream.JetStream, n int) (figures, error) {
+	return withJetStream(func(e *env, js jetstream.JetStream, n int) (figures, error) {
 		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})
 		if err != nil {
 			return nil, err

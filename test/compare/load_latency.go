@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// requests measures request-reply latency, with one responder and a fixed number of outstanding requests.
-func requests(outstanding int) load {
+// requestReply measures request-reply latency, with one responder and a fixed number of outstanding requests.
+func requestReply(outstanding int) load {
 	const inbox = "_INBOX.perf."
 	return func(e *env, n int) (figures, error) {
 		responder, err := e.dial(e.exitServer, "perf.svc")

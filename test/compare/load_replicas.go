@@ -40,8 +40,8 @@ func idleStreams(e *env, n int) (figures, error) {
 	return f, err
 }
 
-// roles returns the server that leads a stream, and the others.
-func (e *env) roles(s jetstream.Stream) (leader *server, followers []*server, err error) {
+// leaderAndFollowers returns the server that leads a stream, and the others.
+func (e *env) leaderAndFollowers(s jetstream.Stream) (leader *server, followers []*server, err error) {
 	info, err := s.Info(e.ctx)
 	if err != nil {
 		return nil, nil, err
@@ -60,7 +60,7 @@ func failover(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	leader, followers, err := e.roles(s)
+	leader, followers, err := e.leaderAndFollowers(s)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func catchUp(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	leader, followers, err := e.roles(s)
+	leader, followers, err := e.leaderAndFollowers(s)
 	if err != nil {
 		return nil, err
 	}

@@ -13,8 +13,8 @@ import (
 	"unsafe"
 )
 
-// tick is the unit of processor time in /proc.
-const tick = 10 * time.Millisecond
+// clockTick is the unit of processor time in /proc.
+const clockTick = 10 * time.Millisecond
 
 // processAttributes returns attributes that make the kernel kill a server when this program exits.
 func processAttributes() *syscall.SysProcAttr {
@@ -40,7 +40,7 @@ func readUsage(pid int) resources {
 	}
 	return resources{
 		cpu:         time.Duration(clock.Nano()),
-		kernelCPU:   time.Duration(field(15)) * tick,
+		kernelCPU:   time.Duration(field(15)) * clockTick,
 		memoryBytes: field(24) * int64(os.Getpagesize()),
 	}
 }

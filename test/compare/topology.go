@@ -22,9 +22,9 @@ type topology func(*env) error
 type syncInterval string
 
 const (
-	syncLater   syncInterval = `sync_interval: "2m"` // the default of nats-server
-	syncAlways  syncInterval = "sync_interval: always"
-	syncDefault syncInterval = ""
+	syncPeriodically syncInterval = `sync_interval: "2m"` // the default of nats-server
+	syncAlways       syncInterval = "sync_interval: always"
+	syncDefault      syncInterval = ""
 )
 
 func oneServer(e *env) error { return e.addSingleServer("") }
@@ -40,7 +40,7 @@ func oneJetStreamServer(sync syncInterval) topology {
 }
 
 func (e *env) jetStreamConfig(server string, sync syncInterval) string {
-	if sync == syncLater && !e.binary.hasSyncInterval() {
+	if sync == syncPeriodically && !e.binary.hasSyncInterval() {
 		sync = syncDefault
 	}
 	return fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n}", filepath.Join(e.dir, server), sync)

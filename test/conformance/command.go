@@ -61,9 +61,9 @@ func (r *run) command(spec cliSpec) any {
 	} else if !closedInTime(p.ended) {
 		r.fatalf("still running:\n%s%s", readText(stdout), readText(stderr))
 	}
-	r.showFiles(shown, "files", spec.Files, pid)
+	r.describeFiles(shown, "files", spec.Files, pid)
 	shown["exit"] = r.stop(p, endSignals[cmp.Or(spec.End, "term")])
-	r.showFiles(shown, "after", spec.After, pid)
+	r.describeFiles(shown, "after", spec.After, pid)
 	for key, file := range map[string]string{"stdout": stdout, "stderr": stderr} {
 		if lines := r.outputLines(spec, readText(file), pid); len(lines) > 0 {
 			shown[key] = lines
@@ -84,7 +84,7 @@ func (r *run) awaitFiles(patterns []string) {
 	}
 }
 
-func (r *run) showFiles(shown map[string]any, key string, patterns []string, pid int) {
+func (r *run) describeFiles(shown map[string]any, key string, patterns []string, pid int) {
 	files := make(map[string]any)
 	for _, pattern := range patterns {
 		files[pattern] = r.files(fileSpec{Path: pattern}, pid)
@@ -129,7 +129,7 @@ func (r *run) files(spec fileSpec, pid int) any {
 		file := map[string]any{"name": r.normalizeText(filepath.Base(name))}
 		if v, err := decode([]byte(r.normalizeText(string(text)))); err == nil && isStructured(text) {
 			if len(spec.Pick) > 0 {
-				v = pick(v, spec.Pick)
+				v = selectPaths(v, spec.Pick)
 			}
 			file["json"] = v
 		} else {
@@ -161,8 +161,8 @@ func (r *run) log(spec logSpec) any {
 	return append([]string{}, lines...)
 }
 
-// markLog makes the next log step start where this one has ended.
-func (s *server) markLog() { s.logShownBytes = s.logReadBytes }
+// advanceLogOffset makes the next log step start where this one has ended.
+func (s *server) advanceLogOffset() { s.logShownBytes = s.logReadBytes }
 
 // These expressions match output that differs from run to run.
 var (

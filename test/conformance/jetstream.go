@@ -44,7 +44,7 @@ func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
 	} else if len(until) > 0 {
 		limit = 5 * retryInterval
 	}
-	return pick(r.awaitCondition(until, func() (any, error) {
+	return selectPaths(r.awaitCondition(until, func() (any, error) {
 		data, err := r.requestPayload(c, subject, body, limit)
 		if err != nil {
 			return nil, err

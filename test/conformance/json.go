@@ -99,25 +99,25 @@ const lineWidth = 150
 // leadingKeys are the JSON keys that are printed first, because they are the most informative.
 var leadingKeys = []string{"recorded", "reach", "step", "type", "subj", "server", "request", "hops", "events", "got", "traces", "errs"}
 
-// pretty formats v in the style of want.json.
-func pretty(v any) string { return indented(roundTripJSON(v), "", 0) }
+// formatJSON formats v in the style of want.json.
+func formatJSON(v any) string { return formatIndented(roundTripJSON(v), "", 0) }
 
-// indented formats v on one line if it fits after a prefix of the given length, and on several lines otherwise.
-func indented(v any, indent string, prefix int) string {
+// formatIndented formats v on one line if it fits after a prefix of the given length, and on several lines otherwise.
+func formatIndented(v any, indent string, prefix int) string {
 	line := oneLine(v)
-	open, labels, values, end := members(v)
+	open, labels, values, end := splitJSON(v)
 	if len(indent)+prefix+len(line) <= lineWidth || len(values) == 0 {
 		return line
 	}
 	inner := indent + "  "
 	for i, value := range values {
-		labels[i] = inner + labels[i] + indented(value, inner, len(labels[i]))
+		labels[i] = inner + labels[i] + formatIndented(value, inner, len(labels[i]))
 	}
 	return open + "\n" + strings.Join(labels, ",\n") + "\n" + indent + end
 }
 
 func oneLine(v any) string {
-	open, labels, values, end := members(v)
+	open, labels, values, end := splitJSON(v)
 	if open == "" {
 		return canonicalJSON(v)
 	}
@@ -127,9 +127,9 @@ func oneLine(v any) string {
 	return open + strings.Join(labels, ", ") + end
 }
 
-// members splits a JSON object or array into its brackets, its values, and the text (such as a key) that precedes each
+// splitJSON splits a JSON object or array into its brackets, its values, and the text (such as a key) that precedes each
 // value.
-func members(v any) (open string, labels []string, values []any, end string) {
+func splitJSON(v any) (open string, labels []string, values []any, end string) {
 	switch v := v.(type) {
 	case []any:
 		return "[", make([]string, len(v)), v, "]"

@@ -159,8 +159,8 @@ func (r *run) request(spec pubSpec) {
 	r.publish(spec)
 }
 
-// withdrawRequest forgets the last request and its responses.
-func (r *run) withdrawRequest() {
+// forgetLastRequest forgets the last request and its responses.
+func (r *run) forgetLastRequest() {
 	sub := r.subs[replyID]
 	sub.client.unsubscribe(sub.sid)
 	r.check(sub.client.flush())

@@ -70,7 +70,7 @@ func (s *server) page(path string, into any) error {
 
 func (r *run) monitor(spec monitorSpec, until condition) any {
 	s := r.server(spec.Server)
-	return pick(r.awaitCondition(until, func() (any, error) {
+	return selectPaths(r.awaitCondition(until, func() (any, error) {
 		var page any
 		err := s.page(spec.Path, &page)
 		return r.normalizer.withRoles(page), err
@@ -90,9 +90,9 @@ func (r *run) http(spec httpSpec) any {
 	}
 	switch v, err := decode(body); {
 	case err != nil || !isStructured(body):
-		shown["text"] = payloadShape(bytes.TrimSpace(body))
+		shown["text"] = normalizePayload(bytes.TrimSpace(body))
 	case spec.Pick != nil:
-		shown["body"] = pick(r.normalizer.withRoles(v), spec.Pick)
+		shown["body"] = selectPaths(r.normalizer.withRoles(v), spec.Pick)
 	default:
 		shown["body"] = r.normalizer.withRoles(v)
 	}

@@ -85,7 +85,7 @@ func (n *normalizer) withoutKeys(text string) string {
 // Nats-Trace-Hop header to its normalized id.
 func (n *normalizer) message(m *message, paths []string, hops map[string]string) map[string]any {
 	shown := envelope(m)
-	shown["subj"] = n.withoutKeys(subjectShape(m.subject))
+	shown["subj"] = n.withoutKeys(normalizeSubject(m.subject))
 	var headers []string
 	for _, h := range slices.SortedStableFunc(slices.Values(m.headers), func(a, b header) int { return cmp.Compare(a.key, b.key) }) {
 		value := n.headerValue(h.key, h.value)
@@ -100,16 +100,16 @@ func (n *normalizer) message(m *message, paths []string, hops map[string]string)
 	if paths != nil {
 		shown["data"] = n.pickPayload(m, paths)
 	} else if len(m.data) > 0 {
-		shown["data"] = n.withRoles(payloadShape(m.data))
+		shown["data"] = n.withRoles(normalizePayload(m.data))
 	}
 	return shown
 }
 
 // envelope returns the normalized subject, reply subject and status.
 func envelope(m *message) map[string]any {
-	shown := map[string]any{"subj": subjectShape(m.subject)}
+	shown := map[string]any{"subj": normalizeSubject(m.subject)}
 	if m.reply != "" {
-		shown["reply"] = subjectShape(m.reply)
+		shown["reply"] = normalizeSubject(m.reply)
 	}
 	if m.status != "" {
 		shown["status"] = m.status
@@ -124,16 +124,16 @@ func (n *normalizer) pickPayload(m *message, paths []string) any {
 	}
 	v, err := decode(data)
 	if err != nil {
-		return payloadShape(data)
+		return normalizePayload(data)
 	}
-	return n.withAliases(pick(n.withRoles(v), paths))
+	return n.withAliases(selectPaths(n.withRoles(v), paths))
 }
 
 func (n *normalizer) headerValue(key, value string) string {
 	switch strings.ToLower(key) {
 	case "nats-trace-dest":
 		if strings.HasPrefix(value, "_R_.") {
-			return subjectShape(value)
+			return normalizeSubject(value)
 		}
 	case "nats-request-info":
 		if info, err := decode([]byte(value)); err == nil {
@@ -162,8 +162,8 @@ func (n *normalizer) requestInfo(info map[string]any) string {
 	return "{" + strings.Join(kept, " ") + "}"
 }
 
-// subjectShape replaces the random parts of a reply subject with placeholders.
-func subjectShape(subject string) string {
+// normalizeSubject replaces the random parts of a reply subject with placeholders.
+func normalizeSubject(subject string) string {
 	subject = gatewayPrefix.ReplaceAllString(subject, "")
 	subject = replySubject.ReplaceAllString(subject, "$1.*")
 	return ackSubject.ReplaceAllString(subject, "$1*$2")
@@ -171,9 +171,9 @@ func subjectShape(subject string) string {
 
 func hideInboxes(text string) string { return replyInText.ReplaceAllString(text, "$1.*") }
 
-// payloadShape normalizes a payload. JSON loses its timestamps, short text is unchanged, and anything else becomes a
+// normalizePayload normalizes a payload. JSON loses its timestamps, short text is unchanged, and anything else becomes a
 // checksum.
-func payloadShape(data []byte) any {
+func normalizePayload(data []byte) any {
 	var v any
 	switch {
 	case isStructured(data) && json.Unmarshal(data, &v) == nil:

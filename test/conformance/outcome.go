@@ -128,7 +128,7 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 		sortValues(messages)
 	}
 	for _, lines := range lists[kindWire] {
-		sortCopies(lines)
+		sortDeliveries(lines)
 	}
 	all := maps.Clone(direct)
 	for kind, list := range lists {
@@ -204,5 +204,5 @@ func (e expectation) diff(got outcome) string {
 	if slices.ContainsFunc(e, func(o outcome) bool { return equal(o, got) }) {
 		return ""
 	}
-	return lineDiff(pretty(e[0]), pretty(got))
+	return lineDiff(formatJSON(e[0]), formatJSON(got))
 }

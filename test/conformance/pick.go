@@ -9,30 +9,30 @@ import (
 	"strings"
 )
 
-// pick returns the values at the given JSON paths in v, by path. Missing values are omitted. README.md has the grammar.
-func pick(v any, paths []string) map[string]any {
+// selectPaths returns the values at the given JSON paths in v, by path. Missing values are omitted. README.md has the grammar.
+func selectPaths(v any, paths []string) map[string]any {
 	picked := make(map[string]any)
 	for _, full := range paths {
 		path, form, hasForm := strings.Cut(full, ":")
-		value, ok := follow(v, segments(path))
+		value, ok := resolvePath(v, splitPath(path))
 		if !ok {
 			continue
 		}
 		if hasForm {
-			value = applyForm(value, form, strings.ContainsAny(path, "*["))
+			value = applyTransform(value, form, strings.ContainsAny(path, "*["))
 		}
 		picked[full] = value
 	}
 	return picked
 }
 
-// segment matches one element of a JSON path: a filter in brackets, or a name between dots.
-var segment = regexp.MustCompile(`\[[^\]]*\]|[^.\[]+`)
+// pathSegment matches one element of a JSON path: a filter in brackets, or a name between dots.
+var pathSegment = regexp.MustCompile(`\[[^\]]*\]|[^.\[]+`)
 
-func segments(path string) []string { return segment.FindAllString(path, -1) }
+func splitPath(path string) []string { return pathSegment.FindAllString(path, -1) }
 
-// follow returns the value at a JSON path. For a path with "*" or a filter, it returns a list of all matches.
-func follow(v any, path []string) (any, bool) {
+// resolvePath returns the value at a JSON path. For a path with "*" or a filter, it returns a list of all matches.
+func resolvePath(v any, path []string) (any, bool) {
 	if len(path) == 0 {
 		return v, true
 	}
@@ -44,29 +44,29 @@ func follow(v any, path []string) (any, bool) {
 			for _, key := range sortedKeys(v) {
 				values = append(values, v[key])
 			}
-			return followAll(values, rest), true
+			return resolvePathInAll(values, rest), true
 		}
 		if member, ok := v[first]; ok {
-			return follow(member, rest)
+			return resolvePath(member, rest)
 		}
 	case []any:
 		if first == "*" {
-			return followAll(v, rest), true
+			return resolvePathInAll(v, rest), true
 		}
 		if first[0] == '[' {
-			return followAll(filter(v, strings.Trim(first, "[]")), rest), true
+			return resolvePathInAll(filter(v, strings.Trim(first, "[]")), rest), true
 		}
 		if i, err := strconv.Atoi(first); err == nil && i >= 0 && i < len(v) {
-			return follow(v[i], rest)
+			return resolvePath(v[i], rest)
 		}
 	}
 	return nil, false
 }
 
-func followAll(list []any, path []string) []any {
+func resolvePathInAll(list []any, path []string) []any {
 	found := []any{}
 	for _, element := range list {
-		if value, ok := follow(element, path); ok {
+		if value, ok := resolvePath(element, path); ok {
 			found = append(found, value)
 		}
 	}
@@ -77,14 +77,14 @@ func followAll(list []any, path []string) []any {
 func filter(list []any, rule string) []any {
 	path, want, _ := strings.Cut(rule, "=")
 	return slices.DeleteFunc(slices.Clone(list), func(element any) bool {
-		have, ok := follow(element, segments(path))
+		have, ok := resolvePath(element, splitPath(path))
 		return !ok || fmt.Sprint(have) != want
 	})
 }
 
-// applyForm applies a path's final transformation (its "form" in README.md) to v. If v is a list of matches, it
+// applyTransform applies a path's final transformation (its "form" in README.md) to v. If v is a list of matches, it
 // transforms each element, unless the form operates on lists.
-func applyForm(v any, form string, several bool) any {
+func applyTransform(v any, form string, several bool) any {
 	list, isList := v.([]any)
 	switch {
 	case form == "len":
@@ -97,7 +97,7 @@ func applyForm(v any, form string, several bool) any {
 	case several && isList:
 		forms := make([]any, len(list))
 		for i, element := range list {
-			forms[i] = applyForm(element, form, false)
+			forms[i] = applyTransform(element, form, false)
 		}
 		return forms
 	case form == "keys" && asObject(v) != nil:
@@ -105,7 +105,7 @@ func applyForm(v any, form string, several bool) any {
 	case form == "type" || form == "keys":
 		return typeName(v)
 	case form == "shape":
-		return shape(v)
+		return typeStructure(v)
 	case form == "pos":
 		number, err := strconv.ParseFloat(fmt.Sprint(v), 64)
 		return err == nil && number > 0
@@ -136,19 +136,19 @@ func sorted(list []any, distinct bool) []any {
 	return list
 }
 
-// shape returns the structure of a JSON value, with each leaf replaced by the name of its type.
-func shape(v any) any {
+// typeStructure returns the structure of a JSON value, with each leaf replaced by the name of its type.
+func typeStructure(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		shapes := make(map[string]any)
 		for key, member := range v {
-			shapes[key] = shape(member)
+			shapes[key] = typeStructure(member)
 		}
 		return shapes
 	case []any:
 		var shapes []any
 		for _, element := range v {
-			shapes = append(shapes, shape(element))
+			shapes = append(shapes, typeStructure(element))
 		}
 		return sorted(shapes, true)
 	}
@@ -177,7 +177,7 @@ type condition map[string]json.RawMessage
 // evaluate reports which parts of the condition v does not satisfy.
 func (c condition) evaluate(v any) error {
 	for _, path := range sortedKeys(c) {
-		if have := pick(v, []string{path})[path]; !equal(have, c[path]) {
+		if have := selectPaths(v, []string{path})[path]; !equal(have, c[path]) {
 			return fmt.Errorf("%s is %s, not %s", path, canonicalJSON(have), c[path])
 		}
 	}

@@ -49,8 +49,8 @@ func (r *run) probe() {
 	}
 }
 
-// learnReach finds out, for each set of credentials, between which servers a message can travel.
-func (r *run) learnReach() {
+// findReachablePairs finds out, for each set of credentials, between which servers a message can travel.
+func (r *run) findReachablePairs() {
 	var pairs []string
 	for _, login := range sortedKeys(r.logins) {
 		for _, from := range sortedKeys(r.servers) {

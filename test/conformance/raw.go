@@ -98,7 +98,7 @@ func (c *client) describeInfo(text []byte) string {
 	c.mu.Unlock()
 	shown := "INFO"
 	if len(c.spec.Info) > 0 {
-		return shown + " " + canonicalJSON(pick(members, c.spec.Info))
+		return shown + " " + canonicalJSON(selectPaths(members, c.spec.Info))
 	}
 	for _, flag := range []string{"connect_info", "ldm"} {
 		if members[flag] == true {
@@ -118,7 +118,7 @@ func (c *client) describePayload(args string) (string, error) {
 	if _, err := io.ReadFull(c.reader, body); err != nil {
 		return " (cut off)", err
 	}
-	text, ok := payloadShape(body[:size]).(string)
+	text, ok := normalizePayload(body[:size]).(string)
 	if !ok {
 		text = string(body[:size])
 	}
@@ -136,9 +136,9 @@ func shortenLine(line string) string {
 	return hideInboxes(line)
 }
 
-// sortCopies sorts the deliveries of one message to several subscriptions of a connection, because a server may send
+// sortDeliveries sorts the deliveries of one message to several subscriptions of a connection, because a server may send
 // them in any order.
-func sortCopies(lines []any) {
+func sortDeliveries(lines []any) {
 	sortRuns(lines, func(v any) string {
 		head, payload, ok := strings.Cut(fmt.Sprint(v), "|")
 		args := strings.Fields(head)

@@ -15,8 +15,8 @@ const (
 	// recordRuns is how many runs have to agree before an outcome is written.
 	recordRuns = 3
 
-	// silenceMillis is how long a recording waits for further events before it ends a step.
-	silenceMillis = 300
+	// quietPeriodMillis is how long a recording waits for further events before it ends a step.
+	quietPeriodMillis = 300
 )
 
 // recording is the content of a want.json: the outcomes that nats-server produced for a scenario.
@@ -61,7 +61,7 @@ func record(t *testing.T, sc *scenario, p programs) {
 			return
 		}
 	}
-	check(t, os.WriteFile(filepath.Join(sc.dir, recordingFile), []byte(pretty(rec)+"\n"), 0o644))
+	check(t, os.WriteFile(filepath.Join(sc.dir, recordingFile), []byte(formatJSON(rec)+"\n"), 0o644))
 }
 
 // mergeExpectation returns the existing expectation of step i if it accepts got, and otherwise a new one that accepts
@@ -76,14 +76,14 @@ func (rec *recording) mergeExpectation(i int, got outcome) expectation {
 // observe runs the scenario and returns its outcomes, without comparing them with a recording.
 func (r *run) observe() (outcomes []outcome) {
 	r.setUp()
-	r.learnReach()
-	sleepMillis(silenceMillis)
+	r.findReachablePairs()
+	sleepMillis(quietPeriodMillis)
 	for i := range r.scenario.Steps {
 		st := r.beginStep(i)
-		direct := r.act(st)
+		direct := r.performAction(st)
 		r.synchronize(st)
 		sleepMillis(st.RecordMillis)
-		poll(waitTimeout, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(silenceMillis)) })
+		poll(waitTimeout, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(quietPeriodMillis)) })
 		outcomes = append(outcomes, r.collectOutcome(st, direct, 0))
 	}
 	return outcomes

@@ -81,7 +81,7 @@ func newRun(t testing.TB, sc *scenario, p programs) *run {
 	for _, name := range sc.serverNames() {
 		r.servers[name] = &server{name: name, variables: r.variables[name], config: r.path(name + ".conf"), logFile: r.path(name + ".log")}
 	}
-	t.Cleanup(r.end)
+	t.Cleanup(r.cleanUp)
 	return r
 }
 
@@ -126,7 +126,7 @@ func (r *run) verify(want *recording) {
 	r.setUp()
 	r.probe()
 	for i, expected := range want.Steps {
-		if diff := expected.diff(r.play(r.beginStep(i), expected)); diff != "" {
+		if diff := expected.diff(r.runStep(r.beginStep(i), expected)); diff != "" {
 			r.fatalf("- recorded, + now\n%s", diff)
 		}
 	}
@@ -135,12 +135,12 @@ func (r *run) verify(want *recording) {
 		return // wait: more events may turn this into another acceptable outcome
 	}
 	if late := r.lateEvents(); len(late) > 0 {
-		r.fatalf("more has arrived:\n%s", pretty(late))
+		r.fatalf("more has arrived:\n%s", formatJSON(late))
 	}
 }
 
-// end closes the connections and stops the servers.
-func (r *run) end() {
+// cleanUp closes the connections and stops the servers.
+func (r *run) cleanUp() {
 	for _, c := range r.conns {
 		c.abort()
 	}

@@ -22,27 +22,27 @@ func (r *run) beginStep(i int) step {
 	return steps[i]
 }
 
-// play runs a step, and returns its outcome as soon as the expected events have arrived.
+// runStep runs a step, and returns its outcome as soon as the expected events have arrived.
 //
 // To detect unexpected events, it then flushes the links with a probe message, and each connection with a PING. An
 // event that arrives even later fails the next step.
-func (r *run) play(st step, want expectation) outcome {
+func (r *run) runStep(st step, want expectation) outcome {
 	var direct outcome
 	if st.onlyReads() && !st.Ignore {
 		direct = r.readUntil(st, want)
 	} else {
-		direct = r.actWhenAvailable(st, want)
+		direct = r.performWhenAvailable(st, want)
 	}
 	r.synchronize(st)
 	r.inbox.await(want.minEventCount(), waitTimeout+duration(st.RecordMillis))
 	return r.collectOutcome(st, direct, want.minEventCount())
 }
 
-// actWhenAvailable runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
+// performWhenAvailable runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
 // may hold an election at any time.
-func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
+func (r *run) performWhenAvailable(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
-		direct = r.act(st)
+		direct = r.performAction(st)
 		result := direct["result"]
 		return !equal(asObject(result)["error.err_code"], errCodeUnavailable) || want.allowsResult(result)
 	})
@@ -54,9 +54,9 @@ func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
 func (r *run) readUntil(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		if direct != nil && st.Request != nil {
-			r.withdrawRequest()
+			r.forgetLastRequest()
 		}
-		direct = r.act(st)
+		direct = r.performAction(st)
 		if st.Request == nil {
 			return want.allowsResult(direct["result"])
 		}
@@ -81,7 +81,7 @@ func (r *run) collectOutcome(st step, direct outcome, expected int) outcome {
 	sleepMillis(st.QuietMillis)
 	r.flushAll()
 	if st.Log != nil {
-		r.server(st.Log.Server).markLog()
+		r.server(st.Log.Server).advanceLogOffset()
 	}
 	events := r.inbox.take(expected, r.nextStepStart)
 	if st.Ignore {
@@ -100,8 +100,8 @@ func (r *run) lateEvents() outcome {
 	return r.outcome(outcome{}, r.inbox.peek())
 }
 
-// act performs a step's action and returns its direct result, without asynchronous events.
-func (r *run) act(st step) outcome {
+// performAction performs a step's action and returns its direct result, without asynchronous events.
+func (r *run) performAction(st step) outcome {
 	direct := outcome{"step": st.title()}
 	switch {
 	case st.Connect != nil:

@@ -9,7 +9,7 @@ func TestPick(t *testing.T) {
 		"m:keys": `["k"]`, ":keys": `["l","m","n"]`, "n:pos": `true`, "m.k:~^v$": `true`, "l:len": `2`,
 		"l.*:shape": `[{"name":"string","x":["number"]},{"name":"string"}]`,
 	} {
-		if got := canonicalJSON(pick(v, []string{path})[path]); got != want {
+		if got := canonicalJSON(selectPaths(v, []string{path})[path]); got != want {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}

@@ -150,7 +150,7 @@ func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
 		case key == "name" || key == "acc":
 			event[key] = n.name(text)
 		case slices.Contains([]string{"subj", "sub", "to", "from", "subject"}, key):
-			event[key] = subjectShape(text)
+			event[key] = normalizeSubject(text)
 		case key == "hop" && text == "":
 			delete(event, key)
 		}

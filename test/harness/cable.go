@@ -20,8 +20,8 @@ type Cable struct {
 	muted bool          // data is dropped while the connections stay open
 	delay time.Duration // added to each write
 
-	holdAt   []string      // texts at which traffic stalls; see Hold
-	released chan struct{} // nil while nothing is held
+	stallTriggers []string      // texts at which traffic stalls; see Hold
+	released      chan struct{} // nil while nothing is held
 }
 
 // NewCable starts a proxy to an address, which need not be listening yet.
@@ -79,7 +79,7 @@ type faultWriter struct {
 func (l faultWriter) Write(b []byte) (int, error) {
 	l.cable.mu.Lock()
 	muted, delay := l.cable.muted, l.cable.delay
-	holdAt, released := l.cable.holdAt, l.cable.released
+	holdAt, released := l.cable.stallTriggers, l.cable.released
 	l.cable.mu.Unlock()
 	if released != nil && slices.ContainsFunc(holdAt, func(text string) bool { return bytes.Contains(b, []byte(text)) }) {
 		<-released
@@ -105,7 +105,7 @@ func (c *Cable) Slow(delay time.Duration) {
 func (c *Cable) Hold(texts ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.holdAt = texts; c.released == nil {
+	if c.stallTriggers = texts; c.released == nil {
 		c.released = make(chan struct{})
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// tick is the unit of processor time in /proc.
-const tick = 10 * time.Millisecond
+// clockTick is the unit of processor time in /proc.
+const clockTick = 10 * time.Millisecond
 
 // CPU returns how much processor time the process of a server has used. For an
 // embedded server that is the test's process.
@@ -38,5 +38,5 @@ func CPU(t testing.TB, srv Server) time.Duration {
 		}
 		ticks += n
 	}
-	return time.Duration(ticks) * tick
+	return time.Duration(ticks) * clockTick
 }

@@ -45,7 +45,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 4, what: "a follower takes any totals for equal to its own",
-		file: "jetstream/internal/stream/totals.go", old: "own != notes[i].Totals", new: "false",
+		file: "jetstream/internal/stream/totals.go", old: "own != metadata[i].Totals", new: "false",
 		pkg: "jetstream/internal/replica", test: "TestReplicaThatDiffersIsReplaced", says: `differs, replaced are \[false false false\]`,
 	},
 	{
@@ -136,7 +136,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 13, what: "a leader that has paused for a snapshot waits for a tick",
-		file: "jetstream/internal/raft/catchup.go", old: "g.applied != appliedAtRequest && len(g.uncommitted) == 0", new: "false",
+		file: "jetstream/internal/raft/catchup.go", old: "g.applied != appliedAtRequest && len(g.uncommittedSizes) == 0", new: "false",
 		pkg: "jetstream/internal/replica", test: "TestCatchingUpStallsNoPublish", says: `publish \d+ has waited`,
 	},
 	{

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// hooks implements the OCSP callbacks that are installed in one TLS configuration.
-type hooks struct {
+// tlsHooks implements the OCSP callbacks that are installed in one TLS configuration.
+type tlsHooks struct {
 	manager    *Manager
 	plan       *Plan
 	original   *tls.Config // the configuration without OCSP callbacks
@@ -24,7 +24,7 @@ type hooks struct {
 // config returns the TLS configuration with the OCSP callbacks, for both dialed and accepted connections. A dialed
 // connection uses the configuration directly. An accepted connection gets a separate configuration from
 // GetConfigForClient.
-func (h *hooks) config() *tls.Config {
+func (h *tlsHooks) config() *tls.Config {
 	cfg := h.withVerification(h.original, errServerNotValid)
 	cfg.GetConfigForClient = h.configForClient
 	if h.isStapledLink && cfg.GetClientCertificate == nil {
@@ -34,7 +34,7 @@ func (h *hooks) config() *tls.Config {
 }
 
 // configForClient returns the TLS configuration for one accepted connection. It includes the current staples.
-func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+func (h *tlsHooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	base := h.original
 	// A program that embeds the server may have set its own callback.
 	if get := base.GetConfigForClient; get != nil {
@@ -59,7 +59,7 @@ func (h *hooks) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 // withVerification returns a copy of the base configuration that also runs the OCSP checks on the peer. The checks run
 // after any existing VerifyConnection callback has passed. A peer that fails the ocsp_peer check is rejected with the
 // error in the refusal argument.
-func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
+func (h *tlsHooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 	cfg := base.Clone()
 	if h.isStapledLink {
 		// Disable session resumption, because a resumed session carries no new staple.
@@ -86,7 +86,7 @@ func (h *hooks) withVerification(base *tls.Config, refusal error) *tls.Config {
 
 // clientCertificate selects a client certificate in the same way as crypto/tls, and attaches its staple. TLS 1.3 allows
 // clients to staple too, and nats-server requires a staple from routes and gateways that dial it.
-func (h *hooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+func (h *tlsHooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	for _, c := range h.withStaples(h.original.Certificates) {
 		if request.SupportsCertificate(&c) == nil {
 			return &c, nil
@@ -96,7 +96,7 @@ func (h *hooks) clientCertificate(request *tls.CertificateRequestInfo) (*tls.Cer
 }
 
 // withStaples returns copies of certificates with their current staples.
-func (h *hooks) withStaples(certs []tls.Certificate) []tls.Certificate {
+func (h *tlsHooks) withStaples(certs []tls.Certificate) []tls.Certificate {
 	certs = slices.Clone(certs)
 	for i, c := range certs {
 		if len(c.Certificate) == 0 {

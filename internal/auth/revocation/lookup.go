@@ -16,14 +16,14 @@ const (
 	maxTimedOutCerts = 100_000
 )
 
-// flightKey identifies an OCSP request in flight. Handshakes with the same key share one request. [V-6]
-type flightKey struct {
+// requestKey identifies an OCSP request in flight. Handshakes with the same key share one request. [V-6]
+type requestKey struct {
 	cert    fingerprint
 	timeout time.Duration // the request's time limit
 }
 
-// flight is an OCSP request in progress, which one or more handshakes wait for.
-type flight struct {
+// inFlightRequest is an OCSP request in progress, which one or more handshakes wait for.
+type inFlightRequest struct {
 	done    chan struct{} // closed when outcome is set
 	outcome fetchResult
 	isRetry bool // the previous request for this certificate timed out
@@ -33,7 +33,7 @@ type flight struct {
 type lookup struct {
 	certWithIssuer
 	cached  *response
-	flight  *flight // the request to wait for; nil if the cached response is still fresh
+	flight  *inFlightRequest // the request to wait for; nil if the cached response is still fresh
 	started time.Time
 }
 
@@ -46,15 +46,15 @@ func (m *Manager) lookUp(q query, w validityWindow) *lookup {
 		return l
 	}
 	m.misses.Add(1)
-	key := flightKey{fingerprintOf(q.cert), q.timeout}
+	key := requestKey{fingerprintOf(q.cert), q.timeout}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.flight = m.flights[key]; l.flight == nil {
-		f := &flight{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert]}
+		f := &inFlightRequest{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert]}
 		l.flight, m.flights[key] = f, f
 		m.deps.Goroutines.Go("ocsp request", func() {
 			f.outcome = m.refresh(q, w)
-			m.finishFlight(key, f)
+			m.finishRequest(key, f)
 		})
 	}
 	return l
@@ -77,9 +77,9 @@ func (m *Manager) refresh(q query, w validityWindow) fetchResult {
 	return fetchResult{response: r}
 }
 
-// finishFlight records that an OCSP request has ended and whether it timed out, and wakes the handshakes that are
+// finishRequest records that an OCSP request has ended and whether it timed out, and wakes the handshakes that are
 // waiting for it.
-func (m *Manager) finishFlight(key flightKey, f *flight) {
+func (m *Manager) finishRequest(key requestKey, f *inFlightRequest) {
 	m.mu.Lock()
 	delete(m.flights, key)
 	delete(m.timedOutCerts, key.cert)

@@ -46,8 +46,8 @@ type Manager struct {
 
 	// Guarded by mu.
 	mu            sync.Mutex
-	flights       map[flightKey]*flight // OCSP requests in progress
-	timedOutCerts map[fingerprint]bool  // certificates whose last request timed out
+	flights       map[requestKey]*inFlightRequest // OCSP requests in progress
+	timedOutCerts map[fingerprint]bool            // certificates whose last request timed out
 }
 
 // New returns a Manager for the options o, which must be valid. It replaces the TLS configurations in o with
@@ -55,7 +55,7 @@ type Manager struct {
 func New(deps Deps, o *conf.Options) (*Manager, error) {
 	m := &Manager{
 		deps: deps, client: newClient(), peerCache: newCache(deps.Log), stapleCache: newCache(deps.Log), wake: make(chan struct{}, 1),
-		flights: make(map[flightKey]*flight), timedOutCerts: make(map[fingerprint]bool),
+		flights: make(map[requestKey]*inFlightRequest), timedOutCerts: make(map[fingerprint]bool),
 	}
 	m.plan.Store(new(Plan))
 	p, err := m.Prepare(o)

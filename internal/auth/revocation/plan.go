@@ -106,7 +106,7 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 		}
 	}
 	for _, e := range list {
-		h := &hooks{
+		h := &tlsHooks{
 			manager: m, plan: p, original: *e.config, kind: e.kind, peerPolicy: newPeerPolicy(e.block),
 			handshakeTimeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isRouteOrGateway() && p.staplingKinds[e.kind],
 		}

@@ -110,36 +110,36 @@ func (s *System) subscribeRemoteLatency() error {
 	return nil
 }
 
-// latencyHalves pairs up the two halves of latency measurements. If a request's responder is on another server, this
+// partialLatencies pairs up the two halves of latency measurements. If a request's responder is on another server, this
 // server measures one half and that server sends the other. The half that comes first is stored here, under the
 // request's reply subject.
-type latencyHalves struct {
+type partialLatencies struct {
 	mu      sync.Mutex
-	byReply map[string]latencyHalf
+	byReply map[string]partialLatency
 }
 
-// latencyHalf is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
+// partialLatency is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
 // server or from the responder's server.
-type latencyHalf struct {
+type partialLatency struct {
 	local  *core.Measurement
 	remote *ServiceLatency
 }
 
 // addLocal returns the remote half that matches m. If the remote half has not arrived yet, addLocal stores m and
 // returns nil.
-func (h *latencyHalves) addLocal(m *core.Measurement) *ServiceLatency {
-	return h.matchHalf(m.RemoteReplySubject, latencyHalf{local: m}).remote
+func (h *partialLatencies) addLocal(m *core.Measurement) *ServiceLatency {
+	return h.matchHalf(m.RemoteReplySubject, partialLatency{local: m}).remote
 }
 
 // addRemote returns the local half that matches a remote half. If there is no local half yet, addRemote stores the
 // remote half and returns nil.
-func (h *latencyHalves) addRemote(a *remoteLatency) *core.Measurement {
-	return h.matchHalf(a.Request, latencyHalf{remote: &a.Latency}).local
+func (h *partialLatencies) addRemote(a *remoteLatency) *core.Measurement {
+	return h.matchHalf(a.Request, partialLatency{remote: &a.Latency}).local
 }
 
 // matchHalf removes and returns the stored half of the measurement with the given reply subject. If there is none, it
 // stores the given half and returns the zero value.
-func (h *latencyHalves) matchHalf(reply string, half latencyHalf) (other latencyHalf) {
+func (h *partialLatencies) matchHalf(reply string, half partialLatency) (other partialLatency) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	other, there := h.byReply[reply]
@@ -148,15 +148,15 @@ func (h *latencyHalves) matchHalf(reply string, half latencyHalf) (other latency
 		return other
 	}
 	if h.byReply == nil {
-		h.byReply = make(map[string]latencyHalf)
+		h.byReply = make(map[string]partialLatency)
 	}
 	h.byReply[reply] = half
-	return latencyHalf{}
+	return partialLatency{}
 }
 
 // remove removes the stored half of the measurement with the given reply subject, and reports whether it was still
 // there.
-func (h *latencyHalves) remove(reply string) bool {
+func (h *partialLatencies) remove(reply string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, there := h.byReply[reply]

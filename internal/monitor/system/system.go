@@ -46,7 +46,7 @@ type System struct {
 	watchingServers   atomic.Bool       // WatchServers has been called
 	statszQueued      atomic.Bool       // a job that publishes the statistics is already queued
 	peers             peerSet           // the other known servers
-	latencyHalves     latencyHalves     // latency measurements that wait for the part measured by another server
+	latencyHalves     partialLatencies  // latency measurements that wait for the part measured by another server
 	remoteConns       remoteConnTracker // accounts' connection counts on other servers
 	subscriberCounts  pendingCounts     // subscriber count requests that wait for other servers' responses
 	numSurveys        atomic.Uint64     // number of calls to NewSurvey; gives each Survey its own inbox

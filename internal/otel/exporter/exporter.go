@@ -39,9 +39,9 @@ type Options struct {
 	// OnMessage, if not nil, is called for each trace message with a text that says whether the message was exported.
 	OnMessage func(m *trace.Message, what string)
 
-	// Shared must be set if this exporter receives only some of the trace messages, and other exporters receive the
+	// SeesPartialTraces must be set if this exporter receives only some of the trace messages, and other exporters receive the
 	// rest.
-	Shared bool
+	SeesPartialTraces bool
 
 	// RetryForever makes the exporter keep retrying spans for as long as the collector is unavailable. [O-42]
 	RetryForever bool
@@ -99,7 +99,7 @@ func New(s *otlp.Settings, o Options) *Exporter {
 	x := &Exporter{
 		settings: s, opts: o, closing: make(chan struct{}),
 		sender:    otlp.NewSender(&own, otlp.Options{Version: o.Version, Log: o.Log, RetryForever: o.RetryForever, Transport: o.Transport}),
-		registry:  spans.Registry{Shared: o.Shared},
+		registry:  spans.Registry{SeesPartialTraces: o.SeesPartialTraces},
 		admission: admission{limit: s.Limit, log: o.Log},
 		maker: spans.Maker{
 			Version: o.Version, Service: s.Service, Attributes: s.Attributes,

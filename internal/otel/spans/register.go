@@ -38,9 +38,9 @@ const maxGenerationSize = 1 << 17
 //
 // The zero value is ready for use. It is not safe for concurrent use.
 type Registry struct {
-	// Shared must be set if several exporters each receive only some of the trace messages. A trace message that this
+	// SeesPartialTraces must be set if several exporters each receive only some of the trace messages. A trace message that this
 	// registry has not seen is then assumed to have been exported by another exporter.
-	Shared bool
+	SeesPartialTraces bool
 
 	// The assigned ids are kept in two generations, so that the older generation can be dropped as a whole.
 	current, older  generation
@@ -147,10 +147,10 @@ func (r *Registry) takeForwardingSpan(key forwardKey) (trace.SpanID, bool) {
 
 // nearestAncestor chooses the parent span for a server when no forward to that server was recorded. It returns the span
 // of the nearest upstream server whose trace message r has seen, or else the span named in the message's headers. If
-// r.Shared is set, it assumes that another exporter has seen the missing trace messages, and returns the span of the
+// r.SeesPartialTraces is set, it assumes that another exporter has seen the missing trace messages, and returns the span of the
 // directly preceding server.
 func (r *Registry) nearestAncestor(p *Place) trace.SpanID {
-	if r.Shared {
+	if r.SeesPartialTraces {
 		return p.ParentSpanID()
 	}
 	for at := p.Position; at != trace.Origin; {

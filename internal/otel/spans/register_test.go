@@ -123,7 +123,7 @@ func TestServersBehindAnOldOne(t *testing.T) {
 func TestLostTraceMessage(t *testing.T) {
 	for _, list := range load(t, "lost.jsonl", 1) {
 		var alone Registry
-		shared := Registry{Shared: true}
+		shared := Registry{SeesPartialTraces: true}
 		var origin trace.SpanID
 		seen := false
 		for _, m := range list {

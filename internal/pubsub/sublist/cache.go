@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// ways is the associativity of the cache: the number of slots that can hold a given subject. Two ways proved too
+	// cacheWays is the associativity of the cache: the number of slots that can hold a given subject. Two ways proved too
 	// few: 10% of the active subjects kept being evicted, even when the table had four times as many slots as subjects.
-	ways = 4
+	cacheWays = 4
 	// A Cache with fewer than unconditionalGrowthSlots slots grows whenever it misses often. A larger one grows only if
 	// its statistics suggest more hits, and never beyond maxCacheSlots.
 	unconditionalGrowthSlots = 512
@@ -84,7 +84,7 @@ func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 	if c.sublist != s {
 		c.Reset()
-		c.sublist, c.slots, c.flushStatsAt = s, make([]slot[T], ways), 1
+		c.sublist, c.slots, c.flushStatsAt = s, make([]slot[T], cacheWays), 1
 	}
 	if len(subj) > maxCachedSubjectBytes {
 		return c.match(subj)
@@ -109,7 +109,7 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 	c.last = m
 	c.hits++
-	if i >= ways/2 {
+	if i >= cacheWays/2 {
 		c.lateHits++
 	}
 	if m.version == version {
@@ -124,7 +124,7 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 // it seldom evicts a valid entry for the result, and usually leaves the result uncached.
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
-	if last := &set[ways-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
+	if last := &set[cacheWays-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
 		if c.sparseAdmission && rand.Uint32()%sparseAdmissionOneIn != 0 {
 			return r
 		}
@@ -133,7 +133,7 @@ func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) 
 			set = c.slotsFor(hash)
 		}
 	}
-	buffer := set[ways-1].subject
+	buffer := set[cacheWays-1].subject
 	copy(set[1:], set)
 	set[0] = slot[T]{hash, version, r, append(buffer[:0], subj...)}
 	c.last = &set[0]
@@ -176,8 +176,8 @@ func (c *Cache[T]) grow() {
 // slotsFor returns the slots that can hold a subject with the given hash. It uses the high bits of the hash, because
 // the low bits already select the counter in Sublist.shardVersions.
 func (c *Cache[T]) slotsFor(hash uint64) []slot[T] {
-	i := int(hash>>32) & (len(c.slots) - ways)
-	return c.slots[i : i+ways : i+ways]
+	i := int(hash>>32) & (len(c.slots) - cacheWays)
+	return c.slots[i : i+cacheWays : i+cacheWays]
 }
 
 // match queries the index and counts the match.

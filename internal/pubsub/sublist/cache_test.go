@@ -67,8 +67,8 @@ func TestCacheGrowsWhenItPays(t *testing.T) {
 		slotsMin, slotsMax int
 		hitsMin            float64
 	}{
-		{1, 10, ways, ways, 1},
-		{3, 10, ways, 64, 0.9},
+		{1, 10, cacheWays, cacheWays, 1},
+		{3, 10, cacheWays, 64, 0.9},
 		{300, 100, 256, 4096, 0.9},
 		{3000, 100, 2048, maxCacheSlots, 0.8},
 		{100_000, 3, unconditionalGrowthSlots, unconditionalGrowthSlots, 0},

@@ -82,7 +82,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 		return 0, nil
 	}
 	n, err := c.in.read(p)
-	if e, ok := errors.AsType[*violation](err); ok {
+	if e, ok := errors.AsType[*protocolViolation](err); ok {
 		c.sendClose(e.code, e.text)
 	}
 	return n, err

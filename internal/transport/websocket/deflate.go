@@ -22,10 +22,10 @@ var (
 // compression window from one message to the next.
 var deflateParams = wsflate.DefaultParameters
 
-// tail is appended to a compressed message before the message is decompressed. Its first four bytes are the ones that
+// deflateTail is appended to a compressed message before the message is decompressed. Its first four bytes are the ones that
 // senders strip from the end of every compressed message. The rest is a final DEFLATE block, which makes the
 // decompressor return io.EOF. [RFC 7692 7.2.2]
-const tail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
+const deflateTail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 
 // inflater decompresses one message. It is used instead of wsflate.Reader, whose ReadByte wrongly returns a byte at
 // the end of its source.
@@ -38,7 +38,7 @@ type inflater struct {
 
 func getInflater(src *payloadReader) *inflater {
 	f := inflaters.Get().(*inflater)
-	f.src, f.tail, f.srcDone = src, tail, false
+	f.src, f.tail, f.srcDone = src, deflateTail, false
 	if z, ok := f.flate.(flate.Resetter); ok {
 		// Reset fails only for a bad dictionary, and none is passed.
 		_ = z.Reset((*compressedReader)(f), nil)

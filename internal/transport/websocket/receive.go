@@ -9,16 +9,16 @@ import (
 	"github.com/gobwas/ws/wsflate"
 )
 
-// violation is an error for an invalid frame, with the status code to close with.
-type violation struct {
+// protocolViolation is an error for an invalid frame, with the status code to close with.
+type protocolViolation struct {
 	code ws.StatusCode
 	text string
 }
 
 // Error returns the text.
-func (v *violation) Error() string { return v.text }
+func (v *protocolViolation) Error() string { return v.text }
 
-func newViolation(code ws.StatusCode, text string) error { return &violation{code, text} }
+func newViolation(code ws.StatusCode, text string) error { return &protocolViolation{code, text} }
 
 var errTooBig = newViolation(ws.StatusMessageTooBig, "message too big")
 

@@ -12,8 +12,8 @@ import (
 // embedded in a frame.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
 
-// guard wraps a handler and rejects requests that other web sites make through a user's browser.
-type guard struct {
+// requestGuard wraps a handler and rejects requests that other web sites make through a user's browser.
+type requestGuard struct {
 	host     string // the host that the server listens on
 	postOnly bool   // accept only POST, instead of only GET and HEAD
 	next     http.Handler
@@ -21,7 +21,7 @@ type guard struct {
 
 // ServeHTTP sets security headers, and passes the request on if it comes from the live page itself or from a user
 // navigating to the page.
-func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
@@ -47,7 +47,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // isSafeHost reports whether a Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
 // not in the public DNS, or a name of this machine.
-func (g *guard) isSafeHost(host string) bool {
+func (g *requestGuard) isSafeHost(host string) bool {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {
 		name = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")

@@ -51,19 +51,19 @@ const sendTimeout = 10 * time.Second
 func Handlers(host string, s System) map[string]http.Handler {
 	h := &hub{startSurvey: s.StartSurvey, watch: s.Watch}
 	file := func(kind, text string) http.Handler {
-		return &guard{host: host, next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		return &requestGuard{host: host, next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", kind+"; charset=utf-8")
 			fmt.Fprint(w, text)
 		})}
 	}
 	return map[string]http.Handler{
-		"/ui":          &guard{host: host, next: http.HandlerFunc(redirectWithSlash)},
+		"/ui":          &requestGuard{host: host, next: http.HandlerFunc(redirectWithSlash)},
 		"/ui/":         file("text/html", pageHTML),
 		"/ui/page.css": file("text/css", tracepage.Style()+pageCSS),
 		"/ui/page.js":  file("text/javascript", pageJS),
-		"/ui/events":   &guard{host: host, next: http.HandlerFunc(h.serveEvents)},
-		"/ui/trace":    &guard{host: host, next: http.HandlerFunc(h.serveTrace)},
-		"/ui/where":    &guard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
+		"/ui/events":   &requestGuard{host: host, next: http.HandlerFunc(h.serveEvents)},
+		"/ui/trace":    &requestGuard{host: host, next: http.HandlerFunc(h.serveTrace)},
+		"/ui/where":    &requestGuard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
 	}
 }
 

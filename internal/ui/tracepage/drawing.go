@@ -135,8 +135,8 @@ func (a *drawingBuilder) drawVisit(i int) {
 	c.Visits = strings.TrimSpace(fmt.Sprintf("%s %d", c.Visits, i))
 	a.cardOf = append(a.cardOf, box)
 	from := 0
-	if v.from >= 0 {
-		from = a.cardOf[v.from]
+	if v.previousVisit >= 0 {
+		from = a.cardOf[v.previousVisit]
 	}
 	link := diagram.Link{From: from, To: box}
 	if v.via != nil {
@@ -209,7 +209,7 @@ func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
 	}
 	for i, way := range d.Links {
 		v := &a.visits[i]
-		h := hop{Visit: i, From: v.from, Class: "client", Path: roundedPath(way, d.TopToBottom), Arrow: arrowheadPath(way[len(way)-1], d.TopToBottom)}
+		h := hop{Visit: i, From: v.previousVisit, Class: "client", Path: roundedPath(way, d.TopToBottom), Arrow: arrowheadPath(way[len(way)-1], d.TopToBottom)}
 		h.Full = "to " + Clean(v.server())
 		if v.via != nil {
 			h.Class = v.via.Kind.String()

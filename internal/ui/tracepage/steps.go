@@ -49,8 +49,8 @@ type step struct {
 	At      string // time since the message entered the first server
 	Bars    []bar
 
-	noInterest bool // a stream did not store the message because no consumer wants it
-	undecided  bool // the trace was sent before the stream had decided whether to store the message
+	noInterest         bool // a stream did not store the message because no consumer wants it
+	storeResultPending bool // the trace was sent before the stream had decided whether to store the message
 }
 
 // Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
@@ -206,7 +206,7 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 		s.Icon, s.Label, s.Phrase = "account", e.Account, makePhrase("crosses into account", e.Account, "as", e.To)
 	case trace.JetStreamType:
 		s.Icon, s.Label, s.Phrase = "stream", e.Stream, w.storedPhrase(e)
-		s.noInterest, s.undecided = e.NoInterest, e.StoredSubject == ""
+		s.noInterest, s.storeResultPending = e.NoInterest, e.StoredSubject == ""
 	default:
 		w.describeDelivery(&s, e)
 	}

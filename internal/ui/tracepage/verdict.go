@@ -29,7 +29,7 @@ func (w *waterfall) conclude(r *Report) verdict {
 			lost++
 		case s.Icon == "client" || s.Icon == "queue":
 			clients++
-		case s.Icon == "stream" && !s.noInterest && !s.undecided:
+		case s.Icon == "stream" && !s.noInterest && !s.storeResultPending:
 			streams++
 		}
 	}
@@ -73,7 +73,7 @@ func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 			return verdict{Class: "bad", Text: notDeliveredSentence(s.Fault.Rule, s.Fault.Text)}
 		}
 	}
-	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.undecided }); i >= 0 {
+	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.storeResultPending }); i >= 0 {
 		return verdict{Class: "partly", Text: capitalize(plainText(w.steps[i].Phrase)) + "."}
 	}
 	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.noInterest }); i >= 0 {

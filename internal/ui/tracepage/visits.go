@@ -10,10 +10,10 @@ import (
 // visit is the message's arrival at one server, whether or not that server sent a trace. A message can visit a server
 // more than once.
 type visit struct {
-	node  *link.Node   // nil if no trace is expected from this server
-	via   *trace.Event // the previous server's egress event; nil at the first server
-	from  int          // index of the previous visit; -1 at the first server
-	depth int          // number of hops from the first server
+	node          *link.Node   // nil if no trace is expected from this server
+	via           *trace.Event // the previous server's egress event; nil at the first server
+	previousVisit int          // index of the previous visit; -1 at the first server
+	depth         int          // number of hops from the first server
 	arrival
 	fault   *fault // why the message did not reach the server, or nil
 	cluster string // "" for a server that is not in a cluster
@@ -26,7 +26,7 @@ func collectVisits(root *link.Node, c *clocks) []visit {
 	var add func(n *link.Node, from, depth int)
 	add = func(n *link.Node, from, depth int) {
 		me := len(all)
-		all = append(all, visit{node: n, via: n.Via, from: from, depth: depth, arrival: c.arrivals[n]})
+		all = append(all, visit{node: n, via: n.Via, previousVisit: from, depth: depth, arrival: c.arrivals[n]})
 		all[me].cluster = clusterOf(all, &all[me])
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
@@ -40,7 +40,7 @@ func collectVisits(root *link.Node, c *clocks) []visit {
 				continue
 			}
 			sent := c.eventTime(n, e)
-			v := visit{via: e, from: me, depth: depth + 1, arrival: arrival{sentAt: sent, at: sent}, fault: faultOf(e)}
+			v := visit{via: e, previousVisit: me, depth: depth + 1, arrival: arrival{sentAt: sent, at: sent}, fault: faultOf(e)}
 			v.cluster = clusterOf(all, &v)
 			all = append(all, v)
 		}
@@ -66,7 +66,7 @@ func clusterOf(all []visit, v *visit) string {
 			return s.Cluster
 		}
 	} else if v.via != nil && v.via.Kind == trace.Route {
-		return all[v.from].cluster
+		return all[v.previousVisit].cluster
 	}
 	return ""
 }

@@ -142,10 +142,10 @@ func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 	})
 }
 
-// metaPrefix is the prefix of the names of meta groups.
-const metaPrefix = "list-"
+// metaGroupPrefix is the prefix of the names of meta groups.
+const metaGroupPrefix = "list-"
 
-func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaPrefix) }
+func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaGroupPrefix) }
 
 const (
 	// metaPollInterval is how often AwaitMeta checks the state of the meta group.

@@ -30,7 +30,7 @@ func (node *Node) checkMeta() {
 	if !node.self.MetaUsable {
 		node.countServers()
 	}
-	others := node.others.present(time.Now())
+	others := node.otherServers.present(time.Now())
 	if node.meta == nil {
 		node.bootstrapMetaIfChosen(others)
 	} else {
@@ -53,7 +53,7 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 	if !mayBootstrap(&node.self, others) {
 		return
 	}
-	name := metaPrefix + strconv.FormatUint(rand.Uint64(), 36)
+	name := metaGroupPrefix + strconv.FormatUint(rand.Uint64(), 36)
 	sm, err := node.openMeta(name)
 	if err == nil {
 		if node.group, err = node.driver.host.Bootstrap(name, sm); node.group == nil {
@@ -98,7 +98,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.leaveMeta(errLargerMetaExists)
 		return
 	}
-	if node.secondsSinceSync >= syncSeconds && node.group != nil {
+	if node.secondsSinceSync >= syncIntervalSeconds && node.group != nil {
 		node.secondsSinceSync = 0
 		node.syncMeta()
 	}
@@ -180,7 +180,7 @@ func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 			node.opt.Log.Warnf("JetStream cluster: close the meta store: %v", failed)
 		}
 		switch {
-		case errors.Is(err, raft.ErrLeftOut):
+		case errors.Is(err, raft.ErrDroppedByRescue):
 			node.quarantineMeta(name)
 		case errors.Is(err, raft.ErrJournalReverted):
 			node.handleJournalReverted()

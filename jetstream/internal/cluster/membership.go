@@ -118,11 +118,11 @@ func (node *Node) manageMembers() {
 // servers that belong to another meta group. A record's Disk is 0 if the server's disk ID is not known yet.
 func (node *Node) describePresent() Memberships {
 	present := make(Memberships)
-	for _, o := range append(node.others.present(time.Now()), &node.self) {
+	for _, o := range append(node.otherServers.present(time.Now()), &node.self) {
 		if o.MetaGroup != "" && o.MetaGroup != node.self.MetaGroup {
 			continue
 		}
-		m := meta.Membership{Server: o.Server, Place: encodePlace(node.memberships[o.Server].Place, o.Place)}
+		m := meta.Membership{Server: o.Server, Place: encodePlacementInfo(node.memberships[o.Server].Place, o.Place)}
 		if disk, ok := node.driver.host.DiskOf(o.Server); ok {
 			m.Disk = disk
 		}
@@ -193,7 +193,7 @@ func (node *Node) listMembers() []raft.Member {
 
 // listAdmitted returns the other servers that are present and have not been removed.
 func (node *Node) listAdmitted() []*Peer {
-	return slices.DeleteFunc(node.others.present(time.Now()), func(o *Peer) bool { return node.memberships[o.Server].Removed })
+	return slices.DeleteFunc(node.otherServers.present(time.Now()), func(o *Peer) bool { return node.memberships[o.Server].Removed })
 }
 
 // isRemoved reports whether an operator has removed this server. It looks up the disk ID, so the removal of an

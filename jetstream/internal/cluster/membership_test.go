@@ -79,7 +79,7 @@ func TestRemovalSticks(t *testing.T) {
 		n.expectMembers(rest...)
 		n.start(first)
 		n.expectMembers(rest...)
-		n.wait(2 * syncSeconds * time.Second) // the log is compacted
+		n.wait(2 * syncIntervalSeconds * time.Second) // the log is compacted
 		n.stopAll()
 		n.start(all...)
 		n.expectMembers(rest...)

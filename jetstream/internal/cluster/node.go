@@ -35,7 +35,7 @@ type Options struct {
 	// Unsynced is set if replicated streams may acknowledge messages before they are synced.
 	Unsynced bool
 	// Place returns this server's resources and tags. Other servers use them to decide whether to place streams here.
-	Place func() Place
+	Place func() PlacementInfo
 	// Send delivers a message to Node.Receive on the named server, and must not retain the slice. Broadcast delivers
 	// a message to Node.HandleAnnouncement on all other servers. Neither may block.
 	Send      func(server string, message []byte)
@@ -70,7 +70,7 @@ type Node struct {
 
 	// Owned by the groups' goroutine.
 	self               Peer
-	others             peers
+	otherServers       peers
 	meta               *metaMachine    // nil without a meta group
 	group              *raft.Group     // the meta group; nil until this server has one
 	ticks              int             // Raft ticks since the node was opened
@@ -119,8 +119,8 @@ type pendingChange struct {
 // ErrNoLeader means that the meta group has no leader, or that this server is not the leader.
 var ErrNoLeader = errors.New("this server is not the meta leader")
 
-// syncSeconds is how often the meta store is synced, so that the Raft log can be compacted.
-const syncSeconds = 30
+// syncIntervalSeconds is how often the meta store is synced, so that the Raft log can be compacted.
+const syncIntervalSeconds = 30
 
 // leaderlessTimeoutSeconds is how many seconds a meta group may be without a leader before the server considers
 // abandoning it.
@@ -129,7 +129,7 @@ const leaderlessTimeoutSeconds = 10
 // Open opens the node from its directory, or creates one that has no meta group yet.
 func Open(opt Options) (*Node, error) {
 	node := &Node{
-		opt: opt, others: make(peers), sizeMismatchLogged: make(map[string]bool),
+		opt: opt, otherServers: make(peers), sizeMismatchLogged: make(map[string]bool),
 		self: Peer{Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), SupportsCompare: true, SupportsForming: true, ProtocolLevel: protocolLevel},
 	}
 	node.countServers()
@@ -176,7 +176,7 @@ func (node *Node) restartMeta(name string) error {
 	if err != nil {
 		return err
 	}
-	node.meta, node.self.MetaGroup, node.self.MetaUsable = sm, name, node.wasUsable(name)
+	node.meta, node.self.MetaGroup, node.self.MetaUsable = sm, name, node.wasMetaUsable(name)
 	node.startedWithMeta = node.self.MetaUsable
 	return nil
 }
@@ -187,7 +187,7 @@ func (node *Node) countServers() {
 		return
 	}
 	node.self.SizeIsCounted, node.self.ClusterSize = true, max(node.opt.CountServers(), 1)
-	for _, o := range node.others.present(time.Now()) {
+	for _, o := range node.otherServers.present(time.Now()) {
 		if o.SizeIsCounted {
 			// Use the highest count, because a server that expects more servers knows of some that the others do not.
 			node.self.ClusterSize = max(node.self.ClusterSize, o.ClusterSize)
@@ -198,9 +198,9 @@ func (node *Node) countServers() {
 // usableFileName is the file that stores the name of the meta group, once a majority of the servers has joined it.
 const usableFileName = "usable"
 
-// wasUsable reports whether the named meta group was in use before this server restarted. Such a group remains in use
+// wasMetaUsable reports whether the named meta group was in use before this server restarted. Such a group remains in use
 // even if fewer than a majority of the servers are present.
-func (node *Node) wasUsable(group string) bool {
+func (node *Node) wasMetaUsable(group string) bool {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableFileName)
 	return err == nil && string(m.Data) == group
 }
@@ -215,8 +215,8 @@ func HasMeta(fs vfs.FS, dir string) bool {
 // not, the server did not know at startup which streams exist.
 func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
 
-// saveUsable records on disk that the meta group is in use.
-func (node *Node) saveUsable() {
+// markMetaUsable records on disk that the meta group is in use.
+func (node *Node) markMetaUsable() {
 	name, o := node.self.MetaGroup, node.opt.Store
 	node.driver.workers.Go("mark meta group usable", func() {
 		if err := metafile.Write(o.FS, o.Dir, usableFileName, []byte(name)); err != nil {
@@ -352,7 +352,7 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 	}
 	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isOverrun() {
 		node.driver.events.Push(func() {
-			if node.others.update(peer, time.Now()) {
+			if node.otherServers.update(peer, time.Now()) {
 				// The peer has just started or reconnected. Respond right away, so that it need not wait up to a
 				// second for the next announcement.
 				node.announceSelf()
@@ -367,7 +367,7 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 // election immediately. If the server is still running, its next announcement marks it as online again within a second.
 func (node *Node) MarkUnreachable(server string) {
 	node.driver.events.Push(func() {
-		delete(node.others, server)
+		delete(node.otherServers, server)
 		node.stateIsStale = true
 		node.driver.host.MarkUnreachable(server)
 	})
@@ -478,7 +478,7 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 	if !isMetaGroup(group) && node.opt.Join != nil {
 		return node.opt.Join(group)
 	}
-	if !isMetaGroup(group) || node.meta != nil || node.closingOldMeta || !mayJoin(&node.self, node.others.present(time.Now()), group) {
+	if !isMetaGroup(group) || node.meta != nil || node.closingOldMeta || !mayJoin(&node.self, node.otherServers.present(time.Now()), group) {
 		return nil
 	}
 	sm, err := node.openMeta(group)
@@ -522,7 +522,7 @@ func (node *Node) publishState() {
 		// three servers could not survive the loss of one.
 		if !node.self.MetaUsable && (isUsable(node.self.ClusterSize, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
 			node.self.MetaUsable = true
-			node.saveUsable()
+			node.markMetaUsable()
 		}
 		next.Usable = node.self.MetaUsable
 		next.Leads, next.Leader = next.Usable && node.group.Leads(), node.group.Leader()
@@ -531,7 +531,7 @@ func (node *Node) publishState() {
 		}
 		slices.Sort(next.Members)
 	}
-	for _, o := range node.others.present(time.Now()) {
+	for _, o := range node.otherServers.present(time.Now()) {
 		next.Present = append(next.Present, *o)
 	}
 	next.Present = append(next.Present, node.self)

@@ -83,7 +83,7 @@ func (n *network) start(names ...string) {
 		n.committed[name] = heard
 		node, err := Open(Options{
 			Server: name, ClusterSize: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
-			Place: func() Place { return Place{Cluster: "C"} },
+			Place: func() PlacementInfo { return PlacementInfo{Cluster: "C"} },
 			Send: func(server string, m []byte) {
 				n.frames.Add(1)
 				n.reach(name, func(to string, node *Node) {

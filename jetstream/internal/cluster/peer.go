@@ -33,7 +33,7 @@ type Peer struct {
 	// ProtocolLevel is the version of midge's Raft protocol that the server supports.
 	ProtocolLevel int `json:"level,omitempty"`
 	// Place describes the server's resources, for placing streams.
-	Place Place `json:"place"`
+	Place PlacementInfo `json:"place"`
 	// ReceivedAt is when the local server received this announcement.
 	ReceivedAt time.Time `json:"-"`
 }
@@ -42,8 +42,8 @@ type Peer struct {
 // and the recovery of members that may have lost entries in a power failure.
 const protocolLevel = 1
 
-// Place contains what stream placement needs to know about a server: its cluster, tags, free space and load.
-type Place struct {
+// PlacementInfo contains what stream placement needs to know about a server: its cluster, tags, free space and load.
+type PlacementInfo struct {
 	Cluster         string   `json:"cluster,omitempty"`
 	Tags            []string `json:"tags,omitempty"`
 	UniqueTagPrefix string   `json:"unique_tag,omitempty"` // the server's unique_tag setting

@@ -15,11 +15,11 @@ import (
 // Placer chooses the servers for new streams. It remembers streams that are being created and are not assigned
 // yet. Any goroutine may use it.
 type Placer struct {
-	mu          sync.Mutex // guards the fields below
-	pending     map[meta.Key]placement
-	knownPlaces map[string]Place // each server's last announced Place, by server name
+	mu                sync.Mutex // guards the fields below
+	pending           map[meta.Key]placement
+	lastPlacementInfo map[string]PlacementInfo // each server's last announced PlacementInfo, by server name
 
-	savedPlaces map[string]Place // the places as last written to disk; owned by the goroutine that calls SavePlaces
+	savedPlacementInfo map[string]PlacementInfo // the places as last written to disk; owned by the goroutine that calls SavePlacementInfo
 }
 
 // placement records the servers that were chosen for a stream that is being created.
@@ -62,7 +62,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, clientCluste
 			delete(p.pending, old)
 		}
 	}
-	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.PlacementRequest{Config: c, Cluster: clientCluster})
+	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listOfflineLocked(st)...), &meta.PlacementRequest{Config: c, Cluster: clientCluster})
 	if err != nil {
 		return nil, err
 	}
@@ -104,10 +104,10 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// listAbsentLocked returns the offline members of the meta group as candidates for placement.
-func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
-	p.rememberPlacesLocked(st)
-	for server, place := range p.knownPlaces {
+// listOfflineLocked returns the offline members of the meta group as candidates for placement.
+func (p *Placer) listOfflineLocked(st *State) (list []meta.Server) {
+	p.rememberPlacementInfoLocked(st)
+	for server, place := range p.lastPlacementInfo {
 		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
 			s := st.newCandidate(server, place)
 			s.Offline = true
@@ -119,7 +119,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 
 // newCandidate returns the placement candidate for the named server, with the resources and tags in p. A removed
 // server also gets the tag that excludes it from placement.
-func (s *State) newCandidate(server string, p Place) meta.Server {
+func (s *State) newCandidate(server string, p PlacementInfo) meta.Server {
 	if s.Memberships[server].Removed {
 		p.Tags = append(slices.Clip(p.Tags), meta.NoNewReplicasTag)
 	}
@@ -254,7 +254,7 @@ func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, isLeaving func(serv
 // not know which replicas have the data.
 func (p *Placer) replaceLeaving(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
 	p.mu.Lock()
-	absent := slices.DeleteFunc(p.listAbsentLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
+	absent := slices.DeleteFunc(p.listOfflineLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 	p.mu.Unlock()
 	chosen, _ := p.placeAmong(append(p.Candidates(st), absent...), st, a, isLeaving)
 	if slices.ContainsFunc(a.Members, func(server string) bool { return !isLeaving(server) && !slices.Contains(chosen, server) }) {
@@ -305,7 +305,7 @@ func (p *Placer) placeAllowingOffline(st *State, r *meta.PlacementRequest) ([]st
 		return chosen, nil
 	}
 	p.mu.Lock()
-	servers = append(servers, p.listAbsentLocked(st)...)
+	servers = append(servers, p.listOfflineLocked(st)...)
 	p.mu.Unlock()
 	chosen, err := meta.Place(servers, r)
 	if err != nil {
@@ -338,9 +338,9 @@ func (p *Placer) ChooseForMove(st *State, a *meta.Assignment, q *api.MoveRequest
 func (p *Placer) ClusterOf(st *State, servers []string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.rememberPlacesLocked(st)
+	p.rememberPlacementInfoLocked(st)
 	for _, server := range servers {
-		if place, ok := p.knownPlaces[server]; ok {
+		if place, ok := p.lastPlacementInfo[server]; ok {
 			return place.Cluster
 		}
 	}

@@ -15,8 +15,8 @@ import (
 // A create that is sent twice goes to the same server, but only while that server is present, the request
 // needs the same, and the stream was not deleted. [JC-30]
 func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
-	a := Peer{Server: "A", Place: Place{Cluster: "EAST", Tags: []string{"ssd"}}}
-	b := Peer{Server: "B", Place: Place{Cluster: "WEST", Tags: []string{"hdd"}}}
+	a := Peer{Server: "A", Place: PlacementInfo{Cluster: "EAST", Tags: []string{"ssd"}}}
+	b := Peer{Server: "B", Place: PlacementInfo{Cluster: "WEST", Tags: []string{"hdd"}}}
 	both := &State{Members: []string{"A", "B"}, Present: []Peer{a, b}}
 	key := meta.Key{Account: "APP", Stream: "S"}
 	for _, c := range []struct {
@@ -52,7 +52,7 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 	var p Placer
 	st := &State{Members: []string{"A", "B", "C"}}
 	for _, name := range st.Members {
-		st.Present = append(st.Present, Peer{Server: name, Place: Place{TooManyGroups: true}})
+		st.Present = append(st.Present, Peer{Server: name, Place: PlacementInfo{TooManyGroups: true}})
 	}
 	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
 	if got, err := p.ChooseForUpdate(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
@@ -66,7 +66,7 @@ func newState(offline, full, removed string) *State {
 	for _, name := range st.Members {
 		st.Memberships[name] = meta.Membership{Server: name, Removed: strings.Contains(removed, name), Place: "{}"}
 		if !strings.Contains(offline, name) {
-			st.Present = append(st.Present, Peer{Server: name, Place: Place{DiskFull: strings.Contains(full, name)}})
+			st.Present = append(st.Present, Peer{Server: name, Place: PlacementInfo{DiskFull: strings.Contains(full, name)}})
 		}
 	}
 	return st

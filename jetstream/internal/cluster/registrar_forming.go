@@ -30,18 +30,18 @@ func (s *State) SupportsForming(servers []string) bool {
 		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
 
-// ConfirmFormed makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It fails if
+// ConfirmCreated makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It fails if
 // the stream with the given ID was withdrawn or deleted.
-func (r *Registrar) ConfirmFormed(k meta.Key, id string) *api.Error {
+func (r *Registrar) ConfirmCreated(k meta.Key, id string) *api.Error {
 	if a := r.Streams.Live(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
 	}
 	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id})
 }
 
-// Withdraw deletes the half-created stream with the given ID. It does nothing once ConfirmFormed has recorded that the
+// DeleteHalfCreated deletes the half-created stream with the given ID. It does nothing once ConfirmCreated has recorded that the
 // creation is complete.
-func (r *Registrar) Withdraw(k meta.Key, id string) *api.Error {
+func (r *Registrar) DeleteHalfCreated(k meta.Key, id string) *api.Error {
 	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id, Withdraw: true})
 }
 

@@ -41,15 +41,15 @@ func TestFormingEndsOnce(t *testing.T) {
 			}
 		}
 		put("1")
-		expect("withdraw", r.Withdraw(k, "1"), nil, "")
-		expect("confirm too late", r.ConfirmFormed(k, "1"), api.ErrStreamNotFound, "")
+		expect("withdraw", r.DeleteHalfCreated(k, "1"), nil, "")
+		expect("confirm too late", r.ConfirmCreated(k, "1"), api.ErrStreamNotFound, "")
 		put("2")
-		expect("withdraw the predecessor", r.Withdraw(k, "1"), nil, "2")
-		expect("confirm the predecessor", r.ConfirmFormed(k, "1"), api.ErrStreamNotFound, "2")
-		expect("confirm", r.ConfirmFormed(k, "2"), nil, "2")
-		expect("withdraw too late", r.Withdraw(k, "2"), nil, "2")
+		expect("withdraw the predecessor", r.DeleteHalfCreated(k, "1"), nil, "2")
+		expect("confirm the predecessor", r.ConfirmCreated(k, "1"), api.ErrStreamNotFound, "2")
+		expect("confirm", r.ConfirmCreated(k, "2"), nil, "2")
+		expect("withdraw too late", r.DeleteHalfCreated(k, "2"), nil, "2")
 		put("2")
-		expect("withdraw after an outdated change", r.Withdraw(k, "2"), nil, "2")
+		expect("withdraw after an outdated change", r.DeleteHalfCreated(k, "2"), nil, "2")
 	})
 }
 
@@ -148,7 +148,7 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 	} {
 		st := &State{Members: c.members}
 		for _, server := range c.present {
-			st.Present = append(st.Present, Peer{Server: server, Place: Place{FreeDisk: 1 << 30}})
+			st.Present = append(st.Present, Peer{Server: server, Place: PlacementInfo{FreeDisk: 1 << 30}})
 		}
 		a := &meta.Assignment{
 			Record:       &meta.Record{Group: "G", Members: []string{"A", "B"}, BootstrapServer: "A", FoundOnDiskAt: c.found},

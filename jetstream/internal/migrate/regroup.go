@@ -31,7 +31,7 @@ type RegroupOptions struct {
 	RPC     *rpc.Endpoint
 	// Bootstrap starts a stream from a migrated replica on this server. If the stream is replicated, it also creates
 	// the stream's Raft group.
-	Bootstrap func(b *BootstrapOrder) error
+	Bootstrap func(b *BootstrapRequest) error
 	// Consumers returns a stream's consumers as stored in the nats-server files on this server.
 	Consumers func(account, stream string) ([]NATSConsumer, error)
 	// Reconcile reconciles this server's replica of a stream with its assignment.
@@ -221,7 +221,7 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 		p.logUnserved(c, "another server has a stream of its name")
 	case a.BootstrapServer == p.opt.Server && a.Migrated != nil && c.Compare(a.Migrated) == 0:
 		// This replica was chosen, but a crash interrupted the first attempt to bootstrap the stream.
-		err = p.opt.Bootstrap(&BootstrapOrder{Replica: c, Servers: a.Members})
+		err = p.opt.Bootstrap(&BootstrapRequest{Replica: c, Servers: a.Members})
 	case slices.Contains(a.Members, p.opt.Server):
 		p.opt.Reconcile(c.key())
 		p.mu.Lock()
@@ -297,7 +297,7 @@ type regroupRequest struct {
 	// ConsumersOf asks the server for the consumers of this stream, as stored in its nats-server files.
 	ConsumersOf *MigratedReplica `json:"consumers,omitempty"`
 	// Bootstrap orders the server to bootstrap a stream from its replica.
-	Bootstrap *BootstrapOrder `json:"begin,omitempty"`
+	Bootstrap *BootstrapRequest `json:"begin,omitempty"`
 	// Quarantine orders the server to quarantine a replica: the nats-server cluster had deleted its stream.
 	Quarantine *MigratedReplica `json:"gone,omitempty"`
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// BootstrapOrder instructs the server that has the chosen replica of a stream to bootstrap the stream from that
+// BootstrapRequest instructs the server that has the chosen replica of a stream to bootstrap the stream from that
 // replica.
-type BootstrapOrder struct {
+type BootstrapRequest struct {
 	Replica *MigratedReplica `json:"copy"`
 	// Servers are the servers to assign the stream to. The first is the server that receives the order.
 	Servers []string `json:"servers"`
@@ -24,11 +24,11 @@ type replicaConsumers struct {
 	List     []NATSConsumer `json:"list,omitempty"`
 }
 
-// planBootstrap builds the BootstrapOrder for the chosen replica c. It asks all of the stream's servers for their
+// planBootstrap builds the BootstrapRequest for the chosen replica c. It asks all of the stream's servers for their
 // consumers, to find the newest version of each consumer. newestServer is the server with the newest meta state from
 // the nats-server cluster.
-func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapOrder, error) {
-	b := &BootstrapOrder{Replica: &c.MigratedReplica, Servers: c.servers}
+func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapRequest, error) {
+	b := &BootstrapRequest{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil
 	}

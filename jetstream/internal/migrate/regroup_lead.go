@@ -47,10 +47,10 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 		}
 		now[c.key()] = awaitedStream{c.ID, why}
 	}
-	if whole || p.knowsAwaited() {
+	if whole || p.knowsAwaitedStreams() {
 		p.setAwaited(now)
 	}
-	p.logAwaited(now)
+	p.logAwaitedStreams(now)
 	if missing > 0 {
 		return
 	}
@@ -76,15 +76,15 @@ func (p *Regrouper) setAwaited(now map[meta.Key]awaitedStream) {
 	p.awaitedStreams = now
 }
 
-// knowsAwaited reports whether this server knows which streams are waiting to be bootstrapped.
-func (p *Regrouper) knowsAwaited() bool {
+// knowsAwaitedStreams reports whether this server knows which streams are waiting to be bootstrapped.
+func (p *Regrouper) knowsAwaitedStreams() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.awaitedStreams != nil
 }
 
-// logAwaited logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
-func (p *Regrouper) logAwaited(now map[meta.Key]awaitedStream) {
+// logAwaitedStreams logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
+func (p *Regrouper) logAwaitedStreams(now map[meta.Key]awaitedStream) {
 	if time.Since(p.waitingSince) < waitLogDelay || time.Since(p.loggedAt) < waitLogInterval {
 		return
 	}

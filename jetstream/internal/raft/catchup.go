@@ -33,14 +33,14 @@ type catchUp struct {
 
 	deferredLeader uint64 // the leader whose snapshot offer is waiting because maxCatchUps was reached, or 0
 	fetching       bool
-	attempts       int          // how many transfers this replica has started
-	from           uint64       // the member that serves the snapshot
-	lastRequestID  uint64       // the ID of the last request for a part of the snapshot
-	lastResponseID uint64       // the ID of the last such request that got a response
-	nextRequest    []byte       // the state machine's request for the next part; nil for the first part
-	waitedTicks    int          // ticks since the last request
-	position       journal.Mark // the index and term of the snapshot; zero until the first part arrives
-	members        members      // the group's membership at the snapshot's index
+	attempts       int                 // how many transfers this replica has started
+	sourceMemberID uint64              // the member that serves the snapshot
+	lastRequestID  uint64              // the ID of the last request for a part of the snapshot
+	lastResponseID uint64              // the ID of the last such request that got a response
+	nextRequest    []byte              // the state machine's request for the next part; nil for the first part
+	waitedTicks    int                 // ticks since the last request
+	position       journal.LogPosition // the index and term of the snapshot; zero until the first part arrives
+	members        members             // the group's membership at the snapshot's index
 	// installed is set once the state machine has installed the snapshot. etcd/raft may not have been informed yet.
 	installed bool
 }
@@ -58,7 +58,7 @@ func (g *Group) handleSnapshotOffer(p *peer, m *pb.Message) {
 	case c.installed && c.position.Index+1 >= first && c.position.Index > commit:
 		g.reportInstalled()
 	case commit+1 >= first:
-		g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.Mark{Index: commit}, &g.members)})
+		g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.LogPosition{Index: commit}, &g.members)})
 	case c.fetching:
 	case g.host.countCatchUps() >= maxCatchUps:
 		c.deferredLeader = m.GetFrom()
@@ -122,7 +122,7 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	if c.attempts++; c.attempts%2 == 0 {
 		p, from = g.findOtherSnapshotSource(p, from)
 	}
-	c.fetching, c.installed, c.deferredLeader, c.from, c.nextRequest, c.position = true, false, 0, from, nil, journal.Mark{}
+	c.fetching, c.installed, c.deferredLeader, c.sourceMemberID, c.nextRequest, c.position = true, false, 0, from, nil, journal.LogPosition{}
 	g.requestNextPart(p)
 }
 
@@ -145,7 +145,7 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.lastSnapshotRequestID++
 	c.lastRequestID = g.host.lastSnapshotRequestID
 	c.waitedTicks = 0
-	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.lastRequestID, logPosition: c.position, data: c.nextRequest})
+	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.sourceMemberID, from: g.id, number: c.lastRequestID, logPosition: c.position, data: c.nextRequest})
 }
 
 // snapshotRequest is a request for a part of a snapshot, as kept by the member that serves the snapshot.
@@ -192,7 +192,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 			x.logPosition.Index, x.data = 0, nil
 		}
 		g.snapshotRequests = append(g.snapshotRequests, r)
-		if g.applied != appliedAtRequest && len(g.uncommitted) == 0 {
+		if g.applied != appliedAtRequest && len(g.uncommittedSizes) == 0 {
 			// The uncommitted entries that prevented the snapshot have been committed in the meantime. Retry
 			// immediately, because the state machine holds back new proposals until the retry.
 			g.serveSnapshotRequests()
@@ -205,14 +205,14 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	g.snapshotSentAt, g.snapshotSentIndex = g.host.ticks, index
 	g.host.send(r.from, &framePart{
 		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
-		logPosition: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
+		logPosition: journal.LogPosition{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
 }
 
 // receiveSnapshot handles a part of a snapshot that this replica has requested.
 func (g *Group) receiveSnapshot(x *framePart) {
 	c := &g.catchUp
-	if !c.fetching || x.from != c.from || x.number != c.lastRequestID || x.number == c.lastResponseID {
+	if !c.fetching || x.from != c.sourceMemberID || x.number != c.lastRequestID || x.number == c.lastResponseID {
 		return
 	}
 	c.lastResponseID = x.number
@@ -234,14 +234,14 @@ func (g *Group) receiveSnapshot(x *framePart) {
 	}
 	c.needed, g.machineIndex = true, 0
 	if g.saved.unusable {
-		g.installPart(x, first)
+		g.installSnapshotPart(x, first)
 		return
 	}
 	// Persist the unusable flag before installing anything: a replica that is killed during the transfer must not
 	// restart from a partial snapshot.
 	g.saved.unusable = true
 	g.writePersistentState()
-	g.host.staged.installs = append(g.host.staged.installs, func() { g.installPart(x, first) })
+	g.host.nextBatch.installs = append(g.host.nextBatch.installs, func() { g.installSnapshotPart(x, first) })
 }
 
 // writePersistentState queues g.saved for the next batch of the journal.
@@ -261,15 +261,15 @@ func (g *Group) clearUnusableIfComplete() {
 	}
 }
 
-// installPart passes a part of a snapshot to the state machine.
-func (g *Group) installPart(x *framePart, first bool) {
+// installSnapshotPart passes a part of a snapshot to the state machine.
+func (g *Group) installSnapshotPart(x *framePart, first bool) {
 	c := &g.catchUp
 	if !c.fetching || x.number != c.lastRequestID || g.err != nil {
 		return
 	}
 	request, err := g.machine.InstallSnapshot(x.logPosition.Index, x.data, first)
 	if errors.Is(err, ErrPending) {
-		g.retries = append(g.retries, func() { g.installPart(x, first) })
+		g.retries = append(g.retries, func() { g.installSnapshotPart(x, first) })
 		return
 	}
 	if err != nil {
@@ -280,7 +280,7 @@ func (g *Group) installPart(x *framePart, first bool) {
 	}
 	if request != nil {
 		c.nextRequest = request
-		if p := g.findPeer(c.from); p != nil {
+		if p := g.findPeer(c.sourceMemberID); p != nil {
 			g.requestNextPart(p)
 		}
 		return
@@ -328,7 +328,7 @@ func (g *Group) reportInstalled() {
 
 // replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.
 func (g *Group) replaceLog(s *pb.Snapshot) error {
-	at := journal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+	at := journal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
 	g.applied, g.lastIndex = at.Index, at.Index
 	g.catchUp.installed, g.saved.unusable = false, false

@@ -278,7 +278,7 @@ func (g *Group) TransferLeadership(server string) error {
 // transferIfIdle carries out a pending leadership transfer, provided that all proposals are committed and all read
 // index requests from before TransferLeadership are confirmed.
 func (g *Group) transferIfIdle() {
-	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
+	if g.successor != 0 && g.leads && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
 		g.callRaft(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil

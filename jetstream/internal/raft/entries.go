@@ -40,7 +40,7 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 		return ErrNotLeader
 	case g.successor != 0 || g.node.BasicStatus().LeadTransferee != etcdraft.None:
 		return ErrTransferring
-	case len(g.uncommitted) >= maxUncommittedEntries || g.uncommittedBytes >= maxUncommittedBytes:
+	case len(g.uncommittedSizes) >= maxUncommittedEntries || g.uncommittedBytes >= maxUncommittedBytes:
 		return ErrTooManyUncommitted
 	}
 	g.wake()
@@ -49,7 +49,7 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 	if data == nil {
 		return nil
 	}
-	g.uncommitted = append(g.uncommitted, len(data))
+	g.uncommittedSizes = append(g.uncommittedSizes, len(data))
 	g.uncommittedBytes += len(data)
 	if len(data) == 0 || len(data) > maxEntryBytes {
 		g.end(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
@@ -109,7 +109,7 @@ func (g *Group) reportLeaderChange() {
 		leader = m.Server
 	}
 	if g.leads || leader != g.leader {
-		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
+		g.leads, g.leader, g.leaderSince, g.uncommittedSizes, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
 		g.lastReadConfirmed = g.lastReadRequested
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
@@ -145,8 +145,8 @@ func (g *Group) writeLog(m *pb.Message) {
 		} else {
 			err = errors.Join(err, g.log.Append(entries))
 		}
-		g.pendingBatch = h.staged
-		h.staged.groups = append(h.staged.groups, g)
+		g.pendingBatch = h.nextBatch
+		h.nextBatch.groups = append(h.nextBatch.groups, g)
 	}
 	if err != nil {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))
@@ -201,7 +201,7 @@ func (g *Group) applyCommitted(m *pb.Message) {
 			return
 		}
 	}
-	if len(g.uncommitted) == 0 {
+	if len(g.uncommittedSizes) == 0 {
 		g.serveSnapshotRequests()
 	}
 	for _, r := range m.GetResponses() {
@@ -224,11 +224,11 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		}
 		return nil
 	case g.leads && e.GetTerm() == g.term:
-		if len(g.uncommitted) == 0 {
+		if len(g.uncommittedSizes) == 0 {
 			return errors.New("it is not the leader's own")
 		}
-		g.uncommittedBytes -= g.uncommitted[0]
-		g.uncommitted = g.uncommitted[1:]
+		g.uncommittedBytes -= g.uncommittedSizes[0]
+		g.uncommittedSizes = g.uncommittedSizes[1:]
 		g.machineIndex = index
 		return g.machine.Committed(index)
 	case index <= g.machineIndex:
@@ -262,7 +262,7 @@ func (g *Group) send(m *pb.Message) {
 		}
 		// etcd/raft also acknowledges messages that only carry the commit index. Such an acknowledgement reports no new
 		// entries, so it can wait to be sent with other messages.
-		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
+		at := journal.LogPosition{Index: m.GetIndex(), Term: m.GetTerm()}
 		if at.Term == g.lastAcked.Term && at.Index <= g.lastAcked.Index {
 			g.host.sendLater(p, x)
 			return

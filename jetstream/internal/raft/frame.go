@@ -65,7 +65,7 @@ const (
 	partSnapshot                             // the response to partSnapshotRequest, with snapshot data
 	partVerifyPosition                       // asks the receiver whether its journal still contains a position
 	partPositionVerified                     // the positive response to partVerifyPosition
-	partLeftOut                              // a rescue has dropped the receiver from the group; its data may differ (rescue.go)
+	partDroppedByRescue                      // a rescue has dropped the receiver from the group; its data may differ (rescue.go)
 	partCheckMembership                      // asks whether the sender is still a member; no response means yes
 	partRecovering                           // the sender may have lost entries, and asks where the receiver's log ends
 	partLogEnd                               // the response to partRecovering
@@ -104,10 +104,10 @@ func readJournalPosition(v *store.Varints) (m journalPosition) {
 type framePart struct {
 	kind        partKind
 	group       string
-	to, from    uint64       // member IDs
-	message     *pb.Message  // for partMessage
-	logPosition journal.Mark // the index and term of a snapshot, or else of the sender's last entry
-	committed   journal.Mark // for partRecovering: the last entry that the sender knows to be committed
+	to, from    uint64              // member IDs
+	message     *pb.Message         // for partMessage
+	logPosition journal.LogPosition // the index and term of a snapshot, or else of the sender's last entry
+	committed   journal.LogPosition // for partRecovering: the last entry that the sender knows to be committed
 	// known is a flag whose meaning depends on the part's kind. In partRecovering, it means that the sender already
 	// accepts the receiver as its leader. In partLogEnd, it means that the sender's log has the recovering member's
 	// last committed entry.
@@ -146,7 +146,7 @@ func appendPart(b []byte, p *framePart) []byte {
 		b = u(u(u(b, p.number), p.logPosition.Index), p.logPosition.Term)
 		b = appendMembers(b, &p.members)
 		b = append(u(b, uint64(len(p.data))), p.data...)
-	case partRemoved, partLeftOut, partCheckMembership, partVerifyPosition, partPositionVerified:
+	case partRemoved, partDroppedByRescue, partCheckMembership, partVerifyPosition, partPositionVerified:
 	}
 	return b
 }
@@ -171,18 +171,18 @@ func readPart(v *store.Varints) (p framePart, err error) {
 		return p, err
 	case partQuiesce:
 		p.logPosition.Term, p.logPosition.Index = v.Uint(), v.Uint()
-	case partRemoved, partLeftOut, partCheckMembership:
+	case partRemoved, partDroppedByRescue, partCheckMembership:
 	case partRecovering, partLogEnd:
-		p.logPosition = journal.Mark{Term: v.Uint(), Index: v.Uint()}
+		p.logPosition = journal.LogPosition{Term: v.Uint(), Index: v.Uint()}
 		if p.kind == partRecovering {
-			p.committed = journal.Mark{Term: v.Uint(), Index: v.Uint()}
+			p.committed = journal.LogPosition{Term: v.Uint(), Index: v.Uint()}
 		}
 		p.number, p.known = v.Uint(), v.Byte() != 0
 	case partSnapshotRequest:
 		p.number, p.logPosition.Index = v.Uint(), v.Uint()
 		p.data = v.Bytes(v.Count(1))
 	case partSnapshot:
-		p.number, p.logPosition = v.Uint(), journal.Mark{Index: v.Uint(), Term: v.Uint()}
+		p.number, p.logPosition = v.Uint(), journal.LogPosition{Index: v.Uint(), Term: v.Uint()}
 		if p.members, err = readMembers(v); err != nil {
 			return p, err
 		}
@@ -267,7 +267,7 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 	}
 	last := logTerm
 	for i := range n {
-		e := journal.Entry{Mark: journal.Mark{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
+		e := journal.Entry{LogPosition: journal.LogPosition{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
 		e.Data = v.Bytes(v.Count(1))
 		if e.Term < last || e.Term > term || e.Kind != byte(pb.EntryNormal) && e.Kind != byte(pb.EntryConfChangeV2) || len(e.Data) > maxEntryBytes {
 			return nil, errMalformedFrame

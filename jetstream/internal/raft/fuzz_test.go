@@ -13,14 +13,14 @@ import (
 
 func FuzzFrame(f *testing.F) {
 	m := members{highestID: 3, list: []Member{{ID: 1, Server: "N1", Disk: 7, Role: Voter}, {ID: 3, Server: "N2", Disk: 8, Role: Learner}}}
-	at := journal.Mark{Index: 7, Term: 2}
+	at := journal.LogPosition{Index: 7, Term: 2}
 	app := &pb.Message{
 		Type: pb.MsgApp.Enum(), Term: new(uint64(3)), LogTerm: new(uint64(2)), Index: new(uint64(7)),
-		Entries: []*pb.Entry{toRaftEntry(&journal.Entry{Mark: journal.Mark{Index: 8, Term: 3}, Data: []byte("entry")})},
+		Entries: []*pb.Entry{toRaftEntry(&journal.Entry{LogPosition: journal.LogPosition{Index: 8, Term: 3}, Data: []byte("entry")})},
 	}
 	for _, p := range []framePart{
 		{kind: partVerifyPosition, mark: journalPosition{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, logPosition: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
-		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, logPosition: journal.Mark{Index: 7}, data: []byte("ask")},
+		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, logPosition: journal.LogPosition{Index: 7}, data: []byte("ask")},
 		{kind: partRecovering, group: "g", to: 1, from: 2, logPosition: at, committed: at, number: 3, known: true},
 		{kind: partLogEnd, group: "g", to: 1, from: 2, logPosition: at, number: 3},
 		{kind: partSnapshot, group: "g", to: 1, from: 2, number: 1, logPosition: at, members: m, data: []byte("state")},

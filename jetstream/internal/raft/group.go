@@ -33,7 +33,7 @@ type Group struct {
 	pendingBatch *Batch // the latest unwritten batch with data of this group, or nil
 	idleTicks    int    // ticks since the group last appended an entry or woke
 	// lastAcked is the last log position that this member has acknowledged to the leader.
-	lastAcked journal.Mark
+	lastAcked journal.LogPosition
 
 	// What has been applied so far.
 	applied      uint64             // the index of the last applied entry
@@ -51,7 +51,7 @@ type Group struct {
 	leads               bool   // this member is the leader, and has applied all entries of earlier terms
 	term                uint64 // the term in which this member last became the leader
 	lastIndex           uint64 // the index of the last entry in the log
-	uncommitted         []int  // sizes of this leader's uncommitted entries
+	uncommittedSizes    []int  // sizes of this leader's uncommitted entries
 	uncommittedBytes    int
 	lastReadRequested   uint64   // the number of the last read index request
 	lastReadConfirmed   uint64   // the number of the last read index request that was confirmed or abandoned
@@ -71,7 +71,7 @@ type Group struct {
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
-	newcomer          Member // the last sender that is too new to be in this replica's membership
+	unknownSender     Member // the last sender that is too new to be in this replica's membership
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -155,16 +155,16 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 		return nil, h.err
 	}
 	if l := h.opt.Journal.Log(name); !validGroupName(name) || l != nil {
-		return nil, fmt.Errorf("found group %q: the name is taken, or none", name)
+		return nil, fmt.Errorf("bootstrap group %q: the name is invalid or in use", name)
 	}
 	s := persistentState{id: BootstrapID, term: 1, members: members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
 	g, err := h.newGroup(name, machine, s)
 	if err != nil {
-		return nil, fmt.Errorf("found group %s: %w", name, err)
+		return nil, fmt.Errorf("bootstrap group %s: %w", name, err)
 	}
-	base := journal.Mark{Index: max(machine.Applied(), 1), Term: 1}
+	base := journal.LogPosition{Index: max(machine.Applied(), 1), Term: 1}
 	if err := g.log.Reset(base, appendPersistentState(nil, &g.saved)); err != nil {
-		return nil, fmt.Errorf("found group %s: %w", name, err)
+		return nil, fmt.Errorf("bootstrap group %s: %w", name, err)
 	}
 	return g, g.start()
 }
@@ -173,7 +173,7 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	l := h.opt.Journal.Log(name)
 	if h.err != nil || l == nil || !validGroupName(name) || h.Group(name) != nil {
-		return nil, errors.Join(fmt.Errorf("restart group %q: it is not there, or open", name), h.err)
+		return nil, errors.Join(fmt.Errorf("restart group %q: it is unknown or already open", name), h.err)
 	}
 	s, err := parsePersistentState(l.State())
 	if err == nil && s.removed {
@@ -206,7 +206,7 @@ func (h *Host) joinGroup(x *framePart) *Group {
 	}
 	g, err := h.newGroup(x.group, machine, persistentState{id: x.to})
 	if err == nil {
-		err = g.log.Reset(journal.Mark{}, appendPersistentState(nil, &g.saved))
+		err = g.log.Reset(journal.LogPosition{}, appendPersistentState(nil, &g.saved))
 	}
 	if err == nil {
 		err = g.start()
@@ -280,7 +280,7 @@ func (g *Group) callRaft(f func() error) {
 }
 
 // end stops the group on this server. The log is normally kept. If the member was removed from the group, the log is
-// emptied, and records only the member's ID and its removal. If the error is ErrLeftOut, the log is kept until
+// emptied, and records only the member's ID and its removal. If the error is ErrDroppedByRescue, the log is kept until
 // AbandonMember is called.
 func (g *Group) end(err error) {
 	if g.err != nil {
@@ -295,8 +295,8 @@ func (g *Group) end(err error) {
 		h.groups = slices.Delete(h.groups, i, i+1)
 	}
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
-	if errors.Is(err, ErrRemoved) && !errors.Is(err, ErrLeftOut) {
-		if lerr := g.log.Reset(journal.Mark{}, appendPersistentState(nil, &persistentState{id: g.id, removed: true})); lerr != nil {
+	if errors.Is(err, ErrRemoved) && !errors.Is(err, ErrDroppedByRescue) {
+		if lerr := g.log.Reset(journal.LogPosition{}, appendPersistentState(nil, &persistentState{id: g.id, removed: true})); lerr != nil {
 			err = errors.Join(err, lerr)
 		}
 	}

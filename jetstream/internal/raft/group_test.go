@@ -155,9 +155,9 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 		}
 		g.requestSnapshot(g.findPeer(leader.host.Group(groupName(0)).id), leader.host.Group(groupName(0)).id)
 		before := s.machines[0].now
-		old := journal.Mark{Index: g.applied - 2, Term: g.log.Last().Term}
+		old := journal.LogPosition{Index: g.applied - 2, Term: g.log.Last().Term}
 		g.catchUp.needed = true // as during an install
-		g.receiveSnapshot(&framePart{from: g.catchUp.from, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17)})
+		g.receiveSnapshot(&framePart{from: g.catchUp.sourceMemberID, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17)})
 		if s.machines[0].now != before {
 			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].now, old.Index)
 		}

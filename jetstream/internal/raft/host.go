@@ -64,14 +64,14 @@ type Host struct {
 	namesByDisk  map[uint64]string // server names by disk ID; see SetDiskName
 	namesChanged bool              // the groups have yet to apply a change of server names
 
-	groups  []*Group // sorted by name
-	awake   []*Group // the groups that are not quiesced
-	dirty   []*Group // the groups with pending work
-	peers   []*peer  // sorted by name
-	staged  *Batch   // the next batch, which is still being filled
-	writing *Batch   // the batch that is being written, or nil
-	ticks   int      // the number of ticks since Open
-	err     error
+	groups            []*Group // sorted by name
+	awake             []*Group // the groups that are not quiesced
+	dirty             []*Group // the groups with pending work
+	peers             []*peer  // sorted by name
+	nextBatch         *Batch   // the next batch, which is still being filled
+	batchBeingWritten *Batch   // the batch that is being written, or nil
+	ticks             int      // the number of ticks since Open
+	err               error
 	// lastSnapshotRequestID is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
 	// a request from before a restart is not mistaken for the response to a new request.
 	lastSnapshotRequestID uint64
@@ -109,7 +109,7 @@ func (b *Batch) IsQuick() bool {
 // Open creates a Host on a journal. It does not open the groups in the journal; call Restart for each. Open also
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
-	h := &Host{opt: opt, staged: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
+	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
 	if err := h.startRun(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
@@ -249,7 +249,7 @@ func (h *Host) Tick() {
 			p.unreachable = true
 			h.handleServerLost(p)
 		}
-		if !p.sentThisTick && len(p.out) == 0 {
+		if !p.sentThisTick && len(p.outFrame) == 0 {
 			// An empty frame serves as a heartbeat between servers.
 			h.beginFrame(p)
 		}
@@ -279,7 +279,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 	now := readJournalPosition(&v)
 	to := binary.LittleEndian.Uint64(v.Bytes(8))
 	p := h.peer(from)
-	accepted := h.acceptRun(p, now)
+	accepted := h.checkPeerJournal(p, now)
 	if accepted {
 		h.markPeerAlive(p, now)
 		accepted = to == h.self.disk+h.self.run
@@ -297,7 +297,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 			}
 			h.send(p, &framePart{kind: partPositionVerified, mark: x.mark})
 		case x.kind == partPositionVerified:
-			h.confirmRun(p, now, x.mark)
+			h.confirmPeerJournal(p, now, x.mark)
 		case accepted:
 			h.dispatch(p, &x)
 		}
@@ -310,7 +310,7 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	p.silentTicks = 0
 	if p.run != now.run {
 		// The server has restarted. Drop the unsent messages, which were meant for its previous process.
-		p.run, p.out = now.run, nil
+		p.run, p.outFrame = now.run, nil
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
@@ -367,20 +367,20 @@ func (h *Host) Work() *Batch {
 			h.sendFrame(p)
 		}
 	}
-	if h.writing != nil || h.err != nil {
+	if h.batchBeingWritten != nil || h.err != nil {
 		return nil
 	}
-	b := h.staged
+	b := h.nextBatch
 	if b.journal = h.opt.Journal.TakeBatch(); b.journal == nil {
 		return nil
 	}
-	h.staged, h.writing = &Batch{}, b
+	h.nextBatch, h.batchBeingWritten = &Batch{}, b
 	return b
 }
 
 // FinishWrite records the result of writing a batch. An error ends all groups.
 func (h *Host) FinishWrite(b *Batch, err error) {
-	h.writing = nil
+	h.batchBeingWritten = nil
 	for _, g := range b.groupsToReopen {
 		if errors.Is(g.err, errRescuing) {
 			g.err = nil

@@ -2,8 +2,8 @@ package raft
 
 import pb "go.etcd.io/raft/v3/raftpb"
 
-// Limiter is a state machine that can refuse entries when its server is short of disk space.
-type Limiter interface {
+// SpaceLimiter is a state machine that can refuse entries when its server is short of disk space.
+type SpaceLimiter interface {
 	// Accepts reports whether a follower may append an entry to its log. A refused entry is treated as lost in
 	// transit, so the leader sends it again.
 	Accepts(entry []byte) bool
@@ -16,7 +16,7 @@ type Limiter interface {
 // limitEntries truncates a MsgApp before the first new entry that the state machine does not accept. It returns false
 // if this leaves no entries, in which case the message must be dropped.
 func (g *Group) limitEntries(m *pb.Message) bool {
-	l, ok := g.machine.(Limiter)
+	l, ok := g.machine.(SpaceLimiter)
 	if !ok {
 		return true
 	}
@@ -34,6 +34,6 @@ func (g *Group) limitEntries(m *pb.Message) bool {
 
 // isFull reports whether a member's server is known to be short of space.
 func (g *Group) isFull(m *Member) bool {
-	l, ok := g.machine.(Limiter)
+	l, ok := g.machine.(SpaceLimiter)
 	return ok && l.IsFull(m.Server)
 }

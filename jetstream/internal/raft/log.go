@@ -125,10 +125,10 @@ func (s storage) Snapshot() (*pb.Snapshot, error) {
 	if !ok {
 		return nil, etcdraft.ErrSnapshotTemporarilyUnavailable
 	}
-	return newSnapshotMetadata(journal.Mark{Index: s.applied, Term: term}, &s.members), nil
+	return newSnapshotMetadata(journal.LogPosition{Index: s.applied, Term: term}, &s.members), nil
 }
 
-func newSnapshotMetadata(at journal.Mark, m *members) *pb.Snapshot {
+func newSnapshotMetadata(at journal.LogPosition, m *members) *pb.Snapshot {
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &at.Index, Term: &at.Term, ConfState: m.confState()}}
 }
 
@@ -138,7 +138,7 @@ func toRaftEntry(e *journal.Entry) *pb.Entry {
 }
 
 func fromRaftEntry(e *pb.Entry) journal.Entry {
-	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
+	return journal.Entry{LogPosition: journal.LogPosition{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 
 // logger discards etcd/raft's log lines. Its Fatal and Panic methods panic, which ends only the affected group; see

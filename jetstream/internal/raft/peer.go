@@ -52,7 +52,7 @@ type peer struct {
 	name         string
 	disk         uint64 // the ID of the server's current disk, 0 if unknown
 	run          uint64 // the ID of the server's last accepted run
-	out          []byte // the outgoing frame, which bundles the messages of all groups
+	outFrame     []byte // the outgoing frame, which bundles the messages of all groups
 	mustFlush    bool   // the next call of Work must send the frame in out
 	sentThisTick bool   // a frame was sent since the last tick
 	silentTicks  int    // ticks since the last frame from the server
@@ -99,11 +99,11 @@ func (h *Host) containsPosition(m journalPosition) bool {
 	return m.seq <= end
 }
 
-// acceptRun reports whether to accept a frame (a bundle of messages) from p. The now argument is the journal position
+// checkPeerJournal reports whether to accept a frame (a bundle of messages) from p. The now argument is the journal position
 // in the frame's header. If p has restarted or its position has gone backwards, its disk may have been reverted.
-// acceptRun then rejects the frame. It also asks p to confirm that p's journal still contains the last position
+// checkPeerJournal then rejects the frame. It also asks p to confirm that p's journal still contains the last position
 // recorded here.
-func (h *Host) acceptRun(p *peer, now journalPosition) bool {
+func (h *Host) checkPeerJournal(p *peer, now journalPosition) bool {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {
 	case i < 0: // an unknown disk
@@ -122,9 +122,9 @@ func (h *Host) acceptRun(p *peer, now journalPosition) bool {
 	return true
 }
 
-// confirmRun starts accepting messages from a server that has restarted. The server has just confirmed that its disk
+// confirmPeerJournal starts accepting messages from a server that has restarted. The server has just confirmed that its disk
 // was not reverted: its journal still contains the last position recorded for it here.
-func (h *Host) confirmRun(p *peer, now, known journalPosition) {
+func (h *Host) confirmPeerJournal(p *peer, now, known journalPosition) {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {
 		return
@@ -189,11 +189,11 @@ func (h *Host) send(p *peer, x *framePart) {
 
 // sendLater queues a message for a server, but lets it wait until the next tick.
 func (h *Host) sendLater(p *peer, x *framePart) {
-	if len(p.out) == 0 {
+	if len(p.outFrame) == 0 {
 		h.beginFrame(p)
 	}
-	p.out = appendPart(p.out, x)
-	if len(p.out) >= frameFlushBytes {
+	p.outFrame = appendPart(p.outFrame, x)
+	if len(p.outFrame) >= frameFlushBytes {
 		h.sendFrame(p)
 	}
 }
@@ -201,19 +201,19 @@ func (h *Host) sendLater(p *peer, x *framePart) {
 // beginFrame starts an outgoing frame. sendFrame later fills in the header fields for the journal's record number and
 // the receiver.
 func (h *Host) beginFrame(p *peer) {
-	p.out = append(appendJournalPosition(append(p.out, frameVersion), h.self), make([]byte, 8)...)
+	p.outFrame = append(appendJournalPosition(append(p.outFrame, frameVersion), h.self), make([]byte, 8)...)
 }
 
 // sendFrame sends all messages that are queued for a server, as one frame.
 func (h *Host) sendFrame(p *peer) {
-	if len(p.out) == 0 {
+	if len(p.outFrame) == 0 {
 		return
 	}
-	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-16:], h.self.seq)
-	binary.LittleEndian.PutUint64(p.out[frameHeaderBytes-8:], p.disk+p.run)
-	h.opt.Transport.Send(p.name, p.out)
-	if p.out, p.sentThisTick, p.mustFlush = p.out[:0], true, false; cap(p.out) > MaxReusedFrameBytes {
-		p.out = nil
+	binary.LittleEndian.PutUint64(p.outFrame[frameHeaderBytes-16:], h.self.seq)
+	binary.LittleEndian.PutUint64(p.outFrame[frameHeaderBytes-8:], p.disk+p.run)
+	h.opt.Transport.Send(p.name, p.outFrame)
+	if p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false; cap(p.outFrame) > MaxReusedFrameBytes {
+		p.outFrame = nil
 	}
 }
 

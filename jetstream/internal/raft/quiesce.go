@@ -83,7 +83,7 @@ func (g *Group) tickTransfer() {
 // mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
 // reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommitted) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicksLeft != 0 {
+	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommittedSizes) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicksLeft != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0
@@ -218,7 +218,7 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 			return
 		}
 		// The sender was added by a membership change that this replica has not applied yet.
-		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk}
+		g.unknownSender = Member{ID: x.from, Server: p.name, Disk: p.disk}
 	} else if g.leads && m.Role&Learner != 0 {
 		g.markLearnerSeen(m.ID)
 	}
@@ -244,8 +244,8 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 		g.sendSnapshot(snapshotRequest{from: p, part: *x, deadlineTick: g.host.ticks + snapshotTimeoutTicks}, g.applied)
 	case partSnapshot:
 		g.receiveSnapshot(x)
-	case partLeftOut:
-		g.endLeftOut()
+	case partDroppedByRescue:
+		g.endAfterRescue()
 	case partCheckMembership, partVerifyPosition, partPositionVerified:
 	}
 }
@@ -289,8 +289,8 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 // server's disk has changed, because the member was lost with the old disk.
 func (g *Group) findPeer(id uint64) *peer {
 	m := g.members.find(id)
-	if m == nil && g.newcomer.ID == id && id != 0 {
-		m = &g.newcomer
+	if m == nil && g.unknownSender.ID == id && id != 0 {
+		m = &g.unknownSender
 	}
 	// Send nothing to this server itself. A member with this server's name is either this member, or a former member
 	// that was on a previous disk.

@@ -53,7 +53,7 @@ type recovery struct {
 
 // logEnd is the last log position that another member has reported.
 type logEnd struct {
-	last       journal.Mark
+	last       journal.LogPosition
 	receivedAt int // the value of recovery.ticks when the report arrived
 }
 
@@ -97,7 +97,7 @@ func (h *Host) MayHaveLostEntries() bool { return h.mayHaveLostPower }
 // EndRun records that the server is shutting down cleanly, with everything on disk, so that the next startup does not
 // suspect a power failure. No method may be called afterwards.
 func (h *Host) EndRun() error {
-	if h.err != nil || h.writing != nil || len(h.bootLog.State()) == 0 {
+	if h.err != nil || h.batchBeingWritten != nil || len(h.bootLog.State()) == 0 {
 		return nil
 	}
 	if err := h.bootLog.Compact(0, nil); err != nil {
@@ -129,22 +129,22 @@ func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 // After a power failure the state machine may contain entries that the log has lost, and their terms are unknown.
 // lastPosition then reports the term of the log's last entry. That term is never too high, so this member cannot win an
 // election against a member with a more recent log.
-func (g *Group) lastPosition() journal.Mark {
+func (g *Group) lastPosition() journal.LogPosition {
 	last := g.log.Last()
 	switch {
 	case g.catchUp.needed:
 		// A member that needs a snapshot cannot lead, so it reports an empty log.
-		return journal.Mark{}
+		return journal.LogPosition{}
 	case g.recovery != nil && g.catchUp.installed && g.catchUp.position.Index > last.Index:
 		return g.catchUp.position
 	case g.recovery != nil && g.machineIndex > last.Index:
-		return journal.Mark{Index: g.machineIndex, Term: last.Term}
+		return journal.LogPosition{Index: g.machineIndex, Term: last.Term}
 	}
 	return last
 }
 
 // isBehind reports whether a log that ends at position a is less up to date than a log that ends at position b.
-func isBehind(a, b journal.Mark) bool {
+func isBehind(a, b journal.LogPosition) bool {
 	return a.Term < b.Term || a.Term == b.Term && a.Index < b.Index
 }
 
@@ -204,7 +204,7 @@ func (g *Group) requestLogEnd(id uint64) {
 		return
 	}
 	st := g.node.BasicStatus()
-	committed := journal.Mark{Index: max(g.machineIndex, st.GetCommit())}
+	committed := journal.LogPosition{Index: max(g.machineIndex, st.GetCommit())}
 	if last := g.log.Last(); committed.Index <= last.Index {
 		committed.Term, _ = g.log.Term(committed.Index)
 	} else if last.Term == g.recovery.termAtFailure {
@@ -232,7 +232,7 @@ func (g *Group) mayCampaign() bool {
 
 // findLongestLog returns the last position of the longest log among the other members. The result ok reports whether
 // enough members have responded to rely on that position.
-func (g *Group) findLongestLog() (best journal.Mark, ok bool) {
+func (g *Group) findLongestLog() (best journal.LogPosition, ok bool) {
 	d := g.recovery
 	for _, role := range []Role{Voter, Outgoing} {
 		all, heard := 0, 0
@@ -279,7 +279,7 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 		if !ok {
 			return d.ticks >= recoveryTimeoutTicks && d.leader == 0
 		}
-		return d.leader == 0 && !isBehind(journal.Mark{Index: m.GetIndex(), Term: m.GetLogTerm()}, best)
+		return d.leader == 0 && !isBehind(journal.LogPosition{Index: m.GetIndex(), Term: m.GetLogTerm()}, best)
 	case pb.MsgTimeoutNow:
 		return false
 	default:
@@ -312,7 +312,7 @@ func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
 
 // hasEntry reports whether the log contains the entry at position m, or has compacted it. An uncompacted entry must
 // match both m.Index and m.Term. An m.Term of 0 means "unknown", and matches no uncompacted entry.
-func (g *Group) hasEntry(m journal.Mark) bool {
+func (g *Group) hasEntry(m journal.LogPosition) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
 }
@@ -364,7 +364,7 @@ func (g *Group) receiveLogEnd(x *framePart) {
 		g.saved.unusable = true
 		// This member knows of a committed entry that the leader lacks, so their data may differ. Empty the log to
 		// force a snapshot: no leader's log reaches back to index 0.
-		g.resetLogAndReopen(journal.Mark{}, 0)
+		g.resetLogAndReopen(journal.LogPosition{}, 0)
 	default:
 		d.leader, d.term, d.targetIndex = x.from, x.number, x.logPosition.Index
 	}
@@ -372,14 +372,14 @@ func (g *Group) receiveLogEnd(x *framePart) {
 
 // resetLogAndReopen empties the log, makes it continue after the given position, and reopens the group once the reset
 // is written. The machineIndex argument is the index of the last entry that the state machine contains.
-func (g *Group) resetLogAndReopen(at journal.Mark, machineIndex uint64) {
+func (g *Group) resetLogAndReopen(at journal.LogPosition, machineIndex uint64) {
 	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, machineIndex, true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
 		g.end(fmt.Errorf("group %s: %w", g.name, err))
 		return
 	}
-	g.host.staged.groupsToReopen = append(g.host.staged.groupsToReopen, g)
-	g.pendingBatch = g.host.staged
+	g.host.nextBatch.groupsToReopen = append(g.host.nextBatch.groupsToReopen, g)
+	g.pendingBatch = g.host.nextBatch
 }
 
 // endRecovery records that this member has recovered everything it may have lost.

@@ -17,16 +17,16 @@ import (
 //
 // Members with a lower ID are "left out" of the group, because their state machines may have different data at the same
 // index. A left-out member learns of the rescue as soon as it contacts a current member. It cannot be elected before
-// then, because it needs that member's vote. Its group ends with ErrLeftOut but stays in the journal, so that the
+// then, because it needs that member's vote. Its group ends with ErrDroppedByRescue but stays in the journal, so that the
 // server cannot be added again until the data of its state machine has been quarantined (AbandonMember).
 //
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
 // stays, and the other is left out.
 
-// ErrLeftOut ends a group on this server when another member has taken over the group alone (see Host.Rescue). It wraps
+// ErrDroppedByRescue ends a group on this server when another member has taken over the group alone (see Host.Rescue). It wraps
 // ErrRemoved. Unlike after a plain removal, the state machine's data may differ from the group's, and must not be used
 // in the group again.
-var ErrLeftOut = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
+var ErrDroppedByRescue = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
 // errRescuing is a group's error while its rescue entry is being written. It suspends the group until then.
 var errRescuing = errors.New("the group is about to go on alone")
@@ -59,13 +59,13 @@ func (h *Host) Rescue(name string) error {
 	s := g.saved
 	s.id, s.term, s.vote, s.commit, s.recovering = id, g.saved.term+1, 0, g.log.Last().Index+1, false
 	g.log.SetState(appendPersistentState(nil, &s))
-	e := journal.Entry{Mark: journal.Mark{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
+	e := journal.Entry{LogPosition: journal.LogPosition{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
 	if err := g.log.Append([]journal.Entry{e}); err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
 	// Setting g.err suspends the group until the rescue entry is written.
 	g.err, g.saved = errRescuing, s
-	h.staged.groupsToReopen = append(h.staged.groupsToReopen, g)
+	h.nextBatch.groupsToReopen = append(h.nextBatch.groupsToReopen, g)
 	return nil
 }
 
@@ -193,7 +193,7 @@ func (g *Group) applyRescue(survivorID uint64) (now *pb.ConfState) {
 func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	kind := partRemoved
 	if from < g.members.rescuedID {
-		kind = partLeftOut
+		kind = partDroppedByRescue
 	}
 	g.host.send(p, &framePart{kind: kind, group: g.name, to: from, from: g.id})
 }
@@ -209,9 +209,9 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// endLeftOut ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
+// endAfterRescue ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
 // first passes the log's unapplied entries to the state machine: some of them may have been acknowledged.
-func (g *Group) endLeftOut() {
+func (g *Group) endAfterRescue() {
 	from := max(g.applied, g.machineIndex) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {
 		list, err := g.log.Entries(from, g.lastIndex, maxUncommittedBytes)
@@ -233,7 +233,7 @@ func (g *Group) endLeftOut() {
 		}
 		from = list[len(list)-1].Index + 1
 	}
-	g.end(ErrLeftOut)
+	g.end(ErrDroppedByRescue)
 }
 
 // AbandonMember records that this server has permanently discarded its state machine for the named group. The group
@@ -245,7 +245,7 @@ func (h *Host) AbandonMember(name string) error {
 	}
 	s, err := parsePersistentState(l.State())
 	if err == nil && !s.removed {
-		err = l.Reset(journal.Mark{}, appendPersistentState(nil, &persistentState{id: s.id, removed: true}))
+		err = l.Reset(journal.LogPosition{}, appendPersistentState(nil, &persistentState{id: s.id, removed: true}))
 	}
 	if err != nil {
 		return fmt.Errorf("leave group %s: %w", name, err)

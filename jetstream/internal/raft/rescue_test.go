@@ -29,7 +29,7 @@ func (w *world) dropEnded(t *testing.T) {
 	t.Helper()
 	for i := range simGroups {
 		for _, s := range w.servers {
-			if m := s.machines[i]; s.host != nil && m != nil && errors.Is(m.ended, ErrLeftOut) {
+			if m := s.machines[i]; s.host != nil && m != nil && errors.Is(m.ended, ErrDroppedByRescue) {
 				s.machines[i] = nil
 				if err := s.host.AbandonMember(groupName(i)); err != nil {
 					t.Fatal(err)

@@ -284,9 +284,9 @@ func (w *world) pretend(s *server, was *vfs.Mem) {
 	}
 	for _, name := range old.Names() {
 		l, err := j.Create(name)
-		state, base := old.Log(name).State(), journal.Mark{}
+		state, base := old.Log(name).State(), journal.LogPosition{}
 		if validGroupName(name) {
-			base = journal.Mark{Index: 1, Term: 1}
+			base = journal.LogPosition{Index: 1, Term: 1}
 			known, perr := parsePersistentState(state)
 			state = appendPersistentState(nil, &persistentState{id: known.id, term: 1, members: known.members, removed: known.removed})
 			err = errors.Join(err, perr)

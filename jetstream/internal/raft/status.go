@@ -16,11 +16,11 @@ type Status struct {
 	Leader          string        // "" if none is known
 	LeaderAge       time.Duration // time since Leader last changed
 	EverHadLeader   bool
-	Committed       uint64       // the commit index
-	Applied         uint64       // the index of the last applied entry
-	FirstIndex      uint64       // the first index in this member's log
-	Last            journal.Mark // the last entry in this member's log
-	CatchingUp      bool         // this member needs a snapshot before it can apply entries
+	Committed       uint64              // the commit index
+	Applied         uint64              // the index of the last applied entry
+	FirstIndex      uint64              // the first index in this member's log
+	Last            journal.LogPosition // the last entry in this member's log
+	CatchingUp      bool                // this member needs a snapshot before it can apply entries
 	Voters          int
 	ChangingMembers bool       // a membership change is in progress
 	LacksMajority   bool       // there is no leader, and too many members are lost to elect one

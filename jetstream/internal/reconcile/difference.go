@@ -12,10 +12,10 @@ type Member struct {
 	Learner bool
 }
 
-// Difference describes how the members of a Raft group differ from the assigned servers, or returns "" if they match.
+// DescribeMembershipDiff describes how the members of a Raft group differ from the assigned servers, or returns "" if they match.
 // For each server whose replica is missing or incomplete, it calls obstacle, which returns why the server cannot open
 // the replica, or "" if that is not known.
-func Difference(assigned []string, members []Member, obstacle func(server string) string) string {
+func DescribeMembershipDiff(assigned []string, members []Member, obstacle func(server string) string) string {
 	var list []string
 	for _, server := range assigned {
 		switch {

@@ -28,8 +28,8 @@ const (
 
 // Result is the outcome of reconciling a stream once.
 type Result struct {
-	State State
-	Why   string // the reason why the stream is not in sync
+	State  State
+	Reason string // the reason why the stream is not in sync
 	// Missing is set if the stream is not open on this server. NoAccount is set if the reason is that its account is
 	// not loaded or has no JetStream.
 	Missing, NoAccount bool

@@ -30,7 +30,7 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 			if tries.Add(1); inSync.Load() {
 				return Result{}
 			}
-			return Result{State: Failed, Why: "disk full"}
+			return Result{State: Failed, Reason: "disk full"}
 		})
 		k, began := meta.Key{Account: "A", Stream: "S"}, time.Now()
 		l.Add(k)
@@ -42,7 +42,7 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 		if n := tries.Load(); n != 13 { // at once, 8 times with a doubled delay, and every 10 s
 			t.Errorf("%d tries in a minute", n)
 		}
-		if p := l.OutOfSync(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsCaughtUp() {
+		if p := l.OutOfSync(); len(p) != 1 || p[0].Key != k || p[0].Reason != "disk full" || !p[0].Since.Equal(began) || !l.IsCaughtUp() {
 			t.Errorf("pending: %+v", p)
 		}
 		inSync.Store(true)

@@ -56,12 +56,12 @@ const (
 
 // Replica is the state of an open replica.
 type Replica struct {
-	Group          string   // the name of the Raft group
-	DesiredServers []string // the servers that were last passed to the group's SetDesiredServers
-	Removed        bool     // the replica was removed from its group
-	LeftOut        bool     // the group has continued without the replica, whose data may therefore differ
-	Failed         bool     // the replica has failed and is due to be reopened
-	Leads          bool
+	Group           string   // the name of the Raft group
+	DesiredServers  []string // the servers that were last passed to the group's SetDesiredServers
+	Removed         bool     // the replica was removed from its group
+	DroppedByRescue bool     // the group has continued without the replica, whose data may therefore differ
+	Failed          bool     // the replica has failed and is due to be reopened
+	Leads           bool
 	// NeverJoined is set if the replica is empty and has not been added to its Raft group yet.
 	NeverJoined bool
 	// LostRaftState is set if the replica has stored messages, but the journal has no log of its group.
@@ -77,9 +77,9 @@ type Replica struct {
 	BootstrapServerLost bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
-	// Difference describes how the group's members differ from the assigned servers (see the function Difference). It
+	// MembershipDiff describes how the group's members differ from the assigned servers (see DescribeMembershipDiff). It
 	// is set only on a leader.
-	Difference string
+	MembershipDiff string
 }
 
 // Action is the kind of a step.
@@ -118,7 +118,7 @@ const (
 // Step is the next action to take, with the reason for it.
 type Step struct {
 	Action Action
-	Why    string // how the local state differs from the assignment
+	Reason string // how the local state differs from the assignment
 }
 
 // dissolveDelay gives the most recently removed members time to learn of their removal from the group.
@@ -228,11 +228,11 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	// The assignment no longer has a group, but the replica still does: finish dissolving the group.
 	case want.Group == "" && assigned:
 		return nextForLeader(want, have)
-	case r.Removed && !r.LeftOut && !assigned:
+	case r.Removed && !r.DroppedByRescue && !assigned:
 		return Step{Delete, "its replica was removed from the group and is still open"}
 	case want.Group == "" && want.ID != have.ID && !r.Removed:
 		return Step{Wait, "another stream of its name is open"}
-	case r.LeftOut || r.Group != want.Group:
+	case r.DroppedByRescue || r.Group != want.Group:
 		return Step{ReplaceReplica, "its group has continued without the replica"}
 	case want.Forming && r.BootstrapServerLost && have.MetaCurrent:
 		return Step{DeleteHalfCreated, "the server that was creating it is lost"}
@@ -259,14 +259,14 @@ func nextForLeader(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case !r.Leads:
 		return Step{}
-	case single && r.Difference == "" && r.AloneFor >= dissolveDelay:
+	case single && r.MembershipDiff == "" && r.AloneFor >= dissolveDelay:
 		return Step{Dissolve, "it has one replica and still has a group"}
 	case len(want.Members) < want.StreamConfig.Replicas:
 		return Step{AssignMissingReplicas, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas)}
 	case want.Migrated != nil && want.BootstrapServer != "":
 		return Step{AssignMissingReplicas, "no second replica has all that was migrated"}
-	case r.Difference != "":
-		return Step{Wait, r.Difference}
+	case r.MembershipDiff != "":
+		return Step{Wait, r.MembershipDiff}
 	case single:
 		return Step{Wait, "it has one replica and still has a group"}
 	}

@@ -115,23 +115,23 @@ func TestNext(t *testing.T) {
 		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, NeverJoined: true}}, Done},
 		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", DesiredServers: all, Removed: true}), Done},
-		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, LeftOut: true}), ReplaceReplica},
+		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, DroppedByRescue: true}), ReplaceReplica},
 		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), ReplaceReplica},
 		{"its group was dissolved elsewhere", assign("", 1, other), replica("id", Replica{Group: "G"}), ReplaceReplica},
 		{"the name is another stream's", assign("", 1, other), replica("old", Replica{Group: "F"}), Wait},
 		{"and its own group is gone", assign("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, ReplaceReplica},
-		{"a learner lags", r3, replica("id", Replica{Group: "G", DesiredServers: all, Leads: true, Difference: "N3"}), Wait},
+		{"a learner lags", r3, replica("id", Replica{Group: "G", DesiredServers: all, Leads: true, MembershipDiff: "N3"}), Wait},
 		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
 		{"too few servers, follower", assign("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all}), Done},
 		{"migrated", assign("G", 3, all, migrated), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
-		{"shrinks", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, Difference: "N2"}), Wait},
+		{"shrinks", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, MembershipDiff: "N2"}), Wait},
 		{"has just shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true}), Wait},
 		{"has shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, AloneFor: time.Second}), Dissolve},
 		{"half dissolved", r1, replica("id", Replica{Group: "G", Leads: true, AloneFor: time.Second}), Dissolve},
-		{"alone as its move begins", assign("G", 1, other), replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, Difference: "N2"}), Wait},
+		{"alone as its move begins", assign("G", 1, other), replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, MembershipDiff: "N2"}), Wait},
 	} {
 		c.have.Server = "N1"
-		if got := Next(c.want, &c.have); got.Action != c.next || (got.Why == "") != (c.next == Done) {
+		if got := Next(c.want, &c.have); got.Action != c.next || (got.Reason == "") != (c.next == Done) {
 			t.Errorf("%s: %+v, want action %d", c.name, got, c.next)
 		}
 	}
@@ -147,7 +147,7 @@ func TestDifference(t *testing.T) {
 		{[]Member{{"N2", true}, {"N3", true}}, "N2: its replica is catching up; N3: offline"},
 		{[]Member{{"N1", false}, {"N3", false}}, "N2: its replica has not been added yet; N1: its replica has not been removed yet"},
 	} {
-		if got := Difference([]string{"N2", "N3"}, c.members, obstacle); got != c.want {
+		if got := DescribeMembershipDiff([]string{"N2", "N3"}, c.members, obstacle); got != c.want {
 			t.Errorf("%v: %q, want %q", c.members, got, c.want)
 		}
 	}

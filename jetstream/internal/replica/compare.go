@@ -66,13 +66,13 @@ func (rep *Replica) resolveDifference() {
 		rep.judgeDifference(d)
 	}
 	switch {
-	case !rep.diverged.Load() || rep.leftOut.Load():
+	case !rep.diverged.Load() || rep.droppedByRescue.Load():
 	case rep.Leadership().Leads:
 		rep.PrepareTransfer()
 	default:
-		rep.leftOut.Store(true)
-		rep.ended.Store(true)
-		rep.opt.OnEnded()
+		rep.droppedByRescue.Store(true)
+		rep.removed.Store(true)
+		rep.opt.OnRemoved()
 	}
 }
 

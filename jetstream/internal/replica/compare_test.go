@@ -21,7 +21,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 			}
 			var replaced [3]bool
 			for i, rep := range x.replicas {
-				rep.opt.OnEnded = func() { replaced[i] = true }
+				rep.opt.OnRemoved = func() { replaced[i] = true }
 			}
 			if err := x.replicas[0].Bootstrap(); err != nil {
 				t.Fatal(err)
@@ -66,7 +66,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 				if found, err := x.replicas[i].Restart(); err != nil || !found {
 					t.Fatalf("the replica does not continue: %v", err)
 				}
-				x.replicas[i].opt.OnEnded = func() { replaced[i] = true }
+				x.replicas[i].opt.OnRemoved = func() { replaced[i] = true }
 				<-time.After(10 * time.Second)
 			}
 			x.publish("text 20")

@@ -15,7 +15,7 @@ import (
 // stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &forwarding{id: id, isOutgoingLeader: isLeader, decided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
+	return &forwarding{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
 // closeGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if this

@@ -23,7 +23,7 @@ type publishGate struct {
 type forwarding struct {
 	id               uint64        // identifies the transfer to both replicas
 	isOutgoingLeader bool          // whether this replica is the outgoing leader, rather than the successor
-	decided          chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
+	leaderDecided    chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
 	stepReceived     chan struct{} // signaled when a protocol step arrives from the other replica
 
 	held      publishBuffer        // the publishes that this replica has received and held back
@@ -82,7 +82,7 @@ func (g *publishGate) withLock(f func()) {
 func (g *publishGate) signalDecided() {
 	g.withLock(func() {
 		if g.forwarding != nil {
-			signal(g.forwarding.decided)
+			signal(g.forwarding.leaderDecided)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 	})
 	broker.AwaitRoutes(routeTimeout)
 	if rep.sendForwardingStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
-		rep.await(r.decided, time.After(forwardTimeout))
+		rep.await(r.leaderDecided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {

@@ -43,8 +43,8 @@ func TestRemovalSurvivesARestart(t *testing.T) {
 		<-time.After(10 * time.Second)
 		x.stop(2)
 		x.start(2)
-		if found, err := x.replicas[2].Restart(); found || err != nil || !x.replicas[2].Ended() {
-			t.Errorf("is a member: %t, knows of its removal: %t, error: %v", found, x.replicas[2].Ended(), err)
+		if found, err := x.replicas[2].Restart(); found || err != nil || !x.replicas[2].IsRemoved() {
+			t.Errorf("is a member: %t, knows of its removal: %t, error: %v", found, x.replicas[2].IsRemoved(), err)
 		}
 	})
 }

@@ -5,8 +5,6 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"hash/maphash"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -30,7 +28,7 @@ type Groups interface {
 	ScheduleWake(l raft.AsyncMachine)
 }
 
-// Options configure a Replica. All are required, except HasSpace, IsFull and ConfirmFormed.
+// Options configure a Replica. All are required, except HasSpace, IsFull and ConfirmCreated.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
@@ -39,14 +37,14 @@ type Options struct {
 	SendRequest func(server string, q *catchup.Request, a *catchup.Response) error
 	// CanCompare reports whether the other servers support comparing replicas.
 	CanCompare func() bool
-	// ConfirmFormed records in the meta group that a new stream has formed, which means that a second replica has
+	// ConfirmCreated records in the meta group that a new stream has formed, which means that a second replica has
 	// joined its group. It reports whether that succeeded, and may block. It is nil if the stream is known to have
 	// formed.
-	ConfirmFormed func() bool
+	ConfirmCreated func() bool
 	// OnLead is called when this server begins to lead the stream, on the stream's goroutine.
 	OnLead func()
-	// OnEnded is called when this server is no longer a member of the group. It must not block.
-	OnEnded func()
+	// OnRemoved is called when this server is no longer a member of the group. It must not block.
+	OnRemoved func()
 	// HasSpace reports whether this server's disk has space for size bytes of messages. IsFull reports whether
 	// another server's disk is known to be full.
 	HasSpace func(size int) bool
@@ -64,10 +62,10 @@ type Replica struct {
 	machine         *stream.StateMachine
 	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
-	ended           atomic.Bool // this server is no longer a member of the group
-	// leftOut is set if another member has forced the group to continue without this replica (a rescue). The ended field
+	removed         atomic.Bool // this server is no longer a member of the group
+	// droppedByRescue is set if another member has forced the group to continue without this replica (a rescue). The removed field
 	// is then set too.
-	leftOut atomic.Bool
+	droppedByRescue atomic.Bool
 	// failedAt is when the replica failed, nil if it has not.
 	failedAt atomic.Pointer[time.Time]
 	// servesDirect is set while the replica leads, or is current enough to respond to direct gets.
@@ -96,11 +94,11 @@ type Replica struct {
 	desiredServers []string                 // servers that should have a replica
 	err            error                    // why the replica has failed
 	results        map[string]*streamResult // pending and finished calls of runOnStreamAsync, by requestKey
-	stall          stall                    // how long this leader has been unable to commit
+	stall          commitStall              // how long this leader has been unable to commit
 	continuedAlone bool                     // the group's only rescue was by ContinueAlone, which loses no data
 	hasLeft        bool                     // set once Leave has run
 
-	confirming bool // a call of Options.ConfirmFormed is in progress
+	confirmingCreate bool // a call of Options.ConfirmCreated is in progress
 
 	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It is owned by the stream's
 	// goroutine, which learns of a change of leader later than the groups' goroutine does.
@@ -128,7 +126,7 @@ var (
 	_ raft.ReadIndexer    = (*Replica)(nil)
 	_ raft.FollowerReader = (*Replica)(nil)
 	_ raft.UnsyncedAcker  = (*Replica)(nil)
-	_ raft.Limiter        = (*Replica)(nil)
+	_ raft.SpaceLimiter   = (*Replica)(nil)
 )
 
 // Leadership is this replica's view of who leads the stream.
@@ -136,13 +134,6 @@ type Leadership struct {
 	Leader string    // the leader's server, or "" if it is unknown
 	Leads  bool      // this server leads, and serves the stream
 	Since  time.Time // when this state began
-}
-
-// streamResult is the result of a function that runOnStreamAsync has queued for the stream's goroutine.
-type streamResult struct {
-	data []byte
-	err  error
-	done bool
 }
 
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
@@ -184,7 +175,7 @@ func (rep *Replica) Restart() (found bool, err error) {
 		}
 		// The server may have stopped after the group removed this replica, and before its files were deleted.
 		if !found && !rep.NeverHadMessages() && h.WasRemovedFrom(rep.opt.Group) {
-			rep.ended.Store(true)
+			rep.removed.Store(true)
 		}
 		rep.applyDesiredServers()
 		return err
@@ -204,8 +195,8 @@ func (rep *Replica) runOnGroups(f func() error) error {
 func (rep *Replica) attachGroup() {
 	if rep.group == nil {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
-		// Clear the ended flag if the group exists: this server may have been removed earlier and added again.
-		rep.ended.Store(rep.ended.Load() && rep.group == nil)
+		// Clear the removed flag if the group exists: this server may have been removed earlier and added again.
+		rep.removed.Store(rep.removed.Load() && rep.group == nil)
 		rep.applyDesiredServers()
 	}
 }
@@ -248,12 +239,12 @@ func (rep *Replica) applyDesiredServers() {
 	}
 }
 
-// Ended reports whether this server is no longer a member of the group.
-func (rep *Replica) Ended() bool { return rep.ended.Load() }
+// IsRemoved reports whether this server is no longer a member of the group.
+func (rep *Replica) IsRemoved() bool { return rep.removed.Load() }
 
-// LeftOut reports whether another member has rescued the group and continued without this replica. This replica's data
+// DroppedByRescue reports whether another member has rescued the group and continued without this replica. This replica's data
 // may differ from the group's, so it must be kept but not used.
-func (rep *Replica) LeftOut() bool { return rep.leftOut.Load() }
+func (rep *Replica) DroppedByRescue() bool { return rep.droppedByRescue.Load() }
 
 // AbandonMembership gives up this server's former membership, so that the group can add the server again with a new, empty
 // replica.
@@ -297,7 +288,7 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 // group's log from the journal. Pass true if the group was deleted on all servers.
 func (rep *Replica) Leave(forget bool) error {
 	return rep.runOnGroups(func() error {
-		rep.opt.OnEnded, rep.hasLeft = func() {}, true
+		rep.opt.OnRemoved, rep.hasLeft = func() {}, true
 		if h := rep.opt.Groups.Host(); forget {
 			h.Forget(rep.opt.Group)
 		} else {
@@ -420,12 +411,6 @@ func (rep *Replica) Lead(term uint64) {
 	rep.serveIfReady()
 }
 
-// IsCurrentThrough reports whether this replica is current and has stored all messages up to and including sequence
-// seq. It returns false for a nil Replica.
-func (rep *Replica) IsCurrentThrough(seq uint64) bool {
-	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= seq
-}
-
 // Maintain does a replica's periodic work: it starts serving as soon as that is allowed, logs damaged messages, and
 // arranges for the replica to be replaced if it differs from the majority. It must always be called from the same
 // goroutine.
@@ -436,69 +421,6 @@ func (rep *Replica) Maintain() {
 	rep.serveDirectIfCurrent()
 	rep.resendPullsIfDue()
 	rep.askIfRemoved()
-}
-
-// serveDirectIfCurrent makes the replica start serving direct gets, if it is current and does not serve them yet.
-func (rep *Replica) serveDirectIfCurrent() {
-	if !rep.servesDirect.Load() {
-		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(false) })
-	}
-}
-
-// beginServingDirect makes a follower serve direct gets, provided that it is current. Set wasLeader if the follower has
-// just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine. [JC-46]
-func (rep *Replica) beginServingDirect(wasLeader bool) {
-	if rep.group == nil || rep.term != 0 || !wasLeader && !rep.group.IsCurrent() {
-		return
-	}
-	rep.servesDirect.Store(true)
-	rep.queueOnStream(false, rep.machine.ServeDirect)
-}
-
-// IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it serves
-// the stream.
-func (rep *Replica) IsServingDeferred() bool { return rep.servingDeferred.Load() }
-
-// ServeIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
-func (rep *Replica) ServeIfReady() {
-	if rep.servingDeferred.Load() {
-		rep.opt.Groups.Enqueue(rep.serveIfReady)
-	}
-}
-
-func (rep *Replica) serveIfReady() {
-	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirmFormed() {
-		return
-	}
-	rep.servingDeferred.Store(false)
-	term := rep.term
-	rep.queueOnStream(false, func() error {
-		rep.streamTerm = term
-		defer rep.gate.signalDecided()
-		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
-			return err
-		}
-		if rep.opt.CanCompare() {
-			rep.machine.CompareTotals()
-		}
-		rep.endPreviousLeaderPulls(term)
-		rep.opt.OnLead()
-		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
-		return nil
-	})
-}
-
-// awaitsSecondReplica reports whether a replicated stream that has never stored a message is still waiting for its
-// second replica. A stream that an operator has forced to continue alone (`midge js rescue`) does not wait.
-func (rep *Replica) awaitsSecondReplica() bool {
-	voters, bootstrapped := 0, false
-	for _, x := range rep.group.Members() {
-		if x.Role&raft.Voter != 0 {
-			voters++
-			bootstrapped = x.ID == raft.BootstrapID
-		}
-	}
-	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.NeverHadMessages()
 }
 
 // NeverHadMessages reports whether the replica has never stored a message.
@@ -518,30 +440,6 @@ func (rep *Replica) HasGroup() (yes bool) {
 func (rep *Replica) IsPlaceholder() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group == nil || !rep.group.IsVoter() })
 	return yes
-}
-
-// confirmFormed reports whether the stream is known to have formed. A stream has formed once a second replica has
-// joined its group. If the meta group has not recorded this yet, confirmFormed requests that in the background. It
-// sends no request during a joint configuration, because the group then still needs its first member to elect a leader.
-func (rep *Replica) confirmFormed() bool {
-	confirm := rep.opt.ConfirmFormed
-	if confirm == nil || !rep.NeverHadMessages() {
-		return true
-	}
-	if rep.confirming || slices.ContainsFunc(rep.group.Members(), func(m raft.Member) bool { return m.Role&raft.Outgoing != 0 }) {
-		return false
-	}
-	rep.confirming = true
-	rep.Stream.Env.Broker.Go("stream has formed", func() {
-		ok := confirm()
-		rep.opt.Groups.Enqueue(func() {
-			if rep.confirming = false; ok {
-				rep.opt.ConfirmFormed = nil
-				rep.serveIfReady()
-			}
-		})
-	})
-	return false
 }
 
 // Follow implements raft.StateMachine.
@@ -571,71 +469,17 @@ func (rep *Replica) End(err error) {
 	rep.Follow("")
 	rep.group = nil
 	if errors.Is(err, raft.ErrRemoved) {
-		if errors.Is(err, raft.ErrLeftOut) {
-			rep.leftOut.Store(true)
+		if errors.Is(err, raft.ErrDroppedByRescue) {
+			rep.droppedByRescue.Store(true)
 			s := rep.Stream
 			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has continued without the local replica, which is quarantined", s.Env.Account.Name(), s.Name)
 		}
-		rep.ended.Store(true)
-		rep.opt.OnEnded()
+		rep.removed.Store(true)
+		rep.opt.OnRemoved()
 		return
 	}
 	if errors.Is(err, raft.ErrClosed) {
 		return
 	}
 	rep.closeFailed(err)
-}
-
-// Snapshot implements raft.StateMachine.
-func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
-	if request != nil && len(request) == 0 && rep.results[requestKey("state", index, nil)] == nil {
-		// The caller is retrying, to collect a snapshot that it requested earlier. But that snapshot has already been
-		// returned for another replica's request. It cannot be taken again, because the stream has changed since.
-		return nil, errSnapshotUnavailable
-	}
-	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.machine.Snapshot(index, request) })
-}
-
-var errSnapshotUnavailable = errors.New("the state of the stream as of that change is not there any more")
-
-// InstallSnapshot implements raft.StateMachine.
-func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
-	rep.servesDirect.Store(false)
-	rep.addUnsavedBytes(len(part))
-	return rep.runOnStreamAsync("install", index, part, func() ([]byte, error) { return rep.installPart(index, part, first) })
-}
-
-// requestSeed is the seed of the hash in requestKey.
-var requestSeed = maphash.MakeSeed()
-
-// requestKey returns the key of a request in Replica.results. The request's data may be a whole part of a snapshot,
-// so the key contains only a hash of the data.
-func requestKey(operation string, index uint64, input []byte) string {
-	return fmt.Sprintf("%s %d %x", operation, index, maphash.Bytes(requestSeed, input))
-}
-
-// runOnStreamAsync runs f on the stream's goroutine without waiting for it. The first call for a request queues f and
-// returns raft.ErrPending. When f has finished, the group repeats the call, and runOnStreamAsync returns f's result.
-func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byte, f func() ([]byte, error)) ([]byte, error) {
-	key := requestKey(operation, index, input)
-	if a := rep.results[key]; a != nil {
-		if !a.done {
-			return nil, raft.ErrPending
-		}
-		delete(rep.results, key)
-		return a.data, a.err
-	}
-	a := new(streamResult)
-	rep.results[key] = a
-	rep.queueOnStream(false, func() error {
-		data, err := f()
-		rep.opt.Groups.Enqueue(func() {
-			a.data, a.err, a.done = data, err, true
-			if rep.group != nil {
-				rep.group.Retry()
-			}
-		})
-		return nil
-	})
-	return nil, raft.ErrPending
 }

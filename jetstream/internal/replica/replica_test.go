@@ -60,7 +60,7 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<
 		Options: stream.Options{FS: disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20},
 		Account: b.account, Broker: b.core, Log: log, Interest: new(consumer.Interest), Batches: new(stream.OpenBatches), Host: host{},
 	}, cfg, time.Now(), "data")
-	b.stream.Identity, b.stream.Replicated = 7, true
+	b.stream.StoreIdentity, b.stream.Replicated = 7, true
 	if err := b.stream.Open(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func (x *trio) start(i int) {
 	b.stream.Env.Log, x.logs[i] = log, log
 	node, err := cluster.Open(cluster.Options{
 		Server: fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
-		Place: func() cluster.Place { return cluster.Place{} }, OnCommitted: func(meta.Key, *meta.Record) {},
+		Place: func() cluster.PlacementInfo { return cluster.PlacementInfo{} }, OnCommitted: func(meta.Key, *meta.Record) {},
 		Send: func(to string, m []byte) {
 			if o := x.node(int(to[1] - '0')); o != nil && !x.loses(to) {
 				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
@@ -152,7 +152,7 @@ func (x *trio) start(i int) {
 		x.t.Fatal(err)
 	}
 	rep, err := New(b.stream, Options{
-		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnEnded: func() {},
+		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
 		CanCompare: func() bool { return !x.old.Load() },
 		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.silent.Load() {

@@ -86,8 +86,8 @@ func (rep *Replica) saveIfChanged() error {
 // Save syncs the replica to disk, so that the group's log can be compacted.
 func (rep *Replica) Save() error {
 	size := rep.unsavedBytes.Load()
-	var mark stream.Mark
-	if err := rep.Stream.Inspect(func() { mark = rep.machine.Mark() }); err != nil {
+	var mark stream.Checkpoint
+	if err := rep.Stream.Inspect(func() { mark = rep.machine.Checkpoint() }); err != nil {
 		return err
 	}
 	if err := rep.machine.Save(&mark); err != nil {

@@ -16,7 +16,7 @@ import (
 // hasSpace reports whether the disk has space for size bytes of messages.
 func (rep *Replica) hasSpace(size int) bool { return rep.opt.HasSpace == nil || rep.opt.HasSpace(size) }
 
-// Accepts implements raft.Limiter.
+// Accepts implements raft.SpaceLimiter.
 func (rep *Replica) Accepts(text []byte) bool {
 	if rep.hasSpace(len(text)) {
 		return true
@@ -26,15 +26,15 @@ func (rep *Replica) Accepts(text []byte) bool {
 	return err != nil || !format.HasMessages(changes)
 }
 
-// IsFull implements raft.Limiter.
+// IsFull implements raft.SpaceLimiter.
 func (rep *Replica) IsFull(server string) bool {
 	return rep.opt.IsFull != nil && rep.opt.IsFull(server)
 }
 
-// installPart installs a part of a snapshot on the stream's goroutine. If the disk has no space for the part's
+// installSnapshotPart installs a part of a snapshot on the stream's goroutine. If the disk has no space for the part's
 // messages, it returns store.ErrFull. The transfer then restarts with a newer snapshot, which includes any removals
 // made in the meantime.
-func (rep *Replica) installPart(index uint64, part []byte, first bool) ([]byte, error) {
+func (rep *Replica) installSnapshotPart(index uint64, part []byte, first bool) ([]byte, error) {
 	// hasSpace assumes that messages are written twice, to the journal and to the store. A snapshot is written only to
 	// the store, so pass half its size.
 	if !first && rep.machine.ExpectsMessages() && !rep.hasSpace(len(part)/2) {
@@ -53,8 +53,8 @@ const (
 
 var errStalled = errors.New("most servers of the stream have no space for the messages that it has accepted as their leader")
 
-// stall tracks how long a leader has been unable to commit its pending entries.
-type stall struct {
+// commitStall tracks how long a leader has been unable to commit its pending entries.
+type commitStall struct {
 	index uint64    // the commit index at which the leader is stuck
 	since time.Time // when the wait began; zero if all entries are committed
 }
@@ -73,9 +73,9 @@ func (rep *Replica) CloseIfStalled() {
 		}
 		switch {
 		case st.State != "LEADER" || st.Committed == st.Last.Index:
-			rep.stall = stall{}
+			rep.stall = commitStall{}
 		case rep.stall.since.IsZero() || rep.stall.index != st.Committed:
-			rep.stall = stall{st.Committed, time.Now()}
+			rep.stall = commitStall{st.Committed, time.Now()}
 		case time.Since(rep.stall.since) > timeout:
 			rep.closeFailed(errStalled)
 		}

@@ -110,7 +110,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	}
 	err := rep.startRaftTransfer(successor)
 	if result <- err; err == nil {
-		rep.await(r.decided, nil)
+		rep.await(r.leaderDecided, nil)
 	}
 	stays := false
 	if rep.runBetweenTurnsAndWait(func() { stays = rep.streamTerm == term }); stays {
@@ -123,7 +123,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	rep.unsubscribe(r)
 	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
 	_ = rep.Stream.Inspect(func() {})
-	rep.forwardHeld(successor, r.id, rep.openGate(r, nil))
+	rep.forwardHeldPublishes(successor, r.id, rep.openGate(r, nil))
 }
 
 // chooseSuccessor returns the server of the reachable voter with the longest log, or "" if there is none. If server
@@ -175,8 +175,8 @@ func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 	})
 }
 
-// forwardHeld sends the successor the publishes that this replica has held back.
-func (rep *Replica) forwardHeld(successor string, id uint64, held []catchup.Publish) {
+// forwardHeldPublishes sends the successor the publishes that this replica has held back.
+func (rep *Replica) forwardHeldPublishes(successor string, id uint64, held []catchup.Publish) {
 	for {
 		n := 0
 		for size := 0; n < len(held) && size < forwardChunkBytes; n++ {

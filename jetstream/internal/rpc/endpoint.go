@@ -207,7 +207,7 @@ func (ep *Endpoint) Publish(subject string, body any) {
 }
 
 // ErrNoResponse means that another server did not respond in time.
-var ErrNoResponse = errors.New("the other server does not answer")
+var ErrNoResponse = errors.New("the other server does not respond")
 
 // Call sends req to another server and waits for the response, which it decodes into resp unless resp is nil. If
 // canceled is not nil, Call polls it and gives up as soon as it returns true.

@@ -7,5 +7,5 @@
 //
 // request.go creates the consumer on the origin and detects when it has been lost. receive.go stores the delivered
 // messages, in order and once each, and wait.go queues the messages for which there is no space yet. purged.go looks
-// for purges that were missed during an outage, and readers.go deletes consumers that are no longer needed.
+// for purges that were missed during an outage, and cleaner.go deletes consumers that are no longer needed.
 package source

@@ -202,12 +202,12 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 	for i := range b.msgs {
 		m := &b.msgs[i]
 		recs = append(recs, store.Record{
-			Time: s.nextTime(), TTL: m.ttl, Subject: m.subject, Header: s.storedHeader(m), Payload: m.payload, Rollup: m.rollup,
+			Time: s.nextTimestamp(), TTL: m.ttl, Subject: m.subject, Header: s.storedHeader(m), Payload: m.payload, Rollup: m.rollup,
 		})
 	}
 	s.mustCommit = true
 	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPreviousSeqs(recs)
-	if _, err := s.changeStore().Append(recs, true); err != nil {
+	if _, err := s.storeForWrite().Append(recs, true); err != nil {
 		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
 	}
@@ -235,18 +235,18 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
 func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 	s.updateUsage()
-	s.staged = &batchStaging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
-	defer func() { s.staged = nil }()
+	s.batchStaging = &batchStaging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
+	defer func() { s.batchStaging = nil }()
 	for i := range b.msgs {
 		m := &b.msgs[i]
 		if m.headers.ExpectedLastID != nil {
 			return &refusal{err: api.ErrAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")}
 		}
 		if id := m.headers.MsgID; id != nil {
-			if _, dup := s.findDuplicate(id); dup || s.staged.ids[string(id)] {
+			if _, dup := s.findDuplicate(id); dup || s.batchStaging.ids[string(id)] {
 				return &refusal{err: api.ErrAtomicPublishContainsDuplicateMessage}
 			}
-			s.staged.ids[string(id)] = true
+			s.batchStaging.ids[string(id)] = true
 		}
 		if why := s.checkMessage(m); why != nil {
 			return why
@@ -255,8 +255,8 @@ func (s *Stream) checkBatch(b *atomicBatch) *refusal {
 			return why
 		}
 		s.raiseToMarkerTTL(m)
-		s.staged.subjects[string(m.subject)] = true
-		s.staged.numMessages++
+		s.batchStaging.subjects[string(m.subject)] = true
+		s.batchStaging.numMessages++
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 		ConsumerCleaner: source.NewConsumerCleaner(b.account, b.broker, noFile{}),
 	}
 	b.stream = New(env, cfg, time.Now(), "data")
-	b.stream.Identity, b.stream.Replicated = 7, cfg.Replicas > 1
+	b.stream.StoreIdentity, b.stream.Replicated = 7, cfg.Replicas > 1
 	b.stream.busy.Lock()
 	err := b.stream.Open(cfg)
 	if err == nil {
@@ -216,7 +216,7 @@ type change struct {
 	bytes []byte
 }
 
-func (l manualLog) Commit(index uint64, changed bool, notes []note) (uint64, bool, error) {
+func (l manualLog) Commit(index uint64, changed bool, notes []metadataChange) (uint64, bool, error) {
 	if changed || len(notes) > 0 {
 		index++
 	}

@@ -111,7 +111,7 @@ func (s *Stream) checkSpace(p *publication) *api.Error {
 	why := s.checkLimits(cfg, s.uncountedBytes+size)
 	// The recorded usage may be stale, so update it and check again before refusing. An atomic batch skips this,
 	// because checkBatch has just updated the usage.
-	if why != nil && s.staged == nil {
+	if why != nil && s.batchStaging == nil {
 		s.appendAccepted()
 		s.updateUsage() // the append may have evicted messages
 		why = s.checkLimits(cfg, size)
@@ -177,7 +177,7 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 	h := &p.headers
 	if h.ExpectedLastSubjectSeq != nil {
 		s.appendAccepted()
-		if s.staged != nil && (s.staged.subjects[string(p.subject)] || s.staged.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
+		if s.batchStaging != nil && (s.batchStaging.subjects[string(p.subject)] || s.batchStaging.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
 			return &refusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
 		want, last := parseExpected(h.ExpectedLastSubjectSeq), s.lastSeqFor(p.subject)
@@ -195,8 +195,8 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 	}
 	s.appendAccepted()
 	last := s.lastSeq
-	if s.staged != nil {
-		last += s.staged.numMessages
+	if s.batchStaging != nil {
+		last += s.batchStaging.numMessages
 	}
 	if want := parseExpected(h.ExpectedLastSeq); want != last {
 		return &refusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}

@@ -13,11 +13,11 @@ import (
 // redelivery. [J-71]
 const lazyCommitDelay = 100 * time.Millisecond
 
-// changeStore returns the store so that the caller can modify it, and marks the stream as changed. The modification
+// storeForWrite returns the store so that the caller can modify it, and marks the stream as changed. The modification
 // becomes part of the stream's next commit, which starts within lazyCommitDelay. If the modification causes a disk
 // error, that commit fails too.
-func (s *Stream) changeStore() store.Stream {
-	s.changed = true
+func (s *Stream) storeForWrite() store.Stream {
+	s.hasStagedChanges = true
 	if !s.mustCommit {
 		s.clock.SetIfEarlier(&s.lazyCommitTimer, s.clock.Now()+int64(lazyCommitDelay))
 	}
@@ -25,14 +25,14 @@ func (s *Stream) changeStore() store.Stream {
 }
 
 // removeMessage removes a message. It ignores disk errors, because the next commit reports them.
-func (s *Stream) removeMessage(seq uint64) { _, _ = s.changeStore().Remove(seq, false) }
+func (s *Stream) removeMessage(seq uint64) { _, _ = s.storeForWrite().Remove(seq, false) }
 
 // skipTo sets the sequence of the next message. It ignores disk errors, because the next commit reports them.
-func (s *Stream) skipTo(next uint64) { _ = s.changeStore().Skip(next) }
+func (s *Stream) skipTo(next uint64) { _ = s.storeForWrite().Skip(next) }
 
 // removeStoredState removes the stored state of a consumer, source or schedule. It ignores disk errors, because the
 // next commit reports them.
-func (s *Stream) removeStoredState(name string) { _ = s.changeStore().RemoveConsumer(name) }
+func (s *Stream) removeStoredState(name string) { _ = s.storeForWrite().RemoveConsumer(name) }
 
 // commit makes the pending changes durable. It returns false if they must still be proposed or rolled back. If the
 // commit fails, the queued responses and callbacks are completed with the error. [J-70]
@@ -65,14 +65,14 @@ func (s *Stream) commit() (done bool) {
 
 // commitChanges commits the pending changes, either to the local store or through Raft.
 func (s *Stream) commitChanges() error {
-	index, committed, err := s.log.Commit(s.index, s.changed, s.notes)
+	index, committed, err := s.log.Commit(s.index, s.hasStagedChanges, s.metadataChanges)
 	if errors.Is(err, errNotProposed) {
 		return err
 	}
 	if index != s.index {
 		s.needsLeaderCheck, s.readIndex = false, 0
 	}
-	s.index, s.changed = index, false
+	s.index, s.hasStagedChanges = index, false
 	if committed {
 		s.committed = s.index
 	}

@@ -145,7 +145,7 @@ func (s *Stream) Backlog() (waiting uint64) {
 
 // Propose implements consumer.Stream.
 func (s *Stream) Propose(state store.Consumer, ch consumer.Change) (count uint64) {
-	s.changeStore()
+	s.storeForWrite()
 	return ch.Apply(state)
 }
 

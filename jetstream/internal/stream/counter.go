@@ -47,8 +47,8 @@ func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *
 	default:
 		sources = string(protocol.HeaderValue(s.scratch.Header, counterSourcesHeader))
 	}
-	if s.staged != nil {
-		if v := s.staged.counters[subj]; v != nil {
+	if s.batchStaging != nil {
+		if v := s.batchStaging.counters[subj]; v != nil {
 			return v, sources, nil
 		}
 	}
@@ -69,8 +69,8 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 	if limit := s.Env.MaxPayload; limit > 0 && int64(len(p.header)+len(p.payload)) > limit {
 		return &refusal{err: api.ErrStreamMessageExceedsMaximum}
 	}
-	if s.staged != nil {
-		s.staged.counters[string(p.subject)] = v
+	if s.batchStaging != nil {
+		s.batchStaging.counters[string(p.subject)] = v
 	}
 	return nil
 }

@@ -30,7 +30,7 @@
 //
 // A replicated stream uses the log of its Raft group, and each replica is a StateMachine of that group; package
 // replica connects the two. The leader applies changes before they are committed, and holds back its outgoing
-// messages until the commit. State outside the store is replicated in records called notes (see type note). The
+// messages until the commit. State outside the store is replicated as metadata changes (see metadataChange). The
 // simulation in statemachine_test.go runs replicated streams without servers.
 //
 // # Files
@@ -47,8 +47,8 @@
 //   - Removing: retention.go, expiry.go, erase.go and removed.go, which notifies the consumers.
 //   - Consumers, mirrors and sources: consumers.go and sources.go implement the interfaces that
 //     packages consumer and source need; follower.go describes the consumers of a follower.
-//   - The log: log.go has its two implementations, entry.go the format of an entry, note.go stores
-//     notes, and totals.go detects replicas that have diverged.
+//   - The log: log.go has its two implementations, entry.go the format of an entry, metadata.go stores
+//     metadata changes, and totals.go detects replicas that have diverged.
 //   - Replication: statemachine.go, snapshot.go, lead.go and divert.go (publishes during a leadership
 //     transfer). pause.go and drain.go stop a leader until all its turns are committed.
 //   - Background work: maintenance*.go and scrub.go.

@@ -55,7 +55,7 @@ type waitingTurn struct {
 	index     uint64
 	readIndex uint64 // the output also waits until Raft confirms this read index request; 0 if none
 	lastSeq   uint64 // the stream's last sequence after the turn
-	notes     []note
+	metadata  []metadataChange
 	turnBuffers
 	chunks [][]byte // the inbox buffers that the unsent responses point into
 }
@@ -79,12 +79,12 @@ func (s *Stream) finishEffects() {
 		s.readIndex = s.log.ReadIndex()
 	}
 	if s.needsLeaderCheck = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
-		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, notes: s.notes, turnBuffers: turnBuffers{s.effects, s.recs}})
+		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.recs}})
 		next := turnBuffers{}
-		if n := len(s.spareMemory); n > 0 {
-			next, s.spareMemory = s.spareMemory[n-1], s.spareMemory[:n-1]
+		if n := len(s.spareBuffers); n > 0 {
+			next, s.spareBuffers = s.spareBuffers[n-1], s.spareBuffers[:n-1]
 		}
-		s.notes, s.effects, s.recs = nil, next.effects, next.recs
+		s.metadataChanges, s.effects, s.recs = nil, next.effects, next.recs
 		return
 	}
 	s.lastCommittedSeq = s.lastSeq
@@ -101,7 +101,7 @@ func (s *Stream) finishEffects() {
 func (s *Stream) completeTurns(index uint64) error {
 	for i := range s.waitingTurns {
 		if o := &s.waitingTurns[i]; o.index <= index {
-			if err := s.writeMetadataFiles(o.notes); err != nil {
+			if err := s.writeMetadataFiles(o.metadata); err != nil {
 				return err
 			}
 		}
@@ -141,10 +141,10 @@ func (s *Stream) finishWaitingTurns() {
 		}
 		s.lastCommittedSeq = o.lastSeq
 		s.inbox.recycle(o.chunks)
-		if len(s.spareMemory) < maxSpareTurns && cap(o.effects) <= maxSpareEffects && cap(o.recs) <= maxSpareEffects {
+		if len(s.spareBuffers) < maxSpareTurns && cap(o.effects) <= maxSpareEffects && cap(o.recs) <= maxSpareEffects {
 			clear(o.effects)
 			clear(o.recs)
-			s.spareMemory = append(s.spareMemory, turnBuffers{o.effects[:0], o.recs[:0]})
+			s.spareBuffers = append(s.spareBuffers, turnBuffers{o.effects[:0], o.recs[:0]})
 		}
 		s.waitingTurns = slices.Delete(s.waitingTurns, 0, 1)
 	}

@@ -11,42 +11,42 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// note is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
-// messages and the positions of consumers. Notes carry everything else: the configurations (kept in files beside
-// the store) and the ids of messages that were not stored because no consumer was interested. Notes are committed
+// metadataChange is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
+// messages and the positions of consumers. Metadata changes carry everything else: the configurations (kept in files beside
+// the store) and the ids of messages that were not stored because no consumer was interested. They are committed
 // together with the changes of their turn.
 //
 // Each turn of the leader is one entry of the stream's log, in this format (fields marked 1 are one byte long):
 //
-//	version 1 | notes: n, (kind 1, ...)... | changes of the store
+//	version 1 | metadata changes: n, (kind 1, ...)... | changes of the store
 //
 //	consumer:      flags 1 | name: length, bytes | text: length, bytes
 //	id:            id: length, bytes | sequence | time
 //	configuration: text: length, bytes
 //	totals:        messages | bytes | first | last | subjects | consumers
-type note struct {
-	Kind     noteKind
-	Consumer layout.ConsumerRecord // for noteConsumer
+type metadataChange struct {
+	Kind     metadataKind
+	Consumer layout.ConsumerRecord // for metadataConsumer
 	ID       msgIDRecord           // the Nats-Msg-Id to remember
-	Config   *api.StreamConfig     // for noteConfig
-	Totals   catchup.Totals        // for noteTotals
+	Config   *api.StreamConfig     // for metadataConfig
+	Totals   catchup.Totals        // for metadataTotals
 }
 
-// noteKind identifies the kind of state that a note carries.
-type noteKind byte
+// metadataKind identifies the kind of state that a metadataChange carries.
+type metadataKind byte
 
-// The kinds of notes.
+// The kinds of metadata change.
 const (
-	noteConsumer noteKind = 1 + iota // a consumer's configuration
-	noteID                           // the id of a message that was skipped for lack of interest
-	noteConfig                       // the stream's configuration
-	noteTotals                       // the leader's totals after this entry, for followers to compare
+	metadataConsumer metadataKind = 1 + iota // a consumer's configuration
+	metadataMsgID                            // the id of a message that was skipped for lack of interest
+	metadataConfig                           // the stream's configuration
+	metadataTotals                           // the leader's totals after this entry, for followers to compare
 )
 
 const (
 	entryVersion = 1
 
-	// The flags of a consumer note.
+	// The flags of a consumer's metadata change.
 	flagShortLived = 1 // the consumer is short-lived, so its file is not synced
 	flagRemoved    = 2 // the consumer was deleted
 )
@@ -54,20 +54,20 @@ const (
 // errMalformedEntry is returned for a log entry that cannot be decoded.
 var errMalformedEntry = errors.New("entry of the stream's log is malformed")
 
-// encodeEntry encodes a Raft entry from metadata changes (notes) and store changes. It returns nil if there are
+// encodeEntry encodes a Raft entry from metadata changes and store changes. It returns nil if there are
 // neither.
-func encodeEntry(notes []note, changes []byte) ([]byte, error) {
-	if len(notes) == 0 && changes == nil {
+func encodeEntry(metadata []metadataChange, changes []byte) ([]byte, error) {
+	if len(metadata) == 0 && changes == nil {
 		return nil, nil
 	}
 	u := binary.AppendUvarint
 	text := func(b []byte, s string) []byte { return append(u(b, uint64(len(s))), s...) }
-	b := u([]byte{entryVersion}, uint64(len(notes)))
-	for i := range notes {
-		n := &notes[i]
+	b := u([]byte{entryVersion}, uint64(len(metadata)))
+	for i := range metadata {
+		n := &metadata[i]
 		b = append(b, byte(n.Kind))
 		switch n.Kind {
-		case noteConsumer:
+		case metadataConsumer:
 			flags := byte(0)
 			if n.Consumer.Passing {
 				flags |= flagShortLived
@@ -76,15 +76,15 @@ func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 				flags |= flagRemoved
 			}
 			b = text(text(append(b, flags), n.Consumer.Name), string(n.Consumer.Text))
-		case noteID:
+		case metadataMsgID:
 			b = u(u(text(b, n.ID.ID), n.ID.Seq), uint64(n.ID.At))
-		case noteConfig:
+		case metadataConfig:
 			c, err := json.Marshal(n.Config)
 			if err != nil {
 				return nil, err
 			}
 			b = text(b, string(c))
-		case noteTotals:
+		case metadataTotals:
 			t := &n.Totals
 			b = u(u(u(u(u(u(b, t.Messages), t.Bytes), t.FirstSeq), t.LastSeq), t.Subjects), t.ConsumersChecksum)
 		}
@@ -93,29 +93,29 @@ func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 }
 
 // ParseEntry splits a Raft entry into its metadata changes and its store changes. The latter alias b.
-func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
+func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error) {
 	v := store.Varints{Rest: b}
 	if v.Byte() != entryVersion {
 		return nil, nil, errMalformedEntry
 	}
 	for range v.Count(2) {
-		n := note{Kind: noteKind(v.Byte())}
+		n := metadataChange{Kind: metadataKind(v.Byte())}
 		switch n.Kind {
-		case noteConsumer:
+		case metadataConsumer:
 			flags := v.Byte()
 			n.Consumer = layout.ConsumerRecord{Name: string(v.Bytes(v.Count(1))), Passing: flags&flagShortLived != 0}
 			if text := v.Bytes(v.Count(1)); flags&flagRemoved == 0 {
 				n.Consumer.Text = append([]byte{}, text...)
 			}
 			v.Bad = v.Bad || n.Consumer.Name == ""
-		case noteID:
+		case metadataMsgID:
 			n.ID = msgIDRecord{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
-		case noteConfig:
+		case metadataConfig:
 			n.Config = new(api.StreamConfig)
 			if err := json.Unmarshal(v.Bytes(v.Count(1)), n.Config); err != nil {
 				return nil, nil, errors.Join(errMalformedEntry, err)
 			}
-		case noteTotals:
+		case metadataTotals:
 			n.Totals = catchup.Totals{Messages: v.Uint(), Bytes: v.Uint(), FirstSeq: v.Uint(), LastSeq: v.Uint(), Subjects: v.Uint(), ConsumersChecksum: v.Uint()}
 		default:
 			return nil, nil, errMalformedEntry
@@ -123,38 +123,38 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 		if v.Bad {
 			return nil, nil, errMalformedEntry
 		}
-		notes = append(notes, n)
+		metadata = append(metadata, n)
 	}
 	if v.Bad {
 		return nil, nil, errMalformedEntry
 	}
-	return notes, v.Rest, nil
+	return metadata, v.Rest, nil
 }
 
 // skippedMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not stored
 // because no consumer was interested.
-func skippedMsgIDs(notes []note) (list []msgIDRecord) {
-	for _, n := range notes {
-		if n.Kind == noteID {
+func skippedMsgIDs(metadata []metadataChange) (list []msgIDRecord) {
+	for _, n := range metadata {
+		if n.Kind == metadataMsgID {
 			list = append(list, n.ID)
 		}
 	}
 	return list
 }
 
-// noteBytesPerEntry is roughly how many bytes of metadata encodeMetadataEntry puts into an entry.
-const noteBytesPerEntry = 256 << 10
+// metadataBytesPerEntry is roughly how many bytes of metadata encodeMetadataEntry puts into an entry.
+const metadataBytesPerEntry = 256 << 10
 
-// encodeMetadataEntry encodes about noteBytesPerEntry bytes of notes, starting at notes[from], as a log entry. It also returns
-// the index of the first note that was not encoded, or 0 if no notes remain.
-func encodeMetadataEntry(notes []note, from int) (text []byte, next int, err error) {
+// encodeMetadataEntry encodes about metadataBytesPerEntry bytes of metadata, starting at metadata[from], as a log entry. It also returns
+// the index of the first change that was not encoded, or 0 if none remain.
+func encodeMetadataEntry(metadata []metadataChange, from int) (text []byte, next int, err error) {
 	size, to := 0, from
-	for ; to < len(notes) && size < noteBytesPerEntry; to++ {
-		n := &notes[to]
+	for ; to < len(metadata) && size < metadataBytesPerEntry; to++ {
+		n := &metadata[to]
 		size += len(n.ID.ID) + len(n.Consumer.Name) + len(n.Consumer.Text) + 32
 	}
-	text, err = encodeEntry(notes[from:to], []byte{})
-	if to == len(notes) {
+	text, err = encodeEntry(metadata[from:to], []byte{})
+	if to == len(metadata) {
 		to = 0
 	}
 	return text, to, err

@@ -12,12 +12,12 @@ import (
 
 // Log entries come from other servers. Any input is either rejected or survives a round trip.
 func FuzzEntry(f *testing.F) {
-	whole, err := encodeEntry([]note{
-		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
-		{Kind: noteConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
-		{Kind: noteID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
-		{Kind: noteConfig, Config: &api.StreamConfig{Name: "S"}},
-		{Kind: noteTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
+	whole, err := encodeEntry([]metadataChange{
+		{Kind: metadataConsumer, Consumer: layout.ConsumerRecord{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
+		{Kind: metadataConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
+		{Kind: metadataMsgID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
+		{Kind: metadataConfig, Config: &api.StreamConfig{Name: "S"}},
+		{Kind: metadataTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
 	}, []byte("changes"))
 	if err != nil {
 		f.Fatal(err)

@@ -68,7 +68,7 @@ func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
 	s.mustCommit = true
-	s.recs = append(s.recs, store.Record{Time: s.nextTime(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
+	s.recs = append(s.recs, store.Record{Time: s.nextTimestamp(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
 	s.pendingAcks = append(s.pendingAcks, pendingAck{})
 	s.lastSeq++
 	s.appendAccepted()

@@ -30,11 +30,11 @@ type leaderState struct {
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
-	notes            []note        // pending changes to metadata, such as the configuration
-	effects          []effect      // responses and other output that wait for the next commit
-	waitingTurns     []waitingTurn // processed batches whose Raft entries are not committed yet
-	spareMemory      []turnBuffers // buffers of finished batches, for reuse
-	lastCommittedSeq uint64        // sequence of the last committed message
+	metadataChanges  []metadataChange // pending changes to metadata, such as the configuration
+	effects          []effect         // responses and other output that wait for the next commit
+	waitingTurns     []waitingTurn    // processed batches whose Raft entries are not committed yet
+	spareBuffers     []turnBuffers    // buffers of finished batches, for reuse
+	lastCommittedSeq uint64           // sequence of the last committed message
 
 	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
 	// next entry is committed, or the Raft group confirms a read index request.
@@ -54,7 +54,7 @@ type leaderState struct {
 	batches          map[string]*atomicBatch // open atomic batches, by id
 	batchBytes       int                     // total size of the messages staged in atomic batches
 	fastBatches      map[string]*fastBatch
-	staged           *batchStaging        // pending changes of the atomic batch being checked, or nil
+	batchStaging     *batchStaging        // pending changes of the atomic batch being checked, or nil
 	schedules        map[string]*schedule // by subject
 	schedulesChanged bool                 // schedules have changed since the last commit
 }
@@ -94,7 +94,7 @@ func (s *Stream) initLeaderState() {
 	s.expiryTimer.Fire = func(int64) { s.expire() }
 	s.scheduleReloadTimer.Fire = func(int64) { s.appendAccepted(); s.schedulesChanged = true; s.reloadSchedules() }
 	state := s.Messages.State()
-	s.changed = false
+	s.hasStagedChanges = false
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)
@@ -132,7 +132,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	}
 	s.closeBatches()
 	err := rollback()
-	s.changed, s.index = false, s.committed
+	s.hasStagedChanges, s.index = false, s.committed
 	s.rewindIDs(s.Messages.State().LastSeq)
 	s.clock.StopAll()
 	s.numVisibleConsumers.Store(0)
@@ -144,10 +144,10 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	return err
 }
 
-// unlessBroken calls fn, and marks the replica as failed if fn returns an error. The store of a failed replica no
+// runUnlessFailed calls fn, and marks the replica as failed if fn returns an error. The store of a failed replica no
 // longer matches the log, so later calls return the same error without calling fn. Such calls can happen because the
 // Raft group learns of the failure with a delay.
-func (s *Stream) unlessBroken(fn func() error) error {
+func (s *Stream) runUnlessFailed(fn func() error) error {
 	if s.broken == nil {
 		s.broken = fn()
 	}
@@ -159,28 +159,28 @@ func (s *Stream) unlessBroken(fn func() error) error {
 
 // applyEntry applies one of the leader's log entries to a follower. It returns the entry's changes to state outside the
 // store, such as the configuration.
-func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
-	notes, changes, err := ParseEntry(text)
+func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error) {
+	metadata, changes, err := ParseEntry(text)
 	if err == nil {
 		// Write the configuration and consumer metadata before the store's changes. If the replica stops in between,
 		// the whole entry is applied again.
-		err = s.writeMetadataFiles(notes)
+		err = s.writeMetadataFiles(metadata)
 	}
 	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
 		err = s.FileStore().Apply(index, changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
-	for _, n := range notes {
-		if err == nil && n.Kind == noteConfig {
+	for _, n := range metadata {
+		if err == nil && n.Kind == metadataConfig {
 			err = s.configure(n.Config)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.dedupe.addAll(append(ids, skippedMsgIDs(notes)...))
+	s.dedupe.addAll(append(ids, skippedMsgIDs(metadata)...))
 	s.recordErasures(index, changes)
-	return notes, nil
+	return metadata, nil
 }
 
 // appendID appends the Nats-Msg-Id of message m to rows. If m has no id, it appends a row with an empty id, so that

@@ -10,7 +10,7 @@ import (
 // entryLog commits a stream's changes, either directly to the store or through Raft. Each batch of changes gets a log
 // index, and its responses wait until that index is committed.
 type entryLog interface {
-	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the notes
+	// Commit ends the current turn and records its changes, if any. On a replicated stream it also records the metadata
 	// argument, which holds the changes to state outside the store. The argument named last is the index that the
 	// previous call returned.
 	//
@@ -18,7 +18,7 @@ type entryLog interface {
 	// StateMachine.Committed reports the commit later.
 	//
 	// If Commit returns errNotProposed, the turn stays open and is committed together with the next changes.
-	Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error)
+	Commit(last uint64, changed bool, metadata []metadataChange) (index uint64, committed bool, err error)
 	// ReadIndex asks the Raft group to confirm that this replica is still the leader. The stream needs that
 	// confirmation to respond to a read when it has nothing to commit. ReadIndex returns a number that identifies the
 	// request, or 0 if no confirmation is needed.
@@ -42,7 +42,7 @@ var errNotProposed = errors.New("the changes of this turn cannot be proposed yet
 type localLog struct{ Messages store.Stream }
 
 // Commit implements entryLog.
-func (l localLog) Commit(last uint64, changed bool, _ []note) (index uint64, committed bool, err error) {
+func (l localLog) Commit(last uint64, changed bool, _ []metadataChange) (index uint64, committed bool, err error) {
 	if changed {
 		last++
 	}
@@ -67,8 +67,8 @@ type groupLog struct {
 }
 
 // Commit implements entryLog.
-func (l groupLog) Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error) {
-	if !changed && len(notes) == 0 {
+func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange) (index uint64, committed bool, err error) {
+	if !changed && len(metadata) == 0 {
 		return last, false, nil
 	}
 	index = last
@@ -76,14 +76,14 @@ func (l groupLog) Commit(last uint64, changed bool, notes []note) (index uint64,
 	err = l.Propose(func(next uint64) (text []byte) {
 		var err error
 		var changes []byte
-		if len(notes) > 0 {
+		if len(metadata) > 0 {
 			err = l.Messages.Begin()
 		}
 		if err == nil {
 			changes, err = l.Messages.Changes(next)
 		}
 		if err == nil {
-			text, err = encodeEntry(withTotals(notes, l.Messages), changes)
+			text, err = encodeEntry(withTotals(metadata, l.Messages), changes)
 		}
 		if failed = err; text != nil {
 			index = next

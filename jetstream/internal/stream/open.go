@@ -75,7 +75,7 @@ func (s *Stream) openStore(cfg *api.StreamConfig) (store.Stream, error) {
 	}
 	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.
 	if s.Replicated {
-		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.Identity
+		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.StoreIdentity
 		opt.Drain = func() func() { return s.drain.await(s.inbox.signal, s.done) }
 	}
 	st, err := file.Open(opt)

@@ -184,7 +184,7 @@ func (s *Stream) skipWithoutInterest(p *publication) {
 		s.dedupe.add(s.dedupe.lastID, s.lastSeq, s.clock.Now())
 	}
 	if s.isReplicated() {
-		s.notes = append(s.notes, note{Kind: noteID, ID: msgIDRecord{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
+		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataMsgID, ID: msgIDRecord{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
 	}
 	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
@@ -195,7 +195,7 @@ func (s *Stream) accept(p *publication) {
 	s.mustCommit = true
 	s.lastSeq++
 	s.recs = append(s.recs, store.Record{
-		Time: s.nextTime(), TTL: p.ttl, Subject: p.subject, Header: s.storedHeader(p), Payload: p.payload, Rollup: p.rollup,
+		Time: s.nextTimestamp(), TTL: p.ttl, Subject: p.subject, Header: s.storedHeader(p), Payload: p.payload, Rollup: p.rollup,
 	})
 	o := pendingAck{reply: p.reply, counterValue: p.counterValue, item: p.item}
 	if p.headers.MsgID != nil {
@@ -205,8 +205,8 @@ func (s *Stream) accept(p *publication) {
 	s.pendingAcks = append(s.pendingAcks, o)
 }
 
-// nextTime returns the timestamp of the next message. Timestamps never go backwards.
-func (s *Stream) nextTime() int64 {
+// nextTimestamp returns the timestamp of the next message. Timestamps never go backwards.
+func (s *Stream) nextTimestamp() int64 {
 	s.lastTime = max(s.lastTime, s.clock.Now())
 	return s.lastTime
 }
@@ -248,7 +248,7 @@ func (s *Stream) appendAccepted() {
 	s.numAppended = len(s.recs)
 	before := s.Messages.State()
 	previous, displaced := s.findPreviousSeqs(recs), s.findDisplaced(recs)
-	_, err := s.changeStore().Append(recs, false)
+	_, err := s.storeForWrite().Append(recs, false)
 	for i := range recs {
 		s.finishAppended(&recs[i], &owners[i], err)
 		if previous != nil && recs[i].Err == nil {

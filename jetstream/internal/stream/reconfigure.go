@@ -21,13 +21,13 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 		return api.ErrStreamUpdate.With(err)
 	}
 	if s.isReplicated() {
-		s.notes = append(s.notes, note{Kind: noteConfig, Config: next})
+		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConfig, Config: next})
 	}
 	for _, c := range s.consumers {
 		s.logFailure(c.FitReplicas(next))
 	}
 	before := s.Messages.State()
-	if err := s.changeStore().SetLimits(layout.LimitsOf(next)); err != nil {
+	if err := s.storeForWrite().SetLimits(layout.LimitsOf(next)); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
 	s.onMessagesRemoved(before)
@@ -78,7 +78,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	}
 	s.TraceSeq(events.Delete, seq, "", 0)
 	before := s.Messages.State()
-	found, err := s.changeStore().Remove(seq, erase)
+	found, err := s.storeForWrite().Remove(seq, erase)
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}
@@ -104,7 +104,7 @@ func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
 
 // purge implements Purge. It runs on the stream's goroutine.
 func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
-	purged, err = s.changeStore().Purge(p)
+	purged, err = s.storeForWrite().Purge(p)
 	// If the purge's sequence is beyond the end of the stream, the next message gets that sequence, as on nats-server.
 	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {
 		s.skipTo(p.Seq)

@@ -19,7 +19,7 @@ const restoreCommitBytes = 16 << 20
 // BeginRestore prepares the stream for a restore by disabling its limits.
 func (s *Stream) BeginRestore() error {
 	s.clock.Advance()
-	return s.changeStore().SetLimits(store.Limits{})
+	return s.storeForWrite().SetLimits(store.Limits{})
 }
 
 // addedHeaderBytes is the allowance for headers that a server adds to a message after checking its size, such as the
@@ -56,7 +56,7 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 		return err
 	}
 	recs := []store.Record{rec}
-	_, err := s.changeStore().Append(recs, false)
+	_, err := s.storeForWrite().Append(recs, false)
 	if err == nil {
 		err = recs[0].Err
 	}
@@ -86,7 +86,7 @@ func (s *Stream) startSegmentAfterGap(nextSeq uint64) error {
 	if f == nil || nextSeq <= f.State().LastSeq+file.MaxGap {
 		return nil
 	}
-	if err := s.changeStore().Skip(nextSeq); err != nil {
+	if err := s.storeForWrite().Skip(nextSeq); err != nil {
 		return err
 	}
 	if err := s.commitChanges(); err != nil {
@@ -97,7 +97,7 @@ func (s *Stream) startSegmentAfterGap(nextSeq uint64) error {
 
 // RemoveRestored removes a restored message that the backup marks as deleted.
 func (s *Stream) RemoveRestored(seq uint64) error {
-	_, err := s.changeStore().Remove(seq, false)
+	_, err := s.storeForWrite().Remove(seq, false)
 	s.updateUsage()
 	return err
 }
@@ -109,11 +109,11 @@ func (s *Stream) EndRestore(lastSeq uint64) error {
 		return err
 	}
 	if lastSeq > s.Messages.State().LastSeq {
-		if err := s.changeStore().Skip(lastSeq + 1); err != nil {
+		if err := s.storeForWrite().Skip(lastSeq + 1); err != nil {
 			return err
 		}
 	}
-	if err := s.changeStore().SetLimits(layout.LimitsOf(s.Config())); err != nil {
+	if err := s.storeForWrite().SetLimits(layout.LimitsOf(s.Config())); err != nil {
 		return err
 	}
 	s.lastSeq = s.Messages.State().LastSeq

@@ -134,7 +134,7 @@ func (s *Stream) updateSchedules(r *store.Record) {
 // endSchedule removes a schedule after its last firing, or when a client cancels it.
 func (s *Stream) endSchedule(subj string) {
 	s.forgetSchedule(subj)
-	_, _ = s.changeStore().Purge(store.Purge{Filter: subj}) // the commit reports any error
+	_, _ = s.storeForWrite().Purge(store.Purge{Filter: subj}) // the commit reports any error
 	for _, c := range s.consumers {
 		c.InvalidatePendingCount()
 	}

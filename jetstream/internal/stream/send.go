@@ -19,7 +19,7 @@ func (s *Stream) isReplicated() bool {
 
 // hasUncommitted reports whether the stream has changes that are not committed yet.
 func (s *Stream) hasUncommitted() bool {
-	return s.isReplicated() && (s.changed || len(s.notes) > 0 || s.committed < s.index || s.numAppended < len(s.recs))
+	return s.isReplicated() && (s.hasStagedChanges || len(s.metadataChanges) > 0 || s.committed < s.index || s.numAppended < len(s.recs))
 }
 
 // SendFor implements source.Stream. It publishes a message at once, and reports whether a subscriber received it.

@@ -8,18 +8,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream's snapshot is sent in parts. The first parts hold notes, the records of state outside the store:
+// A stream's snapshot is sent in parts. The first parts hold metadata, the state outside the store:
 // configuration, consumer metadata and message ids. The remaining parts hold the store. Each part has one of two
 // formats:
 //
-//	'n' | index of the first note of the next part, or 0 at the end | an entry with notes only
+//	'n' | index of the first record of the next part, or 0 at the end | an entry with metadata only
 //	's' | a part of the store's snapshot, from package catchup
 //
 // A request for a part begins with the letter of that part. In a request, 'n' is followed by the index of the first
-// note wanted, and 's' by a request of package catchup.
+// metadata record wanted, and 's' by a request of package catchup.
 const (
-	partNotes = 'n'
-	partStore = 's'
+	partMetadata = 'n'
+	partStore    = 's'
 )
 
 // Snapshot returns one part of a snapshot. A replica needs a snapshot when the entries that it lacks have been
@@ -32,15 +32,15 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	switch {
 	case request == nil:
 		if sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil); err == nil {
-			sm.notes, err = s.snapshotMetadata()
+			sm.snapshotMetadata, err = s.snapshotMetadata()
 		}
 		if err != nil {
 			return nil, err
 		}
 		return sm.encodeMetadataPart(0)
-	case request[0] == partNotes:
+	case request[0] == partMetadata:
 		from, n := binary.Uvarint(request[1:])
-		if n <= 0 || from > uint64(len(sm.notes)) {
+		if n <= 0 || from > uint64(len(sm.snapshotMetadata)) {
 			return nil, errMalformedEntry
 		}
 		return sm.encodeMetadataPart(int(from))
@@ -51,25 +51,25 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	return append([]byte{partStore}, part...), err
 }
 
-// encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.notes[from].
+// encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.snapshotMetadata[from].
 func (sm *StateMachine) encodeMetadataPart(from int) ([]byte, error) {
-	text, next, err := encodeMetadataEntry(sm.notes, from)
-	return append(binary.AppendUvarint([]byte{partNotes}, uint64(next)), text...), err
+	text, next, err := encodeMetadataEntry(sm.snapshotMetadata, from)
+	return append(binary.AppendUvarint([]byte{partMetadata}, uint64(next)), text...), err
 }
 
 // snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata and message ids.
-func (s *Stream) snapshotMetadata() ([]note, error) {
-	notes := []note{{Kind: noteConfig, Config: s.committedConfig}}
+func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
+	metadata := []metadataChange{{Kind: metadataConfig, Config: s.committedConfig}}
 	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerRecord) {
-		notes = append(notes, note{Kind: noteConsumer, Consumer: n})
+		metadata = append(metadata, metadataChange{Kind: metadataConsumer, Consumer: n})
 	})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range s.dedupe.rows() {
-		notes = append(notes, note{Kind: noteID, ID: r})
+		metadata = append(metadata, metadataChange{Kind: metadataMsgID, ID: r})
 	}
-	return append(notes, note{Kind: noteID, ID: msgIDRecord{ID: s.dedupe.lastID}}), nil
+	return append(metadata, metadataChange{Kind: metadataMsgID, ID: msgIDRecord{ID: s.dedupe.lastID}}), nil
 }
 
 // InstallSnapshot installs a part of another replica's snapshot. It returns the request for the next part, or nil once
@@ -93,7 +93,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if len(part) == 0 {
 		return nil, errMalformedEntry
 	}
-	if part[0] == partNotes {
+	if part[0] == partMetadata {
 		return sm.installMetadataPart(part[1:])
 	}
 	request, err = sm.snapshotReceiver.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
@@ -106,7 +106,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		return nil, err
 	}
 	// Save a checkpoint with the message ids. They cannot be recovered from the store if their messages were removed.
-	return nil, sm.Save(new(sm.Mark()))
+	return nil, sm.Save(new(sm.Checkpoint()))
 }
 
 // installMetadataPart installs a snapshot part that holds configuration, consumer metadata or message ids. It returns the
@@ -117,27 +117,27 @@ func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err er
 	if n <= 0 {
 		return nil, errMalformedEntry
 	}
-	notes, _, err := ParseEntry(part[n:])
+	metadata, _, err := ParseEntry(part[n:])
 	if err == nil {
-		err = s.writeMetadataFiles(notes)
+		err = s.writeMetadataFiles(metadata)
 	}
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range notes {
+	for _, n := range metadata {
 		switch {
-		case n.Kind == noteConfig:
+		case n.Kind == metadataConfig:
 			if err := s.configure(n.Config); err != nil {
 				return nil, err
 			}
-		case n.Kind == noteID && n.ID.Seq == 0:
+		case n.Kind == metadataMsgID && n.ID.Seq == 0:
 			s.dedupe.lastID = n.ID.ID
-		case n.Kind == noteID:
+		case n.Kind == metadataMsgID:
 			s.dedupe.add(n.ID.ID, n.ID.Seq, n.ID.At)
 		}
 	}
 	if next > 0 {
-		return binary.AppendUvarint([]byte{partNotes}, next), nil
+		return binary.AppendUvarint([]byte{partMetadata}, next), nil
 	}
 	return []byte{partStore}, nil
 }

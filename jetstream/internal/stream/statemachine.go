@@ -23,9 +23,9 @@ type StateMachine struct {
 	servesDirect bool // this replica may serve direct gets while it is a follower
 
 	// Used while sending a snapshot to another replica.
-	snapshotSender catchup.Sender
-	firstStorePart []byte // the first part of the store's snapshot
-	notes          []note // the snapshot's configuration, consumer metadata and message ids
+	snapshotSender   catchup.Sender
+	firstStorePart   []byte           // the first part of the store's snapshot
+	snapshotMetadata []metadataChange // the snapshot's configuration, consumer metadata and message ids
 
 	saveMu        sync.Mutex // held by Save
 	comparedIndex uint64     // index of the last entry that asked followers to compare their totals
@@ -74,17 +74,17 @@ func (s *Stream) Notify() { s.inbox.signal() }
 // Applied returns the index of the last entry that the replica has applied.
 func (sm *StateMachine) Applied() uint64 { return sm.stream.Messages.State().Applied }
 
-// Mark is a checkpoint of a replica: a log index and the message ids that were in the duplicate window at that index.
-// Once a mark is saved, the Raft log may be truncated up to its index.
-type Mark struct {
+// Checkpoint is a point up to which a replica can be saved: a log index and the message ids that were in the duplicate window at that index.
+// Once it is saved, the Raft log may be truncated up to its index.
+type Checkpoint struct {
 	Index uint64
 	ids   savedIDs
 }
 
-// Mark returns a checkpoint at the replica's last committed entry. A leader may already have applied later entries.
-func (sm *StateMachine) Mark() Mark {
+// Checkpoint returns a checkpoint at the replica's last committed entry. A leader may already have applied later entries.
+func (sm *StateMachine) Checkpoint() Checkpoint {
 	s := sm.stream
-	m := Mark{Index: sm.Applied(), ids: savedIDs{Seq: s.Messages.State().LastSeq}}
+	m := Checkpoint{Index: sm.Applied(), ids: savedIDs{Seq: s.Messages.State().LastSeq}}
 	if s.isLeading() {
 		m.Index, m.ids.Seq = s.committed, s.lastCommittedSeq
 	}
@@ -99,7 +99,7 @@ func (sm *StateMachine) Mark() Mark {
 }
 
 // Save makes the replica's state durable up to the checkpoint m. Any goroutine may call it.
-func (sm *StateMachine) Save(m *Mark) error {
+func (sm *StateMachine) Save(m *Checkpoint) error {
 	sm.saveMu.Lock()
 	defer sm.saveMu.Unlock()
 	// Skip saving the message ids if m.Index is 0. That means a snapshot is being installed, so the ids may be
@@ -117,28 +117,28 @@ func (sm *StateMachine) Save(m *Mark) error {
 // Apply applies a committed entry that another replica has proposed.
 func (sm *StateMachine) Apply(index uint64, text []byte) error {
 	defer sm.stream.updateUsage()
-	var notes []note
-	if err := sm.stream.unlessBroken(func() (err error) { notes, err = sm.stream.applyEntry(index, text); return err }); err != nil {
+	var metadata []metadataChange
+	if err := sm.stream.runUnlessFailed(func() (err error) { metadata, err = sm.stream.applyEntry(index, text); return err }); err != nil {
 		return err
 	}
-	if sm.servesDirect && slices.ContainsFunc(notes, func(n note) bool { return n.Kind == noteConfig }) {
+	if sm.servesDirect && slices.ContainsFunc(metadata, func(n metadataChange) bool { return n.Kind == metadataConfig }) {
 		if err := sm.ServeDirect(); err != nil {
 			return err
 		}
 	}
-	return compareTotals(index, notes, sm.stream.Messages)
+	return compareTotals(index, metadata, sm.stream.Messages)
 }
 
 // RecoverMsgIDs restores message ids from a log entry that the replica applied before a restart. The log may be the
 // only source of these ids: the ids saved on disk may predate the entry, and the entry's messages may be gone from the
 // store.
 func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
-	notes, changes, err := ParseEntry(text)
+	metadata, changes, err := ParseEntry(text)
 	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
 	}
-	sm.stream.dedupe.addAll(append(ids, skippedMsgIDs(notes)...))
+	sm.stream.dedupe.addAll(append(ids, skippedMsgIDs(metadata)...))
 	// If the entry erases a message, record that again for TakeErasureIndex. The earlier record was lost in the
 	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
@@ -148,7 +148,7 @@ func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 // Committed tells the leader that its entries up to the given index are committed. Raft may have refused an earlier
 // proposal because too many entries were uncommitted. The stream retries that proposal when it next runs.
 func (sm *StateMachine) Committed(index uint64) error {
-	return sm.stream.unlessBroken(func() error { return sm.stream.completeTurns(index) })
+	return sm.stream.runUnlessFailed(func() error { return sm.stream.completeTurns(index) })
 }
 
 // CompareTotals proposes an entry that makes the followers compare their totals (message count, bytes and so on) with
@@ -156,7 +156,7 @@ func (sm *StateMachine) Committed(index uint64) error {
 func (sm *StateMachine) CompareTotals() {
 	if s := sm.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.comparedIndex {
 		sm.comparedIndex = sm.Applied() + 1
-		s.mustCommit, s.notes = true, append(s.notes, note{Kind: noteTotals})
+		s.mustCommit, s.metadataChanges = true, append(s.metadataChanges, metadataChange{Kind: metadataTotals})
 	}
 }
 
@@ -169,7 +169,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.
 	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(existing...))
-	if err := s.unlessBroken(func() error { return failed }); err != nil {
+	if err := s.runUnlessFailed(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.ResumeAfterRecovery()
@@ -185,7 +185,7 @@ func (s *Stream) adoptLimits() error {
 	// SetLimits removes messages if the previous leader had not enforced these limits yet. Such removals must be
 	// committed.
 	if s.Messages.State().Messages != before {
-		s.changeStore()
+		s.storeForWrite()
 	}
 	return err
 }
@@ -203,7 +203,7 @@ func (sm *StateMachine) BeginTransfer(transfer func() error) {
 	} else if transfer() == nil && s.isLeading() {
 		// The stream must process no requests during the transfer. These flags make it wait for a commit first, and the
 		// Raft group accepts no proposal while the transfer lasts.
-		s.changed, s.mustCommit = true, true
+		s.hasStagedChanges, s.mustCommit = true, true
 	}
 }
 

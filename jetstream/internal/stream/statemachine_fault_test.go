@@ -119,7 +119,7 @@ type failingLog struct {
 	failed bool
 }
 
-func (l *failingLog) Commit(last uint64, changed bool, notes []note) (uint64, bool, error) {
+func (l *failingLog) Commit(last uint64, changed bool, notes []metadataChange) (uint64, bool, error) {
 	if !l.failed {
 		l.failed = true
 		return last, false, store.ErrFull

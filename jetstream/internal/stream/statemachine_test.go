@@ -325,7 +325,7 @@ func (all *members) step() error {
 		}
 	case k < 925: // truncate the log up to what the store has saved
 		if g != nil {
-			mark := m.sm.Mark()
+			mark := m.sm.Checkpoint()
 			if err = m.sm.Save(&mark); err == nil {
 				err = g.CompactLog(mark.Index)
 			}
@@ -388,7 +388,7 @@ func (all *members) String() string {
 		}
 		g, s := m.host.Group(groupName), m.bench.stream
 		fmt.Fprintf(&b, "\n%s: leader %q, replica leads %v, members %v; applied %d, turn %d, committed %d, %d wait, changed %v, must %v, %d notes",
-			m.name, g.Leader(), m.sm.stream.isLeading(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waitingTurns), s.changed, s.mustCommit, len(s.notes))
+			m.name, g.Leader(), m.sm.stream.isLeading(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waitingTurns), s.hasStagedChanges, s.mustCommit, len(s.metadataChanges))
 	}
 	return b.String()
 }

@@ -30,14 +30,14 @@ type Stream struct {
 	Dir        string // the stream's directory, or "" for a memory stream
 	Created    time.Time
 	Replicated bool // the stream is replicated, or about to be
-	// Identity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the store
+	// StoreIdentity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the store
 	// generates an id.
-	Identity uint64
-	inbox    *inbox
-	quit     chan struct{} // closed to stop the stream's goroutine
-	done     chan struct{} // closed when the stream's goroutine has exited
-	Messages store.Stream  // the store, which holds the messages and the consumers' states
-	log      entryLog      // commits changes, locally or through Raft; immutable once the store is open
+	StoreIdentity uint64
+	inbox         *inbox
+	quit          chan struct{} // closed to stop the stream's goroutine
+	done          chan struct{} // closed when the stream's goroutine has exited
+	Messages      store.Stream  // the store, which holds the messages and the consumers' states
+	log           entryLog      // commits changes, locally or through Raft; immutable once the store is open
 	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
 	groupEvents *queue.Queue[func()]
@@ -71,12 +71,12 @@ type Stream struct {
 	scratch       store.Record // reusable buffer for loading a message
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
-	changed   bool   // the store has staged changes that are not in the log yet
-	index     uint64 // log index of the latest changes
-	committed uint64 // log index of the latest committed changes
-	dedupe    msgIDs // message ids in the duplicate window, including those of removed messages
+	hasStagedChanges bool   // the store has staged changes that are not in the log yet
+	index            uint64 // log index of the latest changes
+	committed        uint64 // log index of the latest committed changes
+	dedupe           msgIDs // message ids in the duplicate window, including those of removed messages
 
-	broken  error    // set when this replica fails to apply or commit an entry; see unlessBroken
+	broken  error    // set when this replica fails to apply or commit an entry; see runUnlessFailed
 	haltErr error    // set after a panic in the stream; see halt.go
 	divert  Diverter // intercepts publishes during a leader change; otherwise nil
 
@@ -264,7 +264,7 @@ func (s *Stream) mustDelayTurn() bool {
 		return false
 	}
 	draining := s.drain.isRequested()
-	if s.mustCommit = s.mustCommit || draining && s.changed; s.mustCommit || s.pause.isActive() {
+	if s.mustCommit = s.mustCommit || draining && s.hasStagedChanges; s.mustCommit || s.pause.isActive() {
 		s.commitTurn()
 	}
 	if draining && !s.hasUncommitted() {
@@ -403,7 +403,7 @@ func (s *Stream) shrink() {
 	}
 	var quiet bool
 	if s.input, quiet = s.inbox.shrink(s.reusableInput()); quiet && len(s.effects) == 0 {
-		s.recs, s.pendingAcks, s.effects, s.spareMemory, s.scratch = nil, nil, nil, nil, store.Record{}
+		s.recs, s.pendingAcks, s.effects, s.spareBuffers, s.scratch = nil, nil, nil, nil, store.Record{}
 		s.publisher.Release()
 	}
 }

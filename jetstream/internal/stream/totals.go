@@ -20,29 +20,29 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals fills in the noteTotals record in notes, if there is one, with the message count, size and other totals of
+// withTotals fills in the metadataTotals record in metadata, if there is one, with the message count, size and other totals of
 // store s. If the totals cannot be compared between replicas, it removes the record instead.
-func withTotals(notes []note, s store.Stream) []note {
-	for i := range notes {
-		if notes[i].Kind == noteTotals {
+func withTotals(metadata []metadataChange, s store.Stream) []metadataChange {
+	for i := range metadata {
+		if metadata[i].Kind == metadataTotals {
 			var ok bool
-			if notes[i].Totals, ok = catchup.TotalsOf(s); !ok {
-				return slices.Delete(slices.Clone(notes), i, i+1)
+			if metadata[i].Totals, ok = catchup.TotalsOf(s); !ok {
+				return slices.Delete(slices.Clone(metadata), i, i+1)
 			}
 		}
 	}
-	return notes
+	return metadata
 }
 
 // compareTotals compares the leader's totals from a log entry with the totals of store s, which has just applied that
 // entry. It returns a TotalsMismatch if they differ.
-func compareTotals(index uint64, notes []note, s store.Stream) error {
-	for i := range notes {
-		if notes[i].Kind != noteTotals {
+func compareTotals(index uint64, metadata []metadataChange, s store.Stream) error {
+	for i := range metadata {
+		if metadata[i].Kind != metadataTotals {
 			continue
 		}
-		if own, ok := catchup.TotalsOf(s); ok && own != notes[i].Totals {
-			return &TotalsMismatch{index, notes[i].Totals, own}
+		if own, ok := catchup.TotalsOf(s); ok && own != metadata[i].Totals {
+			return &TotalsMismatch{index, metadata[i].Totals, own}
 		}
 	}
 	return nil

@@ -16,8 +16,8 @@ type pageCache struct {
 	slots     []pageSlot
 	slotByKey map[pageKey]int
 	clockHand int // the next slot to consider for eviction
-	// requested is set when a page is requested, and cleared by DropIfIdle.
-	requested bool
+	// usedSinceIdleCheck is set when a page is requested, and cleared by DropIfIdle.
+	usedSinceIdleCheck bool
 }
 
 // pageKey identifies a page in the cache.
@@ -41,7 +41,7 @@ func newPageCache(bytes int) *pageCache {
 func (c *pageCache) Get(k pageKey) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.requested = true
+	c.usedSinceIdleCheck = true
 	i, ok := c.slotByKey[k]
 	if !ok {
 		return nil
@@ -83,8 +83,8 @@ func (c *pageCache) Drop() {
 // DropIfIdle drops all pages if no page has been requested since the previous call.
 func (c *pageCache) DropIfIdle() {
 	c.mu.Lock()
-	wanted := c.requested
-	c.requested = false
+	wanted := c.usedSinceIdleCheck
+	c.usedSinceIdleCheck = false
 	c.mu.Unlock()
 	if !wanted {
 		c.Drop()

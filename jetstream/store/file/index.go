@@ -47,8 +47,8 @@ func (x *index) page(n int) ([]byte, error) {
 // entry returns the position of the segment's ith message, in sequence order.
 func (x *index) entry(i int) (format.Position, error) { return x.position(x.EntryAt(i)) }
 
-// post returns the ith message position in the index's posting lists, which group the positions by subject.
-func (x *index) post(i int) (format.Position, error) { return x.position(x.PostAt(i)) }
+// posting returns the ith message position in the index's posting lists, which group the positions by subject.
+func (x *index) posting(i int) (format.Position, error) { return x.position(x.PostAt(i)) }
 
 // position reads the message position (sequence and file offset) that is stored at offset off of the given index page.
 func (x *index) position(page, off int) (format.Position, error) {

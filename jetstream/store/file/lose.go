@@ -104,11 +104,11 @@ func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 		if err != nil {
 			return subjects.None
 		}
-		k, err := searchPosts(g, first, count, seq)
+		k, err := searchPostings(g, first, count, seq)
 		if err != nil || k == first+count {
 			continue
 		}
-		if e, err := g.idx.post(k); err == nil && g.seqOf(e) == seq {
+		if e, err := g.idx.posting(k); err == nil && g.seqOf(e) == seq {
 			return s.subjectByHash(hash)
 		}
 	}

@@ -224,7 +224,7 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 	runs := 0
 	add := func(first, count int) error {
 		for k := first; k < first+count; k++ {
-			p, err := g.idx.post(k)
+			p, err := g.idx.posting(k)
 			if err != nil {
 				return err
 			}
@@ -272,13 +272,13 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 	return nil
 }
 
-// searchPosts finds the first message of one subject whose sequence is at least seq, by binary search in the index of
+// searchPostings finds the first message of one subject whose sequence is at least seq, by binary search in the index of
 // g. The index has an array of message positions, grouped by subject. The subject's elements are [first, first+count),
 // and the result is an index into that array.
-func searchPosts(g *segment, first, count int, seq uint64) (int, error) {
+func searchPostings(g *segment, first, count int, seq uint64) (int, error) {
 	var err error
 	i := sort.Search(count, func(i int) bool {
-		p, perr := g.idx.post(first + i)
+		p, perr := g.idx.posting(first + i)
 		if perr != nil {
 			err = perr
 		}
@@ -335,10 +335,10 @@ func (s *Store) nextOfSubjectLocked(id subjects.ID, fromSeq uint64) (uint64, err
 		if count == 0 {
 			continue
 		}
-		k, err := searchPosts(g, first, count, fromSeq)
+		k, err := searchPostings(g, first, count, fromSeq)
 		for ; err == nil && k < first+count; k++ {
 			var p format.Position
-			if p, err = g.idx.post(k); err == nil && !g.isRemoved(g.seqOf(p)) {
+			if p, err = g.idx.posting(k); err == nil && !g.isRemoved(g.seqOf(p)) {
 				return g.seqOf(p), nil
 			}
 		}
@@ -373,10 +373,10 @@ func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error)
 		if count == 0 {
 			continue
 		}
-		k, err := searchPosts(g, first, count, upTo+1)
+		k, err := searchPostings(g, first, count, upTo+1)
 		for k--; err == nil && k >= first; k-- {
 			var p format.Position
-			if p, err = g.idx.post(k); err == nil && !g.isRemoved(g.seqOf(p)) {
+			if p, err = g.idx.posting(k); err == nil && !g.isRemoved(g.seqOf(p)) {
 				return g.seqOf(p), nil
 			}
 		}

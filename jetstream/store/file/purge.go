@@ -164,7 +164,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 		}
 		d := drop{id: s.subjectByHash(hash)}
 		for k := first; k < first+count; k++ {
-			e, err := g.idx.post(k)
+			e, err := g.idx.posting(k)
 			if err != nil {
 				return false
 			}

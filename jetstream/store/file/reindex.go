@@ -163,7 +163,7 @@ func (s *Store) recountSubjectsLocked() {
 			}
 			s.subjects.ByHash(hash, func(id subjects.ID) bool {
 				for k := first; k < first+n; k++ {
-					if p, err := g.idx.post(k); err == nil {
+					if p, err := g.idx.posting(k); err == nil {
 						count(g, id, p)
 					}
 				}

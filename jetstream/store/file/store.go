@@ -86,7 +86,7 @@ type state struct {
 	limits       store.Limits
 	segs         []*segment // sorted by number, and so by sequence; the last may be the active segment
 	active       *segment   // the segment being written; nil until a change is staged
-	tail         tail
+	tail         tailBuffer
 	subjects     subjects.Table
 	ttls         store.ExpiryHeap
 	totals       store.Totals
@@ -127,9 +127,9 @@ type logPosition struct {
 	off     int64
 }
 
-// tail is an in-memory copy of the end of the active segment. It contains the staged frames and the most recently
+// tailBuffer is an in-memory copy of the end of the active segment. It contains the staged frames and the most recently
 // written frames.
-type tail struct {
+type tailBuffer struct {
 	buf []byte
 	off int64 // offset of buf[0] in the segment
 }

@@ -27,7 +27,7 @@ func (s *Store) releaseIfIdle() {
 	s.mu.Lock()
 	s.compressBuf, s.scratchRecord, s.builder, s.removalWindow = nil, store.Record{}, indexBuilder{}, readAhead{}
 	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.writtenEnd == s.active.end) {
-		s.tail = tail{off: s.writtenEnd}
+		s.tail = tailBuffer{off: s.writtenEnd}
 	}
 	s.mu.Unlock()
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.

@@ -48,29 +48,29 @@ func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 	if r != nil {
 		w.content.entries = r.entries
 	}
-	j.staged.writes = append(j.staged.writes, w)
-	j.staged.sync = j.staged.sync || sync
+	j.nextBatch.writes = append(j.nextBatch.writes, w)
+	j.nextBatch.sync = j.nextBatch.sync || sync
 }
 
 // stagePurge makes the next batch remove the records that a log no longer needs. The caller must then stage a record
 // with the log's state.
 func (j *Journal) stagePurge(l *Log) {
-	p := purge{log: l.name, writeIndex: len(j.staged.writes)}
+	p := purge{log: l.name, writeIndex: len(j.nextBatch.writes)}
 	if len(l.records) > 0 {
 		p.firstKept = l.records[0]
 	}
-	j.staged.purges = append(j.staged.purges, p)
+	j.nextBatch.purges = append(j.nextBatch.purges, p)
 }
 
 // TakeBatch returns the next batch to write, or nil if there is nothing to write. Finish must have been called for the
 // previous batch.
 func (j *Journal) TakeBatch() *Batch {
-	if len(j.staged.writes) == 0 && len(j.staged.purges) == 0 && !j.staged.sync {
+	if len(j.nextBatch.writes) == 0 && len(j.nextBatch.purges) == 0 && !j.nextBatch.sync {
 		return nil
 	}
-	b := j.staged
+	b := j.nextBatch
 	b.journal, b.sync = j, b.sync || !j.unsynced
-	j.staged = Batch{}
+	j.nextBatch = Batch{}
 	return &b
 }
 
@@ -167,8 +167,8 @@ func (j *Journal) Finish(b *Batch) {
 	}
 	for _, p := range b.purges {
 		if !p.done {
-			j.staged.purges = append(j.staged.purges, purge{log: p.log, earlierBound: p.bound})
-			j.staged.sweep = j.staged.sweep || b.sweep
+			j.nextBatch.purges = append(j.nextBatch.purges, purge{log: p.log, earlierBound: p.bound})
+			j.nextBatch.sweep = j.nextBatch.sweep || b.sweep
 		}
 	}
 	if b.sweep {

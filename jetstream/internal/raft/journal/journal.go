@@ -35,9 +35,9 @@ type Options struct {
 
 // Journal keeps many logs in one file store. See the package comment for the concurrency rules.
 type Journal struct {
-	store  *file.Store
-	logs   map[string]*Log
-	staged Batch // the next batch, which is still being filled
+	store     *file.Store
+	logs      map[string]*Log
+	nextBatch Batch // the next batch, which is still being filled
 	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
 	scratch   []byte
 	syncedSeq uint64 // the store sequence of the last durable record
@@ -46,7 +46,7 @@ type Journal struct {
 	writtenSeq uint64
 	unsynced   bool // Options.Unsynced; immutable
 
-	recent         list.List // the *record values whose data is in memory, oldest first
+	cachedRecords  list.List // the *record values whose data is in memory, oldest first
 	recentBytes    int
 	maxRecentBytes int
 
@@ -157,12 +157,12 @@ func (j *Journal) Remove(name string) {
 	}
 	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
-	j.staged.purges = append(j.staged.purges, purge{log: name, writeIndex: len(j.staged.writes)})
+	j.nextBatch.purges = append(j.nextBatch.purges, purge{log: name, writeIndex: len(j.nextBatch.writes)})
 	j.stageSweep()
 }
 
 // Sync makes the next batch sync the entries that AppendUnsynced has left unsynced.
-func (j *Journal) Sync() { j.staged.sync = j.staged.sync || j.writtenSeq > j.syncedSeq }
+func (j *Journal) Sync() { j.nextBatch.sync = j.nextBatch.sync || j.writtenSeq > j.syncedSeq }
 
 // SyncedSeq returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
 // earlier state.
@@ -183,23 +183,23 @@ func (j *Journal) Close() error {
 
 // cacheRecord adds a record to the list of records whose data is in memory.
 func (j *Journal) cacheRecord(r *record) {
-	r.recent = j.recent.PushBack(r)
+	r.cacheElement = j.cachedRecords.PushBack(r)
 	j.recentBytes += r.bytes
 }
 
 // uncacheRecord removes a record from the list of records whose data is in memory.
 func (j *Journal) uncacheRecord(r *record) {
-	if r.recent != nil {
-		j.recent.Remove(r.recent)
+	if r.cacheElement != nil {
+		j.cachedRecords.Remove(r.cacheElement)
 		j.recentBytes -= r.bytes
-		r.recent = nil
+		r.cacheElement = nil
 	}
 }
 
 // evictOldest drops the data of the oldest written records from memory, until at most maxRecentBytes bytes remain.
 func (j *Journal) evictOldest() {
 	for j.recentBytes > j.maxRecentBytes {
-		r := j.recent.Front().Value.(*record)
+		r := j.cachedRecords.Front().Value.(*record)
 		if r.seq == 0 {
 			// The record is not on disk yet, so its data must stay in memory.
 			return
@@ -215,7 +215,7 @@ func (j *Journal) evictOldest() {
 
 // readEntries returns the entries of a record, reading their data from disk if it is not in memory.
 func (j *Journal) readEntries(r *record) ([]Entry, error) {
-	if r.recent != nil {
+	if r.cacheElement != nil {
 		return r.entries, nil
 	}
 	var rec store.Record

@@ -57,7 +57,7 @@ func flush(j *Journal) error {
 func entries(first, term uint64, data ...string) []Entry {
 	list := make([]Entry, len(data))
 	for i, d := range data {
-		list[i] = Entry{Mark: Mark{first + uint64(i), term}, Kind: 1, Data: []byte(d)}
+		list[i] = Entry{LogPosition: LogPosition{first + uint64(i), term}, Kind: 1, Data: []byte(d)}
 	}
 	return list
 }
@@ -259,14 +259,14 @@ func TestDamageIsNoticed(t *testing.T) {
 
 // modelLog is a log as a slice.
 type modelLog struct {
-	base    Mark
+	base    LogPosition
 	entries []Entry
 	state   string
 }
 
-func (m *modelLog) last() Mark {
+func (m *modelLog) last() LogPosition {
 	if n := len(m.entries); n > 0 {
-		return m.entries[n-1].Mark
+		return m.entries[n-1].LogPosition
 	}
 	return m.base
 }
@@ -284,8 +284,8 @@ func (m *modelLog) check(l *Log) error {
 			return err
 		}
 		for _, e := range got {
-			if w := m.entries[at]; e.Mark != w.Mark || e.Kind != w.Kind || !bytes.Equal(e.Data, w.Data) {
-				return fmt.Errorf("entry %v is %v", w.Mark, e.Mark)
+			if w := m.entries[at]; e.LogPosition != w.LogPosition || e.Kind != w.Kind || !bytes.Equal(e.Data, w.Data) {
+				return fmt.Errorf("entry %v is %v", w.LogPosition, e.LogPosition)
 			}
 			at++
 		}
@@ -333,7 +333,7 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 		}
 		list := make([]Entry, 1+rng.IntN(4))
 		for i := range list {
-			list[i] = Entry{Mark: Mark{first + uint64(i), x.last().Term + 1}, Kind: byte(rng.IntN(3)), Data: make([]byte, rng.IntN(300))}
+			list[i] = Entry{LogPosition: LogPosition{first + uint64(i), x.last().Term + 1}, Kind: byte(rng.IntN(3)), Data: make([]byte, rng.IntN(300))}
 			list[i].Data = append(list[i].Data, name...)
 		}
 		x.entries = append(x.entries[:first-x.base.Index-1:first-x.base.Index-1], list...)
@@ -342,14 +342,14 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 	case k < 17:
 		n := rng.IntN(len(x.entries) + 1)
 		if n > 0 {
-			x.base = x.entries[n-1].Mark
+			x.base = x.entries[n-1].LogPosition
 		}
 		x.entries = x.entries[n:]
 		err = l.Compact(x.base.Index, []byte(state))
 	case k < 18:
-		x = modelLog{base: Mark{x.last().Index + uint64(rng.IntN(5)), x.last().Term + 1}}
+		x = modelLog{base: LogPosition{x.last().Index + uint64(rng.IntN(5)), x.last().Term + 1}}
 		if rng.IntN(3) == 0 {
-			x.base = Mark{}
+			x.base = LogPosition{}
 		}
 		err = l.Reset(x.base, []byte(state))
 	case k < 19:
@@ -444,7 +444,7 @@ func TestCrashAnywhere(t *testing.T) {
 }
 
 func FuzzParseRecord(f *testing.F) {
-	f.Add(appendRecord(nil, &recordContent{base: Mark{3, 1}, state: []byte("state"), entries: entries(4, 2, "four", "")}))
+	f.Add(appendRecord(nil, &recordContent{base: LogPosition{3, 1}, state: []byte("state"), entries: entries(4, 2, "four", "")}))
 	f.Add(appendRecord(nil, &recordContent{}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := parseRecord(b)

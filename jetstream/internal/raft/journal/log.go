@@ -15,19 +15,19 @@ var ErrCompacted = errors.New("entries were compacted from the log")
 type Log struct {
 	journal      *Journal
 	name         string
-	state        []byte // opaque data of the log's owner; see SetState
-	base         Mark   // the last entry that was compacted
-	resetPending bool   // the next record must carry the reset flag, which discards all earlier records
+	state        []byte      // opaque data of the log's owner; see SetState
+	base         LogPosition // the last entry that was compacted
+	resetPending bool        // the next record must carry the reset flag, which discards all earlier records
 	records      []*record
 }
 
 // record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
 // the log's next record starts at the following index.
 type record struct {
-	entries []Entry       // their Data is nil once it has been evicted from memory
-	bytes   int           // the memory size of the entries, including their data
-	recent  *list.Element // the element in Journal.recent, or nil if the data is only on disk
-	seq     uint64        // the sequence in the store, 0 until the record is written
+	entries      []Entry       // their Data is nil once it has been evicted from memory
+	bytes        int           // the memory size of the entries, including their data
+	cacheElement *list.Element // the element in Journal.cachedRecords, or nil if the data is only on disk
+	seq          uint64        // the sequence in the store, 0 until the record is written
 	// firstOnDisk is the index of the first entry in the record on disk. It is lower than the index of entries[0] once
 	// compaction has dropped entries from memory.
 	firstOnDisk uint64
@@ -44,17 +44,17 @@ func newRecord(entries []Entry) *record {
 	return r
 }
 
-func (r *record) first() uint64 { return r.entries[0].Index }
-func (r *record) last() Mark    { return r.entries[len(r.entries)-1].Mark }
+func (r *record) first() uint64     { return r.entries[0].Index }
+func (r *record) last() LogPosition { return r.entries[len(r.entries)-1].LogPosition }
 
 // State returns the last state that was set.
 func (l *Log) State() []byte { return l.state }
 
-// Base returns the position of the last compacted entry, or the zero Mark if nothing was compacted.
-func (l *Log) Base() Mark { return l.base }
+// Base returns the position of the last compacted entry, or the zero LogPosition if nothing was compacted.
+func (l *Log) Base() LogPosition { return l.base }
 
 // Last returns the position of the last entry. For an empty log, it returns that of the last compacted entry.
-func (l *Log) Last() Mark {
+func (l *Log) Last() LogPosition {
 	if n := len(l.records); n > 0 {
 		return l.records[n-1].last()
 	}
@@ -202,13 +202,13 @@ func (l *Log) Compact(index uint64, state []byte) error {
 		return fmt.Errorf("log %s: cut at %d, which it does not have", l.name, index)
 	}
 	l.state = state
-	l.dropThrough(Mark{index, term})
+	l.dropThrough(LogPosition{index, term})
 	l.journal.stagePurge(l)
 	return l.Append(nil)
 }
 
 // dropThrough drops the entries up to and including base, which becomes the log's new base.
-func (l *Log) dropThrough(base Mark) {
+func (l *Log) dropThrough(base LogPosition) {
 	l.dropRecords(0, l.findRecord(base.Index+1))
 	l.base = base
 	if len(l.records) > 0 && l.records[0].first() <= base.Index {
@@ -218,7 +218,7 @@ func (l *Log) dropThrough(base Mark) {
 }
 
 // Reset drops all entries, makes the log continue after base, and sets the state.
-func (l *Log) Reset(base Mark, state []byte) error {
+func (l *Log) Reset(base LogPosition, state []byte) error {
 	if l.Last().Index > 0 {
 		// The dropped entries may contain messages that a client has since erased. After the reset this log will never
 		// see the entries that record those erasures, so remove the dropped entries from the files now.
@@ -248,7 +248,7 @@ func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 	if len(l.records) == 0 && first > l.base.Index+1 {
 		// The records before this one are gone, because the log was compacted after this record was written. Use a
 		// provisional base without a term; a later record contains the complete base.
-		l.base = Mark{Index: first - 1}
+		l.base = LogPosition{Index: first - 1}
 	}
 	if len(c.entries) == 0 {
 		return nil

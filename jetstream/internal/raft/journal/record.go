@@ -32,21 +32,21 @@ const (
 
 var errMalformedRecord = errors.New("record is malformed")
 
-// Mark is a position in a log: an index, and the term of the entry at that index.
-type Mark struct{ Index, Term uint64 }
+// LogPosition is a position in a log: an index, and the term of the entry at that index.
+type LogPosition struct{ Index, Term uint64 }
 
 // Entry is one entry of a log. Its data is never changed.
 type Entry struct {
-	Mark
+	LogPosition
 	Kind byte
 	Data []byte
 }
 
 // recordContent is a decoded record.
 type recordContent struct {
-	reset   bool   // the record discards all earlier records of its log
-	base    Mark   // the last entry that was compacted
-	state   []byte // opaque data of the log's owner; see Log.SetState
+	reset   bool        // the record discards all earlier records of its log
+	base    LogPosition // the last entry that was compacted
+	state   []byte      // opaque data of the log's owner; see Log.SetState
 	entries []Entry
 }
 
@@ -87,7 +87,7 @@ func parseRecord(b []byte) (recordContent, error) {
 		return recordContent{}, errMalformedRecord
 	}
 	v := store.Varints{Rest: b[1:]}
-	c := recordContent{reset: v.Byte() != 0, base: Mark{v.Uint(), v.Uint()}}
+	c := recordContent{reset: v.Byte() != 0, base: LogPosition{v.Uint(), v.Uint()}}
 	c.state = v.Bytes(v.Count(1))
 	first := v.Uint()
 	n := v.Count(minEntryBytes)
@@ -99,7 +99,7 @@ func parseRecord(b []byte) (recordContent, error) {
 	}
 	for i := range c.entries {
 		e := &c.entries[i]
-		e.Mark = Mark{first + uint64(i), v.Uint()}
+		e.LogPosition = LogPosition{first + uint64(i), v.Uint()}
 		e.Kind = v.Byte()
 		e.Data = v.Bytes(v.Count(1))
 	}

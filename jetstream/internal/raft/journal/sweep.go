@@ -39,7 +39,7 @@ func (l *Log) Expunge(index uint64) bool {
 
 // stageSweep requests a sweep, which removes purged records from the files. The sweep runs after the next batch is
 // durable, so it covers every purge requested so far.
-func (j *Journal) stageSweep() { j.staged.sweep, j.staged.sync = true, true }
+func (j *Journal) stageSweep() { j.nextBatch.sweep, j.nextBatch.sync = true, true }
 
 // sweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
 func (j *Journal) sweepIfDue() error {

@@ -9,16 +9,16 @@ import (
 
 // writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica stops
 // before all are written, it writes them again after the restart.
-func (s *Stream) writeMetadataFiles(notes []note) error {
-	for i := range notes {
-		n := &notes[i]
+func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
+	for i := range metadata {
+		n := &metadata[i]
 		var err error
 		switch n.Kind {
-		case noteConsumer:
+		case metadataConsumer:
 			err = n.Consumer.Write(s.Env.FS, s.Dir)
-		case noteConfig:
+		case metadataConfig:
 			err, s.committedConfig = s.Save(n.Config), n.Config
-		case noteID:
+		case metadataMsgID:
 		}
 		if err != nil {
 			return fmt.Errorf("stream %s: %w", s.Name, err)
@@ -33,7 +33,7 @@ func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
 		return n.Write(s.Env.FS, s.Dir)
 	}
 	s.mustCommit = true
-	s.notes = append(s.notes, note{Kind: noteConsumer, Consumer: n})
+	s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConsumer, Consumer: n})
 	return nil
 }
 

@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+)
+
+// This file decides when a replica may serve: a leader the whole stream, and a follower direct gets.
+
+// IsCurrentThrough reports whether this replica is current and has stored all messages up to and including sequence
+// seq. It returns false for a nil Replica.
+func (rep *Replica) IsCurrentThrough(seq uint64) bool {
+	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= seq
+}
+
+// serveDirectIfCurrent makes the replica start serving direct gets, if it is current and does not serve them yet.
+func (rep *Replica) serveDirectIfCurrent() {
+	if !rep.servesDirect.Load() {
+		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(false) })
+	}
+}
+
+// beginServingDirect makes a follower serve direct gets, provided that it is current. Set wasLeader if the follower has
+// just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine. [JC-46]
+func (rep *Replica) beginServingDirect(wasLeader bool) {
+	if rep.group == nil || rep.term != 0 || !wasLeader && !rep.group.IsCurrent() {
+		return
+	}
+	rep.servesDirect.Store(true)
+	rep.queueOnStream(false, rep.machine.ServeDirect)
+}
+
+// IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it serves
+// the stream.
+func (rep *Replica) IsServingDeferred() bool { return rep.servingDeferred.Load() }
+
+// ServeIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
+func (rep *Replica) ServeIfReady() {
+	if rep.servingDeferred.Load() {
+		rep.opt.Groups.Enqueue(rep.serveIfReady)
+	}
+}
+
+func (rep *Replica) serveIfReady() {
+	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirmCreated() {
+		return
+	}
+	rep.servingDeferred.Store(false)
+	term := rep.term
+	rep.queueOnStream(false, func() error {
+		rep.streamTerm = term
+		defer rep.gate.signalDecided()
+		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
+			return err
+		}
+		if rep.opt.CanCompare() {
+			rep.machine.CompareTotals()
+		}
+		rep.endPreviousLeaderPulls(term)
+		rep.opt.OnLead()
+		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
+		return nil
+	})
+}
+
+// awaitsSecondReplica reports whether a replicated stream that has never stored a message is still waiting for its
+// second replica. A stream that an operator has forced to continue alone (`midge js rescue`) does not wait.
+func (rep *Replica) awaitsSecondReplica() bool {
+	voters, bootstrapped := 0, false
+	for _, x := range rep.group.Members() {
+		if x.Role&raft.Voter != 0 {
+			voters++
+			bootstrapped = x.ID == raft.BootstrapID
+		}
+	}
+	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.NeverHadMessages()
+}
+
+// confirmCreated reports whether the stream is known to have formed. A stream has formed once a second replica has
+// joined its group. If the meta group has not recorded this yet, confirmCreated requests that in the background. It
+// sends no request during a joint configuration, because the group then still needs its first member to elect a leader.
+func (rep *Replica) confirmCreated() bool {
+	confirm := rep.opt.ConfirmCreated
+	if confirm == nil || !rep.NeverHadMessages() {
+		return true
+	}
+	if rep.confirmingCreate || slices.ContainsFunc(rep.group.Members(), func(m raft.Member) bool { return m.Role&raft.Outgoing != 0 }) {
+		return false
+	}
+	rep.confirmingCreate = true
+	rep.Stream.Env.Broker.Go("stream has formed", func() {
+		ok := confirm()
+		rep.opt.Groups.Enqueue(func() {
+			if rep.confirmingCreate = false; ok {
+				rep.opt.ConfirmCreated = nil
+				rep.serveIfReady()
+			}
+		})
+	})
+	return false
+}
