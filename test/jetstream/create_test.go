@@ -140,7 +140,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 			c := startCabled(t, nil)
 			c.leadMeta(outsider)
 			for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
-				c.cables[[2]int{other, 0}].Hold(".ANSWER", `"strike"`) // the response, and the withdrawal until it is expected
+				c.cables[[2]int{other, 0}].Hold(`"body":null`, `"strike"`) // the empty response, and the withdrawal until it is expected
 			}
 			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Placement: onReplicas}
 			response := c.sendCreate(config)

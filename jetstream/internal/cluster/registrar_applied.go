@@ -23,7 +23,7 @@ func (node *Node) MetaApplied() uint64 { return node.metaApplied.Load() }
 // servers that are offline or run an earlier version. It fails only if there is no meta leader.
 func (r *Registrar) AwaitApplied(servers ...string) *api.Error {
 	var index uint64
-	err := r.callLeader(AppliedMethod, nil, &index, func() *api.Error {
+	err := r.callLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
 		err := r.Node.ReadIndex() // a server that was paused may wrongly believe that it still leads
 		index = r.Node.MetaApplied()
 		return r.toAPIError(err)
@@ -50,6 +50,6 @@ func (r *Registrar) fetchApplied(server string, canceled func() bool) (index uin
 	if server == r.Server {
 		return r.Node.MetaApplied(), nil
 	}
-	err = r.RPC.Call(server, AppliedMethod, nil, &index, canceled)
+	err = r.RPC.Call(server, AppliedMethod, struct{}{}, &index, canceled)
 	return index, err
 }
