@@ -106,6 +106,11 @@ func TestRefusalsLeaveTimeForTheLeader(t *testing.T) {
 	}
 	s.stop(gone)
 	nc := s.conns[(gone+1)%3]
+	// The survivor has taken over, and fails its pending requests at the moment when it misses its majority.
+	s.await("the survivor steps down", func() error {
+		_, err := nc.Request("$JS.API.STREAM.PURGE.TWO", nil, clientTimeout)
+		return err
+	})
 	for _, stream := range []string{"TWO", "TWO", "TWO", one} { // the first waits for an election
 		s.await("the purge is refused", func() error {
 			began := time.Now()
