@@ -240,6 +240,43 @@ func TestRepairOfCutSegmentAndHeader(t *testing.T) {
 	}
 }
 
+// Repair quarantines a segment without a header. It keeps the other messages, and no sequence is used again. [J-67]
+func TestRepairOfHeaderlessSegment(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 2)
+	healthy, m := smallStore(t, Options{}, true)
+	for id := uint64(1); id <= 4; id++ {
+		disk := healthy.Clone()
+		disk.Cut("x/"+format.SegmentName(id), 0)
+		opt := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
+		before := openState(t, Options{FS: disk.Clone(), Dir: "x", SegmentBytes: 4096})
+		for range 2 {
+			if report, err := Repair(opt, nil); err != nil || report.Lost.Count == 0 || len(report.Kept) != 1 {
+				t.Errorf("segment %d: repair %+v, %v", id, report, err)
+			}
+			if report, err := Check(opt, nil); err != nil || !report.Healthy() {
+				t.Errorf("segment %d: after repair %+v, %v", id, report, err)
+			}
+			if st := openState(t, opt); st.LastSeq < m.Next-1 || st.Messages < before.Messages {
+				t.Errorf("segment %d: the state is %+v, and was %+v", id, st, before)
+			}
+		}
+	}
+}
+
+// openState returns the state of a store that is not open.
+func openState(t *testing.T, opt Options) store.State {
+	t.Helper()
+	s, err := Open(opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	st := s.State()
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return st
+}
+
 // Repair of a stream that has no messages left keeps its last sequence. [J-67]
 func TestRepairOfEmptiedStream(t *testing.T) {
 	disk, m := smallStore(t, Options{}, true)

@@ -239,6 +239,9 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	if errors.Is(err, format.ErrVersion) {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
+	if err != nil && !slices.Contains(s.headerlessSegments, id) {
+		s.headerlessSegments = append(s.headerlessSegments, id)
+	}
 	if err == nil && head.ID != id {
 		err = fmt.Errorf("%w: it is that of segment %d", format.ErrHeader, head.ID)
 	}

@@ -58,6 +58,9 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 		}
 		progress(int64(i+1), total)
 	}
+	if err := s.quarantineHeaderless(); err != nil {
+		return nil, errors.Join(fmt.Errorf("repair: %w", err), s.Close())
+	}
 	report.Lost = s.State().Lost
 	if err := s.Close(); err != nil {
 		return nil, err
@@ -72,6 +75,23 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 		}
 	}
 	return report, nil
+}
+
+// quarantineHeaderless renames the segment files without a readable header to lost-* names. Such a file is the only
+// evidence of the sequences that it had, so the lost and skipped sequences are logged first.
+func (s *Store) quarantineHeaderless() error {
+	if len(s.headerlessSegments) == 0 {
+		return nil
+	}
+	if err := s.logLost(0, math.MaxUint64); err != nil {
+		return err
+	}
+	for _, id := range s.headerlessSegments {
+		if err := s.quarantine(id); err != nil {
+			return err
+		}
+	}
+	return s.opt.FS.SyncDir(s.opt.Dir)
 }
 
 // prepareRepair lets Repair delete the checkpoint without losing information. If the end of the log is missing, only

@@ -78,6 +78,9 @@ type Store struct {
 	// lost.
 	mu sync.RWMutex
 	state
+
+	// headerlessSegments lists the segment files whose header recovery could not read. Only Repair uses it.
+	headerlessSegments []uint64
 }
 
 // state is everything that recovery rebuilds.
