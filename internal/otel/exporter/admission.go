@@ -82,8 +82,8 @@ func (a *admission) countRefusal(now time.Time) {
 	a.lastRefused = now
 }
 
-// rotateGenerations begins a new generation of decisions when the current one is old or full, and
-// logs the end of an overload.
+// rotateGenerations forgets old export decisions: when the current map of decisions is old or full, it replaces the
+// older map. The method also logs the end of an overload.
 func (a *admission) rotateGenerations(now time.Time) {
 	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > overloadQuietPeriod {
 		a.log.Noticef("All traced messages are exported again; left out: %d", a.numRefused)

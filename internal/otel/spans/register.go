@@ -20,8 +20,8 @@ type IDs struct {
 	Stream func(event int) trace.SpanID
 }
 
-// generationLifetime is how long a generation of assigned ids and recorded forwards stays current. That is ample, because the
-// trace messages of one published message arrive within a second of each other. [O-20]
+// generationLifetime is how long a Registry adds span ids to one set before it starts a new one. That is ample, because
+// the trace messages of one published message arrive within a second of each other. [O-20]
 const generationLifetime = time.Minute
 
 // maxGenerationSize limits how many span ids, and how many forwards between servers, a Registry records in one
@@ -168,7 +168,7 @@ func (r *Registry) isAssigned(key spanKey) bool {
 	return r.current.assignedIDs[key] || r.older.assignedIDs[key]
 }
 
-// rotateGenerations begins a new generation when the current one is old or full.
+// rotateGenerations forgets old span ids: when the current set of ids is old or full, it replaces the older set.
 func (r *Registry) rotateGenerations(now time.Time) {
 	full := len(r.current.assignedIDs) >= maxGenerationSize || r.current.numForwards >= maxGenerationSize
 	if r.current.assignedIDs != nil && !full && now.Sub(r.generationStart) < generationLifetime {

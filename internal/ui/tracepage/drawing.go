@@ -78,7 +78,7 @@ type drawing struct {
 	Cards         []card
 }
 
-// drawingBuilder holds the state for building a drawing from the visits and steps of the timeline chart.
+// drawingBuilder holds the state for building a drawing from the servers and events of a trace.
 type drawingBuilder struct {
 	*waterfall
 	space  diagram.Options
@@ -113,7 +113,7 @@ func (a *drawingBuilder) addCard(c card, cluster string) int {
 	return len(a.cards) - 1
 }
 
-// drawVisit adds the hop for visit i to the drawing, and a card for the visited server if it does not have one yet.
+// drawVisit draws the arrow to the ith server on the message's path, and a box for that server if it has none yet.
 func (a *drawingBuilder) drawVisit(i int) {
 	v := &a.visits[i]
 	id, name := "", v.server()

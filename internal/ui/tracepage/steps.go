@@ -93,8 +93,8 @@ func newWaterfall(r *Report) *waterfall {
 	return w
 }
 
-// addEvents adds a step for each event of visit i, in chronological order. Forwards to other servers are skipped,
-// because they appear as arrival steps.
+// addEvents adds a step for each event on the ith server of the message's path, in chronological order. Forwards to
+// other servers are skipped, because they appear as arrival steps.
 func (w *waterfall) addEvents(i int) {
 	v := &w.visits[i]
 	if v.node == nil {
@@ -130,7 +130,7 @@ func (w *waterfall) addEvents(i int) {
 	}
 }
 
-// addArrival adds the step for the message's arrival at the server of visit i.
+// addArrival adds the step for the message's arrival at the ith server of its path.
 func (w *waterfall) addArrival(i int) {
 	v := &w.visits[i]
 	s := step{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}

@@ -97,7 +97,8 @@ func (node *Node) ReadmitServer(server string) error {
 	})
 }
 
-// manageMembers sets the voters and observers that the meta group should have, if this server is the meta leader.
+// manageMembers sets the voters and non-voting observers that the meta group should have, if this server is the meta
+// leader.
 func (node *Node) manageMembers() {
 	if node.group == nil {
 		return

@@ -73,7 +73,8 @@ type replicaChoice struct {
 	reportsNeeded   int      // number of further replicas that must be reported to make a majority
 }
 
-// chooseReplicas chooses the most up-to-date replica of each stream in the offers. The result is keyed by stream ID.
+// chooseReplicas chooses the most up-to-date replica of each stream among those that the servers have reported. The
+// result is keyed by stream ID.
 func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 	type held struct {
 		MigratedReplica

@@ -183,7 +183,7 @@ func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, 
 	}
 }
 
-// encodeMessage appends the frame of a message to the tail and returns its offset.
+// encodeMessage appends a message's record to the log's write buffer, and returns its offset.
 func (s *Store) encodeMessage(r *store.Record) int64 {
 	s.beginBatch()
 	off := s.tail.off + int64(len(s.tail.buf))

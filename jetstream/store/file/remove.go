@@ -85,7 +85,8 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 	return b, nil
 }
 
-// messageInfoLocked decodes the messageInfo from a message frame, or from the void frame of an erased message.
+// messageInfoLocked decodes the messageInfo from a message's record, or from the filler that has overwritten an erased
+// message.
 func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (messageInfo, error) {
 	f := messageInfo{seg: g, off: off, frameBytes: int64(len(frame)), subjectID: subjects.None}
 	if frame.Kind() == format.KindVoid {
@@ -247,8 +248,7 @@ func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error
 }
 
 // removeFirstMessageLocked removes the stream's first message. It returns the message's subject, or false if the stream
-// is empty. The removal needs no frame of its own, because the commit frame records the stream's new first sequence
-// (Commit.Floor).
+// is empty. The removal needs no log record of its own, because each commit records the stream's first sequence.
 func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	if s.totals.Messages == 0 {
 		return subjects.None, false
