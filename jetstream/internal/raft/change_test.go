@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 
@@ -108,3 +109,29 @@ func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 		t.Errorf("member %d is back", back.id)
 	}
 }
+
+// A read index request is confirmed even if the members that were to acknowledge it are removed meanwhile.
+func TestReadIndexWhileShrinkingToOneMember(t *testing.T) {
+	w := newCluster(t)
+	w.tickUntil(t, "quiesced", w.settled)
+	leader := w.leader(0)
+	g := leader.host.Group(groupName(0))
+	w.wants[0] = []string{leader.name}
+	g.SetDesiredServers(w.wants[0])
+	g.advanceMembership()
+	// Request a read index at every step, so that one is pending when the last change is applied.
+	send := leader.host.opt.Transport
+	leader.host.opt.Transport = transportFunc(func(server string, frame []byte) {
+		send.Send(server, frame)
+		if len(g.members.list) > 1 {
+			g.lastReadRequested++
+			g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, g.lastReadRequested))
+		}
+	})
+	w.tickUntil(t, "alone", func() bool { return len(g.members.list) == 1 })
+	w.tickUntil(t, "all reads are confirmed", func() bool { return g.lastReadConfirmed == g.lastReadRequested })
+}
+
+type transportFunc func(server string, frame []byte)
+
+func (f transportFunc) Send(server string, frame []byte) { f(server, frame) }

@@ -42,6 +42,7 @@ func (g *Group) tick() {
 
 func (g *Group) tickLeader() {
 	g.tickTransfer()
+	g.retryReadIndexIfAlone()
 	g.advanceMembership()
 	// Queue this tick's heartbeat first: it would wake the followers again if it arrived after partQuiesce.
 	g.processReady()

@@ -23,12 +23,25 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 	}
 	g.wake()
 	g.lastReadRequested++
+	g.submitReadIndex()
+	return g.lastReadRequested, g.err
+}
+
+// submitReadIndex passes the latest read index request to etcd/raft.
+func (g *Group) submitReadIndex() {
 	g.callRaft(func() error {
 		g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, g.lastReadRequested))
 		return nil
 	})
 	g.scheduleWork()
-	return g.lastReadRequested, g.err
+}
+
+// retryReadIndexIfAlone repeats a pending read index request once the leader has become the only voter. etcd/raft
+// confirms a pending request only on a heartbeat response, and no member is left to send one.
+func (g *Group) retryReadIndexIfAlone() {
+	if g.lastReadConfirmed < g.lastReadRequested && g.members.countVoters() == 1 && !g.members.isJoint() {
+		g.submitReadIndex()
+	}
 }
 
 // reportReadIndex notifies the state machine of the latest read index request that a majority has confirmed.
@@ -36,7 +49,10 @@ func (g *Group) reportReadIndex(states []etcdraft.ReadState) {
 	if len(states) == 0 || !g.leads {
 		return
 	}
-	g.lastReadConfirmed = binary.LittleEndian.Uint64(states[len(states)-1].RequestCtx)
+	// The original of a repeated request may be confirmed after later requests, if the group grows again.
+	for _, s := range states {
+		g.lastReadConfirmed = max(g.lastReadConfirmed, binary.LittleEndian.Uint64(s.RequestCtx))
+	}
 	if c, ok := g.machine.(ReadIndexer); ok {
 		c.ReadIndexConfirmed(g.lastReadConfirmed)
 	}
