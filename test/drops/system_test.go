@@ -46,7 +46,8 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 	for _, from := range clients {
 		for name := range servers {
 			harness.Until(t, "a request finds the service", func() bool {
-				_, err := from.Request("ask."+name, nil, waitTimeout)
+				// A request or its response may be lost while the links connect, so one attempt must not use up the wait.
+				_, err := from.Request("ask."+name, nil, time.Second)
 				return err == nil
 			})
 		}
