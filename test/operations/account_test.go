@@ -165,6 +165,9 @@ func (w *world) drawAddAccount() step {
 		}
 		w.distribute(acc)
 		w.create(s)
+		if w.reloadsAccounts() {
+			s.fewest = 2 // the replica of the server that learned of the account last may have no vote yet
+		}
 	}}
 }
 
