@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -52,6 +54,25 @@ func TestEmptyDirectoryOfDeletedStream(t *testing.T) {
 		must(t, disk.MkdirAll(dir+"OTHER"))
 
 		startMetaLeader(t, disk)
+		if names, err := disk.List(dir); len(names) != 1 || names[0] != "OTHER" {
+			t.Errorf("the account's directory has %q (%v)", names, err)
+		}
+	})
+}
+
+// A crash interrupts the deletion of a stream, and its account is purged and never loaded again. [J-73] [JC-63]
+func TestHalfDeletedStreamOfAPurgedAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dir = "data/jetstream/GONE/"
+		disk := vfs.NewMem()
+		b := startMetaLeader(t, disk)
+		must(t, disk.MkdirAll(dir+"S"))
+		must(t, disk.MkdirAll(dir+"OTHER"))
+		must(t, metafile.Write(disk, dir+"S", layout.DeletedFile, []byte("{}")))
+		if _, err := b.engine.unassignAll("GONE"); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
 		if names, err := disk.List(dir); len(names) != 1 || names[0] != "OTHER" {
 			t.Errorf("the account's directory has %q (%v)", names, err)
 		}

@@ -29,6 +29,10 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 			list = append(list, a.StoredStream)
 		}
 	}
+	// An account clears half-deleted directories when it is loaded, but a purged account may never be loaded again.
+	if p.account == nil && want.IsPurge() {
+		list = append(list, layout.ListRemains(fs, p.engine.dir(), p.accountName)...)
+	}
 	if acc := p.account; acc != nil && acc.offlineReason(k.Stream) != "" && acc.stream(k.Stream) == nil {
 		if s, ok := layout.ReadStored(fs, path.Join(acc.directory(), k.Stream), p.accountName); ok && want.RecordsDeletionOf(s.ID) {
 			list = append(list, s)
@@ -51,7 +55,7 @@ func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
 	}
 	empty := true
 	p.assignments.Each(p.accountName, func(string, *meta.Assignment) bool { empty = false; return false })
-	text, err := p.engine.consumerDeletionsPath(p.accountName).Load()
+	text, err := p.engine.consumerDeletionsFile(p.accountName).Load()
 	return empty && (err != nil || text != nil)
 }
 
@@ -74,7 +78,7 @@ func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (
 	}
 	p.quarantinedDirs = nil
 	if p.hasStaleReadersFile(want) {
-		err = errors.Join(err, e.consumerDeletionsPath(p.accountName).Save(nil))
+		err = errors.Join(err, e.consumerDeletionsFile(p.accountName).Save(nil))
 	}
 	return err
 }
@@ -114,8 +118,8 @@ func (e *Engine) discardLeftoverDir(acc *account, dir string) error {
 	return nil
 }
 
-// consumerDeletionsPath returns the layout.ReadersFile of an account that has no JetStream on this server.
-func (e *Engine) consumerDeletionsPath(account string) layout.ReadersFile {
+// consumerDeletionsFile returns the layout.ReadersFile of an account that has no JetStream on this server.
+func (e *Engine) consumerDeletionsFile(account string) layout.ReadersFile {
 	return layout.ReadersFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), AccountDir: func() string {
 		// The error is ignored because the directory may not exist.
 		names, _ := e.opts.FS.List(e.dir())
@@ -129,7 +133,7 @@ func (e *Engine) purgeQuarantinedDirs(account string) (deleted int, err error) {
 	defer e.enableMu.Unlock()
 	acc := e.account(account)
 	if acc == nil {
-		err = e.consumerDeletionsPath(account).Save(nil)
+		err = e.consumerDeletionsFile(account).Save(nil)
 	}
 	for _, a := range layout.ListQuarantined(e.opts.FS, e.dir(), account) {
 		err = errors.Join(err, e.discardLeftoverDir(acc, a.Dir))

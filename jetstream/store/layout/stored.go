@@ -22,13 +22,21 @@ type StoredStream struct {
 // ListStored returns the streams that an account has on disk. The parameter root is the parent of all account
 // directories.
 func ListStored(fs vfs.FS, root, account string) (list []StoredStream) {
-	// Errors are ignored, because the directories may not exist.
-	accounts, _ := fs.List(root)
-	dir := path.Join(root, AccountDir(accounts, account))
-	names, _ := fs.List(dir)
+	dir, names := listAccountDir(fs, root, account)
 	for _, name := range names {
 		if s, ok := ReadStored(fs, path.Join(dir, name), account); ok {
 			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// ListRemains returns the directories of an account in which a crash has interrupted a deletion or a restore.
+func ListRemains(fs vfs.FS, root, account string) (list []StoredStream) {
+	dir, names := listAccountDir(fs, root, account)
+	for _, name := range names {
+		if d := path.Join(dir, name); ClassifyDir(fs, d) == HoldsRemains {
+			list = append(list, StoredStream{Dir: d})
 		}
 	}
 	return list
@@ -53,10 +61,7 @@ type QuarantinedStream struct {
 // ListQuarantined returns an account's quarantined stream directories. It recognizes them by the names that
 // Quarantine gave them, so it omits any that were renamed later.
 func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream) {
-	// Errors are ignored, because the directories may not exist.
-	accounts, _ := fs.List(root)
-	dir := path.Join(root, AccountDir(accounts, account))
-	names, _ := fs.List(dir)
+	dir, names := listAccountDir(fs, root, account)
 	for _, name := range names {
 		_, stamp, found := strings.Cut(name, quarantineMark)
 		if !found {
@@ -85,4 +90,13 @@ func DiscardStream(fs vfs.FS, dir string) error {
 		return err
 	}
 	return ClearStreamDir(fs, dir, RestoringFile, DeletedFile)
+}
+
+// listAccountDir returns the path of an account's directory, and the names in it.
+func listAccountDir(fs vfs.FS, root, account string) (string, []string) {
+	// Errors are ignored, because the directories may not exist.
+	accounts, _ := fs.List(root)
+	dir := path.Join(root, AccountDir(accounts, account))
+	names, _ := fs.List(dir)
+	return dir, names
 }
