@@ -78,8 +78,8 @@ type MsgHandler func(p *Publisher, sub *Subscription, m *Msg) (delivered bool)
 
 // Worker has work that a publisher can run on its own goroutine, after it has flushed the current batch of messages.
 type Worker interface {
-	// Work is called once, on the goroutine of the publisher that deferred it, after everything that
-	// the batch queued has been sent. It must not block.
+	// Work runs a job that was registered with Publisher.DeferWork. It is called once, on the publisher's goroutine,
+	// after the publisher has flushed its pending messages. It must not block.
 	Work()
 }
 

@@ -64,7 +64,8 @@ func (o *orphan) canBeAssigned(a *meta.Assignment) bool {
 	return a == nil || a.IsSupersededBy(o.Created)
 }
 
-// orphanCache caches the descriptions of orphans, so that their stores need not be opened for every request.
+// orphanCache caches the descriptions of replicas that have no assignment (orphans), so that their stores need not be
+// opened for every request.
 type orphanCache struct {
 	mu       sync.Mutex // guards the field below
 	byStream map[meta.Key]*orphan

@@ -141,7 +141,7 @@ func (r *run) performAction(st step) outcome {
 	return direct
 }
 
-// result performs a step that has a result, and returns that result.
+// result performs a step that yields a value, such as an API request, and returns the value for the outcome.
 func (r *run) result(st step) any {
 	switch {
 	case st.JS != nil:

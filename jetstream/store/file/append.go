@@ -244,7 +244,7 @@ func (s *Store) Skip(next uint64) error {
 	return nil
 }
 
-// skipLocked stages a skip frame and sets the stream's next sequence to the given value.
+// skipLocked advances the stream's next sequence to the given value, and stages a log record of the gap.
 func (s *Store) skipLocked(next uint64) {
 	s.closeFrame(binary.LittleEndian.AppendUint64(s.openFrame(format.KindSkip, 0), next))
 	s.setNextSeqLocked(next)
