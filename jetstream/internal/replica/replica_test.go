@@ -189,7 +189,8 @@ func (x *trio) stop(i int) {
 	b.stream.StopServing()
 	b.stream.EndPulls()
 	b.stream.Stop()
-	if err := b.stream.Messages.Close(); err != nil {
+	// The store of a failed replica reports that failure again.
+	if err := b.stream.Messages.Close(); err != nil && x.replicas[i].FailedAt() == nil {
 		x.t.Error(err)
 	}
 	b.core.CloseAll(protocol.ServerShutdown)
