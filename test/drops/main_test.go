@@ -4,7 +4,6 @@ package drops_test
 import (
 	"maps"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -12,9 +11,6 @@ import (
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
-
-// waitTimeout is how long a response may take.
-const waitTimeout = 20 * time.Second
 
 // party is who sent a message, or should have had it.
 type party struct{ Kind, Name string }
