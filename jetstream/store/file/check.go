@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -37,7 +38,9 @@ func Check(opt Options, progress Progress) (*CheckReport, error) {
 		return nil, err
 	}
 	defer c.close()
-	c.checkCheckpoint()
+	if err := c.checkCheckpoint(); err != nil {
+		return nil, err
+	}
 	for i, g := range c.r.segments {
 		if err := c.checkSegment(i, g); err != nil {
 			return nil, err
@@ -58,6 +61,8 @@ type checker struct {
 	totalBytes  int64
 	unlock      func() error // releases the lock on the stream's directory
 	previousSeg uint64       // number of the previously checked segment
+	// checkpointIsEncrypted is set if the checkpoint is encrypted, and one of the keys has decrypted it.
+	checkpointIsEncrypted bool
 }
 
 func newChecker(opt Options, progress Progress) (*checker, error) {
@@ -211,12 +216,13 @@ func (c *checker) checkIndex(g *segment) {
 	}
 }
 
-// checkCheckpoint checks the checkpoint file, and that the segments that it lists exist.
-func (c *checker) checkCheckpoint() {
+// checkCheckpoint checks the checkpoint file, and that the segments that it lists exist. It returns an error if the
+// checkpoint may be intact but cannot be read now: the key is wrong, or a resource is short.
+func (c *checker) checkCheckpoint() error {
 	h := &cachedFile{Name: format.CheckpointName}
 	f, err := c.s.files.Acquire(h)
 	if errors.Is(err, vfs.ErrNotExist) {
-		return
+		return nil
 	}
 	defer c.s.files.Retire(h)
 	if err == nil {
@@ -229,9 +235,19 @@ func (c *checker) checkCheckpoint() {
 			}
 		}
 	}
+	if errors.Is(err, store.ErrKey) || vfs.IsShortage(err) {
+		return fmt.Errorf("read %s: %w", format.CheckpointName, err)
+	}
 	if err != nil {
 		c.report.Notes = append(c.report.Notes, fmt.Sprintf("checkpoint: %v: it will be rebuilt", err))
 	}
+	return nil
+}
+
+// foundEncryptedFile reports whether the keys have decrypted a segment or the checkpoint. It must be called after
+// checkCheckpoint.
+func (c *checker) foundEncryptedFile() bool {
+	return c.checkpointIsEncrypted || slices.ContainsFunc(c.r.segments, func(g *segment) bool { return g.header.Cipher != NoCipher })
 }
 
 // checkListedSegments reports each segment that has messages according to the checkpoint, but has no file.
@@ -243,6 +259,7 @@ func (c *checker) checkListedSegments(checkpoint []byte) error {
 	if c.s.streamID != 0 && c.s.streamID != stream {
 		return fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
 	}
+	c.checkpointIsEncrypted = format.CheckpointCipher(checkpoint) != NoCipher
 	v := &store.Varints{Rest: body}
 	c.s.decodeTotals(v)
 	for _, g := range decodeSegments(v) {

@@ -302,3 +302,70 @@ func TestRepairOfEmptiedStream(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// If only the checkpoint is left, it decides whether the key is right. Without the key, Repair must not delete it,
+// because it is the only record of the stream's sequences. [J-67]
+func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
+	disk, m := smallStore(t, variants["aes"], true)
+	for _, name := range disk.Files() {
+		if strings.HasSuffix(name, format.SegmentSuffix) {
+			disk.Cut(name, 0)
+		}
+	}
+	before := disk.Clone()
+	for _, opt := range []Options{{}, {Cipher: AESGCM, Key: []byte("another key")}} {
+		opt.FS, opt.Dir = disk, "x"
+		if _, err := Check(opt, nil); !errors.Is(err, store.ErrKey) {
+			t.Errorf("check with key %q: %v", opt.Key, err)
+		}
+		if _, err := Repair(opt, nil); !errors.Is(err, store.ErrKey) {
+			t.Errorf("repair with key %q: %v", opt.Key, err)
+		}
+		checkUnchanged(t, disk, before)
+	}
+	opt := variants["aes"]
+	opt.FS, opt.Dir = disk, "x"
+	if report, err := Repair(opt, nil); err != nil || report.Lost.Count == 0 {
+		t.Fatalf("repair with the right key: %+v, %v", report, err)
+	}
+	if st := openState(t, opt); st.LastSeq < m.Next-1 {
+		t.Errorf("the last sequence is %d, and was %d", st.LastSeq, m.Next-1)
+	}
+}
+
+// Repair does not encrypt a stream with a key that none of its files has, since the server may not have that key.
+func TestRepairUsesNoUnverifiedKey(t *testing.T) {
+	disk, _ := smallStore(t, Options{}, true)
+	disk.Cut("x/"+format.SegmentName(2), format.DataStart+100)
+	report, err := Repair(Options{FS: disk, Dir: "x", Cipher: ChaCha, Key: []byte("another server's key")}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if st := openState(t, Options{FS: disk, Dir: "x"}); st.Lost.Count == 0 || st.Lost.Count != report.Lost.Count {
+		t.Errorf("the store has lost %+v, and repair reported %+v", st.Lost, report.Lost)
+	}
+}
+
+// A replica quarantines a segment without a header that no checkpoint covers, so that its store passes the check
+// afterwards.
+func TestReplicaQuarantinesHeaderlessSegment(t *testing.T) {
+	healthy, _ := smallStore(t, Options{}, true)
+	for id := uint64(1); id <= 4; id++ {
+		disk := healthy.Clone()
+		disk.Cut("x/"+format.SegmentName(id), 0)
+		if err := disk.Remove("x/" + format.CheckpointName); err != nil {
+			t.Fatal(err)
+		}
+		opt := Options{FS: disk, Dir: "x", Replicated: true}
+		first := openState(t, opt)
+		if report, err := Check(opt, nil); err != nil || !report.Healthy() {
+			t.Errorf("segment %d: %+v, %v", id, report, err)
+		}
+		if !slices.Contains(disk.Files(), "x/"+quarantineName(id, 1)) {
+			t.Errorf("segment %d is not kept: %q", id, disk.Files())
+		}
+		if again := openState(t, opt); again.LastSeq != first.LastSeq || again.Messages != first.Messages {
+			t.Errorf("segment %d: the state is %+v, and was %+v", id, again, first)
+		}
+	}
+}

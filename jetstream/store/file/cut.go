@@ -66,14 +66,37 @@ func (r *recoverer) quarantineFrom(i int) error {
 	for _, g := range r.segments[i:] {
 		s.files.Retire(g.file)
 		s.maxInvalidSegmentID = max(s.maxInvalidSegmentID, g.header.Last)
-		if err := s.quarantine(g.id); err != nil {
-			return err
-		}
-		if err := s.opt.FS.Remove(s.path(format.IndexName(g.id))); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		if err := s.quarantineAndDropIndex(g.id); err != nil {
 			return err
 		}
 	}
 	r.segments = r.segments[:i]
 	r.logShortened = true
+	return nil
+}
+
+// quarantineUnusedHeaderless quarantines the segment files of a replica that have no readable header and are not part
+// of the recovered log. The other replicas send their contents again, into new segments.
+func (s *Store) quarantineUnusedHeaderless() error {
+	for _, id := range s.headerlessSegments {
+		if slices.ContainsFunc(s.segs, func(g *segment) bool { return g.id == id }) {
+			continue // a placeholder, which is repaired in place
+		}
+		if err := s.quarantineAndDropIndex(id); err != nil {
+			return err
+		}
+	}
+	s.headerlessSegments = nil
+	return nil
+}
+
+// quarantineAndDropIndex quarantines a segment's file, and removes its index.
+func (s *Store) quarantineAndDropIndex(id uint64) error {
+	if err := s.quarantine(id); err != nil {
+		return err
+	}
+	if err := s.opt.FS.Remove(s.path(format.IndexName(id))); !errors.Is(err, vfs.ErrNotExist) {
+		return err
+	}
 	return nil
 }

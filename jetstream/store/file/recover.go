@@ -171,6 +171,11 @@ func (r *recoverer) run() error {
 			return err
 		}
 	}
+	if s.opt.Replicated {
+		if err := s.quarantineUnusedHeaderless(); err != nil {
+			return err
+		}
+	}
 	r.finish()
 	s.logShortened = r.logShortened
 	if b := s.brokenErr.Load(); b != nil {

@@ -32,7 +32,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
 	}
-	missing, err := prepareRepair(opt)
+	missing, err := prepareRepair(&opt)
 	if err != nil {
 		return nil, err
 	}
@@ -97,12 +97,21 @@ func (s *Store) quarantineHeaderless() error {
 // prepareRepair lets Repair delete the checkpoint without losing information. If the end of the log is missing, only
 // the checkpoint knows its sequences. prepareRepair then records their loss in the log and returns the damage. It
 // fails without changing anything if the stream is in use or cannot be opened. [J-67]
-func prepareRepair(opt Options) ([]Damage, error) {
-	c, err := newChecker(opt, nil)
+//
+// If no intact file of the stream is encrypted, nothing shows that the key is the server's. prepareRepair then removes
+// the key from opt, because the server could not open a stream that was rewritten with a wrong key.
+func prepareRepair(opt *Options) ([]Damage, error) {
+	c, err := newChecker(*opt, nil)
 	if err != nil {
 		return nil, err
 	}
-	c.checkCheckpoint()
+	if err := c.checkCheckpoint(); err != nil {
+		c.close()
+		return nil, err
+	}
+	if !c.foundEncryptedFile() {
+		opt.Cipher, opt.Key, opt.PreviousKey = NoCipher, nil, nil
+	}
 	lacksEnd := c.s.checkpoint.segment > 0
 	if last := len(c.r.segments) - 1; last >= 0 {
 		err = c.checkSegment(last, c.r.segments[last])
@@ -110,13 +119,13 @@ func prepareRepair(opt Options) ([]Damage, error) {
 	}
 	for _, g := range c.r.segments {
 		if err == nil {
-			err = restoreHeaderCopy(opt, g.id)
+			err = restoreHeaderCopy(*opt, g.id)
 		}
 	}
 	if c.close(); err != nil || !lacksEnd {
 		return nil, err
 	}
-	s, err := Open(opt)
+	s, err := Open(*opt)
 	if err != nil {
 		return nil, err
 	}

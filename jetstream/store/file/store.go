@@ -79,7 +79,7 @@ type Store struct {
 	mu sync.RWMutex
 	state
 
-	// headerlessSegments lists the segment files whose header recovery could not read. Only Repair uses it.
+	// headerlessSegments lists the segment files whose header recovery could not read.
 	headerlessSegments []uint64
 }
 

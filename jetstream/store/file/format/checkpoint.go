@@ -63,7 +63,7 @@ func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err er
 		binary.LittleEndian.Uint32(b[len(b)-checksumBytes:]) != crc32.Checksum(body, castagnoli) {
 		return 0, nil, ErrCheckpoint
 	}
-	a, err := openFileKey(Cipher(b[10]), keys, keyHint(b[20:68]), "checkpoint")
+	a, err := openFileKey(CheckpointCipher(b), keys, keyHint(b[20:68]), "checkpoint")
 	if err != nil {
 		return 0, nil, err
 	}
@@ -75,3 +75,6 @@ func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err er
 	}
 	return stream, body, nil
 }
+
+// CheckpointCipher returns the cipher of a checkpoint file whose header has been verified.
+func CheckpointCipher(b []byte) Cipher { return Cipher(b[10]) }
