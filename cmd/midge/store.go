@@ -176,6 +176,9 @@ var errDamaged = errors.New("damaged: run midge store repair")
 // replicaAdvice is the remedy for damage in a store for which isReplicated is true.
 const replicaAdvice = "start the server, which repairs it from the other servers"
 
+// metadataAdvice is the remedy for a damaged configuration file of a stream or consumer.
+const metadataAdvice = `repair cannot rebuild a configuration; see "A damaged configuration" in docs/how-to/repair-disk.md`
+
 // isReplicated reports whether the store in dir is a replica of a stream, the journal or the meta group's store.
 // Repairing one offline would make its damage look like valid data, which the server could then serve as the leader.
 func isReplicated(dir string) (bool, error) {
@@ -200,10 +203,13 @@ func (p *program) checkStore(dir string, o file.Options) error {
 		return p.checkNATSServerStream(root, ref, o)
 	}
 	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
-	meta := checkMetadataFiles(dir)
-	for _, m := range meta {
-		fmt.Fprintf(p.stdout, "  %s\n", m)
-	}
+	return p.reportDamage(dir, o)
+}
+
+// reportDamage reads all files of a midge stream and prints what it finds. If there is damage, it returns an error
+// that names the remedy.
+func (p *program) reportDamage(dir string, o file.Options) error {
+	metadataErr := p.reportMetadata(dir)
 	r, err := file.Check(o, p.newPercentProgress("checking"))
 	if err != nil {
 		return err
@@ -218,13 +224,26 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	for _, d := range r.Problems {
 		fmt.Fprintf(p.stdout, "  %v\n", d)
 	}
-	if r.Healthy() && len(meta) == 0 {
-		return nil
+	if r.Healthy() {
+		return metadataErr
 	}
 	if replicated, _ := isReplicated(dir); replicated { // an unreadable configuration is reported above
 		return errors.New("damaged: " + replicaAdvice)
 	}
 	return errDamaged
+}
+
+// reportMetadata prints the problems of the configuration files of a stream and its consumers, and returns an error if
+// there are any.
+func (p *program) reportMetadata(dir string) error {
+	problems := checkMetadataFiles(dir)
+	for _, problem := range problems {
+		fmt.Fprintf(p.stdout, "  %s\n", problem)
+	}
+	if len(problems) > 0 {
+		return errors.New("damaged: " + metadataAdvice)
+	}
+	return nil
 }
 
 // streamDirOf takes the directory that holds a stream's messages, and returns the directory of the stream itself.
@@ -271,10 +290,10 @@ func (p *program) repairStore(dir string, o file.Options) error {
 	}
 	fmt.Fprintf(p.stdout, "%s\n", streamDirOf(dir))
 	if replicated, err := isReplicated(dir); err != nil {
-		return err
+		return fmt.Errorf("%w\n  %s", err, metadataAdvice)
 	} else if replicated {
-		fmt.Fprintf(p.stdout, "  is replicated and is not changed: %s\n", replicaAdvice)
-		return nil
+		fmt.Fprintln(p.stdout, "  is replicated, and is only checked")
+		return p.reportDamage(dir, o)
 	}
 	r, err := file.Repair(o, p.newPercentProgress("repairing"))
 	if err != nil {
@@ -289,5 +308,5 @@ func (p *program) repairStore(dir string, o file.Options) error {
 	for _, k := range r.Kept {
 		fmt.Fprintf(p.stdout, "  kept %s\n", k)
 	}
-	return nil
+	return p.reportMetadata(dir)
 }

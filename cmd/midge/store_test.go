@@ -112,13 +112,30 @@ func TestRepairLeavesReplicatedStoresAlone(t *testing.T) {
 			for _, c := range []struct {
 				command string
 				status  int
-			}{{"check", 1}, {"repair", 0}, {"check", 1}} {
+			}{{"check", 1}, {"repair", 1}, {"check", 1}} {
 				p := newTestProgram(nil)
 				if status := p.run([]string{"store", c.command, dir}); status != c.status || !strings.Contains(p.out.String(), replicaAdvice) {
 					t.Fatalf("%s: status %d\n%s%s", c.command, status, p.out.String(), p.errs.String())
 				}
 			}
 		})
+	}
+}
+
+// Neither command takes a damaged configuration for repaired, or advises a repair for it. [J-68]
+func TestDamagedConfigurationIsReported(t *testing.T) {
+	for _, name := range []string{"stream.meta", filepath.Join("consumers", "C.meta")} {
+		dir := fillStore(t)
+		path := filepath.Join(dir, "jetstream", "$G", "S", name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, format.EncodeMeta(1, []byte("{}"))[:20], 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		for _, command := range []string{"check", "repair"} {
+			p := newTestProgram(nil)
+			if status := p.run([]string{"store", command, dir}); status != 1 || !strings.Contains(p.out.String(), metadataAdvice) {
+				t.Errorf("%s of %s: status %d\n%s%s", command, name, status, p.out.String(), p.errs.String())
+			}
+		}
 	}
 }
 
