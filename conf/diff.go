@@ -87,6 +87,9 @@ func checkUnchanged(before, after reflect.Value, names []string) error {
 		case sameValue(a, b):
 		case slices.Contains(secretFields, name):
 			return notReloadableError(name, "[REDACTED]", "[REDACTED]")
+		case a.Kind() == reflect.Struct:
+			fields := changedFields(a, b)
+			return notReloadableError(name, describeFields(a, fields), describeFields(b, fields))
 		default:
 			return notReloadableError(name, a, b)
 		}
