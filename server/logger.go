@@ -22,7 +22,7 @@ func (s *Server) ConfigureLogger() {
 		return
 	}
 	s.mu.Lock()
-	s.ownsLogger, s.logLevels = true, nil
+	s.ownsLogger, s.hasCustomLogger, s.logLevels = true, false, nil
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)
 	format := logging.Format{PID: os.Getpid(), NoTime: !opts.Logtime, UTC: opts.LogtimeUTC, JSON: opts.LogJSON}
@@ -84,7 +84,7 @@ func (s *Server) SetLogger(l Logger, debug, trace bool) { s.SetLoggerV2(l, debug
 // SetLoggerV2 is like SetLogger. If systemTrace is set, the operations of the system account are traced too.
 func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 	s.mu.Lock()
-	s.ownsLogger, s.logLevels = false, &logLevels{debug, trace, systemTrace}
+	s.ownsLogger, s.hasCustomLogger, s.logLevels = false, true, &logLevels{debug, trace, systemTrace}
 	s.mu.Unlock()
 	s.applyLogLevels()
 	s.log.SetLogger(l)

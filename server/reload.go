@@ -216,14 +216,14 @@ func (s *Server) closeExcessClients(most int) {
 // SetLogger is kept. Its levels are kept too, unless the reload changes the configured levels.
 func (s *Server) reconfigureLog(old, next *Options) {
 	s.mu.Lock()
-	given := s.logLevels != nil
+	custom := s.hasCustomLogger
 	if old.Debug != next.Debug || old.Trace != next.Trace || old.TraceVerbose != next.TraceVerbose {
 		s.logLevels = nil
 	}
 	s.mu.Unlock()
 	moved := old.LogFile != next.LogFile || old.Logtime != next.Logtime || old.LogtimeUTC != next.LogtimeUTC ||
 		old.LogJSON != next.LogJSON || old.Syslog != next.Syslog || old.RemoteSyslog != next.RemoteSyslog
-	if moved && !given && !next.NoLog {
+	if moved && !custom && !next.NoLog {
 		s.closeLog()
 		s.ConfigureLogger()
 	}

@@ -81,6 +81,7 @@ type Server struct {
 	signals         chan os.Signal // nil unless the server handles signals
 	logOutput       logOutput      // opened by ConfigureLogger, or nil
 	ownsLogger      bool           // the logger was set up by ConfigureLogger
+	hasCustomLogger bool           // the logger was installed with SetLogger
 	logLevels       *logLevels     // set by SetLogger; nil if the levels in the options apply
 	tempStoreDir    string         // temporary store directory that chooseStoreDir created, if any
 	startErr        error

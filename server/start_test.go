@@ -81,6 +81,24 @@ func TestReloadDisablesJetStreamWhileStarting(t *testing.T) {
 	}
 }
 
+// A logger from SetLogger stays, even after a reload has replaced its levels.
+func TestReloadsKeepCustomLogger(t *testing.T) {
+	opts := server.Options{DontListen: true}
+	s, log := newUnstartedServer(t, opts), new(testutil.Log)
+	s.SetLogger(log, false, false)
+	s.Start()
+	for _, option := range []*bool{&opts.Debug, &opts.LogJSON} {
+		*option = true
+		if err := s.ReloadOptions(&opts); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.Shutdown()
+	if !log.Has("Server Exiting") {
+		t.Errorf("the log ends early: %q", log.Lines())
+	}
+}
+
 func TestReloadChangesLogFormat(t *testing.T) {
 	opts := server.Options{DontListen: true, LogFile: filepath.Join(t.TempDir(), "log")}
 	s := newUnstartedServer(t, opts)
