@@ -378,8 +378,10 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		if err := acc.assign(s, old); err != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its assignment: %v", acc.name, s.Name, err)
 		}
-		if err := s.Save(old); acc.replica(s) == nil && err != nil {
-			return api.ErrStreamUpdate.With(err)
+		if acc.replica(s) == nil {
+			if err := s.Save(old); err != nil {
+				return api.ErrStreamUpdate.With(err)
+			}
 		}
 		return failed
 	}
