@@ -68,7 +68,7 @@ func (w *world) checkSettled() error {
 		if pages[srv], err = srv.readJsz(); err != nil {
 			return err
 		}
-		if err := errors.Join(w.checkServer(srv, pages[srv], infos), w.checkFiles(srv)); err != nil {
+		if err := errors.Join(w.checkServer(srv, pages[srv], infos), w.checkFiles(srv), w.checkTokens(srv)); err != nil {
 			return fmt.Errorf("%s: %w", srv.name, err)
 		}
 		for _, acc := range w.accountsOf(srv.domain) {
@@ -83,6 +83,19 @@ func (w *world) checkSettled() error {
 		}
 		if seqs := s.origin.ledger.present(); len(seqs) > 0 && infos[s].State.LastSeq < seqs[len(seqs)-1] {
 			return fmt.Errorf("%v is at %d, its origin at %d", s, infos[s].State.LastSeq, seqs[len(seqs)-1])
+		}
+	}
+	return nil
+}
+
+// checkTokens expects that a full resolver has fetched the account JWTs that were pushed while its server was away.
+func (w *world) checkTokens(srv *server) error {
+	if w.setup.accounts != fullResolver || srv.domain != w.hub {
+		return nil
+	}
+	for _, acc := range w.accountsOf(w.hub) {
+		if token, err := os.ReadFile(filepath.Join(srv.dir, "jwt", acc.id+".jwt")); err != nil || string(token) != acc.token {
+			return errors.Join(fmt.Errorf("it lacks the latest JWT of %s", acc.name), err)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package operator_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/test/harness"
@@ -169,4 +171,36 @@ func TestResolversShareTokens(t *testing.T) {
 		return len(harness.Request(t, sys, "$SYS.REQ.ACCOUNT."+r.app.public+".CLAIMS.LOOKUP", "").Data) > 0
 	})
 	harness.Connect(t, c, asApp)
+}
+
+// A server that has missed a push fetches the JWT when it starts, and does not wait for the interval. [A-23]
+func TestReturningServerFetchesMissedPushes(t *testing.T) {
+	r := newRealm(t)
+	hourly := func(dir string) string { return fmt.Sprintf(`{ type: full, dir: %q, interval: "1h" }`, dir) }
+	old := r.account(t, r.app, "APP", nil)
+	a := harness.StartEmbedded(t, r.config(t, hourly(t.TempDir()))+harness.Cluster{}.String())
+	asSystem, _ := user(t, r.system, nil)
+	asApp, u := user(t, r.app, nil)
+	revoking := old
+	harness.Until(t, "a JWT with a later time of issue, which counts seconds", func() bool {
+		revoking = r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(u.public) })
+		return issuedAt(t, revoking) > issuedAt(t, old)
+	})
+	push(t, harness.Connect(t, a, asSystem), revoking)
+
+	b := harness.StartEmbedded(t, r.config(t, hourly(t.TempDir()), r.app.public, old)+harness.Cluster{}.Join(a).String())
+	harness.Until(t, "the revoked user is refused", func() bool {
+		nc, err := nats.Connect(b.URL(), asApp, nats.NoReconnect())
+		nc.Close()
+		return errors.Is(err, nats.ErrAuthorization)
+	})
+}
+
+func issuedAt(t *testing.T, token string) int64 {
+	t.Helper()
+	claims, err := jwt.DecodeAccountClaims(token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return claims.IssuedAt
 }

@@ -35,6 +35,8 @@ type Service struct {
 	done    chan struct{}                         // closed when the goroutine has ended
 	started atomic.Bool
 	nextID  atomic.Uint64 // numbers the reply subjects of JWT lookups
+	// hasSynced is set once another server has answered a request to compare JWTs.
+	hasSynced atomic.Bool
 
 	mu             sync.Mutex // guards the fields below
 	subs           []*core.Subscription
@@ -184,21 +186,30 @@ func (s *Service) Stop() {
 	s.subs = nil
 }
 
+// firstSyncDelay is the time from the start to the first comparison of JWTs.
+const firstSyncDelay = 50 * time.Millisecond
+
 // loop handles the queued requests, and periodically compares this server's account JWTs with those of other servers.
+//
+// A server that was down may have missed pushes, and would enforce old limits and admit revoked users for a whole
+// interval. So the first comparison is due at once, and is repeated with backoff until another server answers.
 func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
 	var due <-chan time.Time
+	delay := min(firstSyncDelay, s.syncInterval)
 	if s.dir != nil && s.dir.IsFullResolver() && s.syncInterval > 0 {
-		t := time.NewTicker(s.syncInterval)
-		defer t.Stop()
-		due = t.C
+		due = time.After(delay)
 	}
 	var batch []func(p *core.Publisher)
 	for {
 		select {
 		case <-s.jobs.Ready():
 		case <-due:
+			if delay = min(2*delay, s.syncInterval); s.hasSynced.Load() {
+				delay = s.syncInterval
+			}
+			due = time.After(delay)
 			s.compareTokens(p)
 		case <-s.stop:
 			return
@@ -225,12 +236,16 @@ func (s *Service) compareTokens(p *core.Publisher) {
 
 // handleReply handles responses to this server's own requests.
 func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	if len(m.Payload()) == 0 {
+	subject, text := string(m.Subject), string(m.Payload())
+	isPack := subject == s.inbox+"pack"
+	if text == "" {
 		// An empty response means that the other server does not have the account, or has sent all its JWTs.
+		if isPack {
+			s.hasSynced.Store(true)
+		}
 		return true
 	}
-	subject, text := string(m.Subject), string(m.Payload())
-	if subject == s.inbox+"pack" {
+	if isPack {
 		return s.jobs.Push(func(*core.Publisher) { s.mergeTokens(text) })
 	}
 	s.mu.Lock()
