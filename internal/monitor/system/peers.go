@@ -202,10 +202,14 @@ func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 // PublishStatsz schedules a STATSZ message without waiting for the next interval. It is called when there is a new
 // subscriber, or a change that other servers should learn of at once.
 func (s *System) PublishStatsz() {
-	if s.started.Load() && !s.statszQueued.Swap(true) {
-		s.jobs.Push(func(p *core.Publisher) {
-			s.statszQueued.Store(false)
-			s.sendStatsz(p)
-		})
+	if !s.started.Load() || s.statszQueued.Swap(true) {
+		return
+	}
+	queued := s.jobs.Push(func(p *core.Publisher) {
+		s.statszQueued.Store(false)
+		s.sendStatsz(p)
+	})
+	if !queued {
+		s.statszQueued.Store(false)
 	}
 }
