@@ -87,7 +87,7 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 		next = append(next, found)
 	}
 	for _, old := range a.serviceImports {
-		if !kept[old] {
+		if !kept[old] && old.sub != nil { // nil if an earlier call failed
 			a.RemoveHandler(old.sub)
 		}
 	}
