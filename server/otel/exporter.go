@@ -129,7 +129,7 @@ func (x *Exporter) Admit(account string, announced bool) bool {
 	if s == nil || !s.exportsAccount(account) {
 		return false
 	}
-	if own, all, hasRoom := x.inbox.usage(account); !hasRoom || !s.sender.HasSpace(account, own, all) {
+	if !x.inbox.hasSpace(account, s.sender.HasSpace) {
 		x.countDrop(queueFull)
 		return false
 	}
@@ -222,15 +222,17 @@ func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 	// Clear the items, or the reused slice would keep large message headers alive until the next message arrives.
 	defer clear(list)
 	s := x.state.Load()
-	if s == nil {
-		return list // exporting was disabled after the items were queued
-	}
 	for i := range list {
-		if w := &list[i]; w.lifecycleEvent != nil {
+		w := &list[i]
+		account := w.account()
+		switch {
+		case s == nil: // exporting was disabled after the items were queued
+		case w.lifecycleEvent != nil:
 			x.exportLifecycleEvent(s, w.server, w.lifecycleEvent)
-		} else {
+		default:
 			x.exportMessage(s, w)
 		}
+		x.inbox.finish(account)
 	}
 	return list
 }

@@ -56,13 +56,17 @@ type inbox struct {
 	list []inboxItem
 	free otlp.Load            // unused capacity
 	used map[string]otlp.Load // capacity in use, by account name
+	// pending counts the items that were added and are not finished yet, by account name. It includes items that
+	// takeAll has returned, because their spans will still need space in the sender's queue.
+	pending    map[string]int
+	numPending int // the sum of pending
 }
 
 // inboxCapacity is the size of the inbox.
 var inboxCapacity = otlp.Load{Count: maxInboxItems, Bytes: maxInboxBytes}
 
 func newInbox() *inbox {
-	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.Load)}
+	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.Load), pending: make(map[string]int)}
 }
 
 // add queues an item, and reports whether there was space for it.
@@ -75,6 +79,8 @@ func (b *inbox) add(w inboxItem) bool {
 		return false
 	}
 	b.list, b.used[account], b.free = append(b.list, w), own.Plus(more), b.free.Minus(more)
+	b.pending[account]++
+	b.numPending++
 	all := inboxCapacity.Minus(b.free)
 	b.mu.Unlock()
 	if all.Count == 1 || all.Count == batchItems || all.Bytes >= batchBytes {
@@ -87,7 +93,7 @@ func (b *inbox) add(w inboxItem) bool {
 }
 
 // takeAll empties the inbox and returns its items. The inbox reuses spare, the result of the previous call, for new
-// items.
+// items. The caller must call finish for each item.
 func (b *inbox) takeAll(spare []inboxItem) []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,11 +103,21 @@ func (b *inbox) takeAll(spare []inboxItem) []inboxItem {
 	return list
 }
 
-// usage returns the number of queued items of the given account (own) and of all accounts (all). hasSpace reports
-// whether the account is within its share of the capacity.
-func (b *inbox) usage(account string) (own, all int, hasSpace bool) {
+// finish records that the spans of an item of the account have been queued in the sender, or dropped.
+func (b *inbox) finish(account string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	held := b.used[account]
-	return held.Count, len(b.list), otlp.MayAdmit(held, b.free)
+	b.numPending--
+	if b.pending[account]--; b.pending[account] == 0 {
+		delete(b.pending, account)
+	}
+}
+
+// hasSpace reports whether an account is within its share of both the inbox and the sender's queue. It calls
+// senderHasSpace with the number of pending items of the account and of all accounts. The lock is held during that
+// call. Otherwise a whole batch could move to the sender in between, and be counted twice.
+func (b *inbox) hasSpace(account string, senderHasSpace func(account string, accountPending, totalPending int) bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return otlp.MayAdmit(b.used[account], b.free) && senderHasSpace(account, b.pending[account], b.numPending)
 }
