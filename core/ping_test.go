@@ -90,6 +90,24 @@ func TestStaleConnection(t *testing.T) {
 	})
 }
 
+// A quiet peer that responds to each PING stays connected, even if it responds only to the last one that ping_max
+// allows. [P-23]
+func TestPongResetsUnansweredPings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := serve(t)
+		l.conn.StartPing(time.Second, 2, true)
+		for round := range 5 {
+			for range 2 {
+				if got := l.read(); got != "PING\r\n" {
+					t.Fatalf("round %d: got %q", round, got)
+				}
+			}
+			l.write("PONG\r\nPONG\r\n")
+		}
+		l.end()
+	})
+}
+
 // The first PING comes within two seconds and a little, however long the
 // interval; a peer that responds is not pinged again while it sends anything.
 // [P-23]
