@@ -15,13 +15,14 @@ import (
 // alone, with every entry in its log, committed or not. It appends an entry after which the group has a single
 // member, whose ID is higher than all earlier IDs.
 //
-// Members with a lower ID are "left out" of the group, because their state machines may have different data at the same
-// index. A left-out member learns of the rescue as soon as it contacts a current member. It cannot be elected before
-// then, because it needs that member's vote. Its group ends with ErrDroppedByRescue but stays in the journal, so that the
-// server cannot be added again until the data of its state machine has been quarantined (AbandonMember).
+// The rescue drops all members with a lower ID, because their state machines may have different data at the same index.
+// A dropped member learns of the rescue as soon as it contacts a current member. Its group then ends with
+// ErrDroppedByRescue but stays in the journal, so that the server cannot be added again until the data of its state
+// machine has been quarantined (AbandonMember). If a majority of the old members returns while the rescued member is
+// unreachable, they can still elect a leader, and what they commit is discarded when they reconnect.
 //
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
-// stays, and the other is left out.
+// stays, and the other is dropped.
 
 // ErrDroppedByRescue ends a group on this server when another member has taken over the group alone (see Host.Rescue). It wraps
 // ErrRemoved. Unlike after a plain removal, the state machine's data may differ from the group's, and must not be used
