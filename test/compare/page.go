@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// The part of a page between these lines is rewritten. It has two tables: the figures, and the runs
-// that they come from. The page decides which workloads it shows, in which order and under which
-// titles. To add one, write a row with its name and empty cells.
+// These markers enclose the part of the results page that the program rewrites. That part has two tables: the figures,
+// and the runs that produced them. The existing rows determine which workloads are shown, in which order and under
+// which titles. To add a workload, write a row with its name and empty cells.
 const (
 	beginMarker = "<!-- begin: make bench-compare -->\n"
 	endMarker   = "<!-- end: make bench-compare -->\n"

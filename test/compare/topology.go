@@ -67,8 +67,9 @@ func jetStreamCluster(sync syncInterval) topology {
 	}
 }
 
-// linkedPair is two servers. In their configurations $IN and $OUT stand for the addresses of the link.
-// The second one starts first.
+// linkedPair returns a topology of two linked servers with the configurations in and out. Publishers connect to the
+// first server and subscribers to the second, which starts first. In the configurations, $IN and $OUT stand for the
+// link addresses of the two servers.
 func linkedPair(in, out string) topology {
 	return func(e *env) error {
 		addrs, err := freeAddrs(2)

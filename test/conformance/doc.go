@@ -1,8 +1,6 @@
-// Package conformance plays scenarios against server processes and compares all
-// that clients can see with outcomes recorded from nats-server. README.md describes
-// the files of a scenario and how to record one.
+// Package conformance runs scenarios against server processes, and compares everything that clients can observe with
+// outcomes recorded from nats-server. README.md describes the files of a scenario and how to record one.
 //
-// A run belongs to the goroutine of its test. Only the read loops of its
-// connections run beside it, and they share nothing with it but their [client] and
-// the run's [inbox].
+// A run is owned by the goroutine of its test. The only other goroutines are the read loops of its connections, which
+// share only their [client] and the run's [inbox] with the test.
 package conformance

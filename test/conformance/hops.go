@@ -111,7 +111,7 @@ func (t *trace) hopEvents() (events []map[string]any) {
 	return events
 }
 
-// childHop returns the hop of the i-th remote, counted from 0.
+// childHop returns the id of the i-th outgoing hop, counted from 0, of the server whose hop id is parent.
 func childHop(parent string, i int) string {
 	return strings.TrimPrefix(parent+"."+strconv.Itoa(i+1), ".")
 }

@@ -152,8 +152,8 @@ func (r *run) metaGroup() groupInfo {
 	return groupInfo{}
 }
 
-// checkReady returns an error unless the group has a leader and the given number of current followers. The leader must
-// not be the server in the argument not.
+// checkReady returns an error unless the group has a leader and the given number of current followers. The parameter
+// "not" names a server that must no longer be the leader.
 func (g groupInfo) checkReady(followers int, not string) error {
 	current := 0
 	for _, replica := range g.Replicas {

@@ -93,7 +93,7 @@ func sortRuns(list []any, key func(any) string) {
 	}
 }
 
-// lineWidth is the longest line on which pretty keeps a whole value.
+// lineWidth is the longest line on which formatJSON keeps a whole value.
 const lineWidth = 150
 
 // leadingKeys are the JSON keys that are printed first, because they are the most informative.

@@ -28,8 +28,9 @@ func TestOutcomesAreCompared(t *testing.T) {
 	}
 }
 
-// With after_ms, an event that comes too early spoils the step before, however late
-// the run looks; one that comes in time does not, however slow that step is.
+// If the next step has after_ms, events are assigned to steps by their arrival time. An event that arrives too early
+// counts for the current step, even if the runner collects it late. An event that arrives on time is left for the next
+// step, even if the current step is slow.
 func TestEventsOfTheNextStepStay(t *testing.T) {
 	start := time.Now()
 	for _, c := range []struct{ expected, fromSecond, want int }{{0, 2, 2}, {1, 0, 1}, {1, 3, 3}, {9, 0, 4}} {

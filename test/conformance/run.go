@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// programs are the binaries that play the servers of a scenario.
+// programs are the binaries that run as the servers of a scenario.
 type programs struct {
 	main        string   // the one under test, or the one to record from
 	old         string   // for the servers that a scenario lists as "old"
@@ -50,7 +50,7 @@ type run struct {
 	logins         map[string]connSpec // credentials for probe messages, by loginName
 	reachablePairs []string            // the pairs that probes connect
 	serial         int                 // makes subjects unique
-	nextStepStart  time.Time           // later events belong to the next step, if that has after_ms
+	nextStepStart  time.Time           // if the next step has after_ms, events from this time on belong to it
 	activity       string              // what the run is doing, for failure messages
 }
 

@@ -28,17 +28,18 @@ func TestMain(m *testing.M) {
 	harness.Main(m)
 }
 
-// Clients see binaryFor midge what they saw of nats-server.
+// In each scenario, clients observe the same from midge as was recorded from nats-server.
 func TestScenarios(t *testing.T) {
 	eachScenario(t, "")
 }
 
-// The same where midge has links to a server from before message tracing.
+// Clients also observe the recorded outcomes when midge is linked to a nats-server that predates message tracing.
 func TestOldServerScenarios(t *testing.T) {
 	eachScenario(t, harness.Peer(t, harness.OldNATS))
 }
 
-// eachScenario runs the scenarios that need an old server if there is one, else the others.
+// eachScenario runs the scenarios that need an old nats-server, whose binary is oldServer. If oldServer is empty, it
+// runs all the other scenarios instead.
 func eachScenario(t *testing.T, oldServer string) {
 	files, err := filepath.Glob(filepath.Join("testdata", "*", "*", scenarioFile))
 	if err != nil || len(files) == 0 {
@@ -79,7 +80,7 @@ func choosePrograms(t *testing.T, oldServer string) programs {
 	return p
 }
 
-// absolute finds a program, which will run in another directory.
+// absolute looks up a program and returns its absolute path, because the program will run in another directory.
 func absolute(t *testing.T, program string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)

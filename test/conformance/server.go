@@ -84,7 +84,7 @@ type server struct {
 	logReadBytes    int // bytes of the log that the current step has read
 }
 
-// start starts servers side by side and waits until each takes clients.
+// start starts the named servers in parallel, and waits until each accepts clients.
 func (r *run) start(names []string) {
 	for _, name := range names {
 		s := r.server(name)
@@ -103,8 +103,8 @@ func (r *run) start(names []string) {
 	}
 }
 
-// readServerID connects once and notes the server's id. Recorded counts of connections
-// include this one.
+// readServerID connects once and saves the server's id. The connection counts in recorded outcomes include this
+// connection.
 func (s *server) readServerID(tlsFirst bool) error {
 	conn, err := net.DialTimeout("tcp", s.variables["client"], waitTimeout)
 	if err != nil {
