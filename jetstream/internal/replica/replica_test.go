@@ -30,7 +30,7 @@ import (
 
 const groupName = "S"
 
-// broker is a server as the stream knows it, with a client.
+// broker holds the parts of a server that a stream needs, the stream itself, and a client that publishes to it.
 type broker struct {
 	group   group.Group
 	core    *core.Broker
@@ -39,7 +39,7 @@ type broker struct {
 	stream  *stream.Stream
 }
 
-// host has space for everything.
+// host is a stub for the stream's Host. It enforces no storage limits.
 type host struct{}
 
 func (host) AddUsage(*api.StreamConfig, int64)                      {}
@@ -50,7 +50,7 @@ func (host) ServeDirect(*stream.Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
 
-// newBroker opens a stream on a disk. What its clients hear goes to responses.
+// newBroker opens a stream on a disk. The payloads of messages to "_INBOX.*" are sent to the responses channel.
 func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<- string) *broker {
 	t.Helper()
 	b, log := new(broker), new(testutil.Log)
@@ -86,7 +86,7 @@ type trio struct {
 	old        atomic.Bool  // some servers do not support comparisons
 	silent     atomic.Bool  // replicas do not respond to each other's requests
 	published  atomic.Int64 // calls of publish
-	// asked sees each request to another replica, and reports whether it is delivered and understood.
+	// asked is a hook that is called with each request to another replica. The request fails if the hook returns false.
 	asked atomic.Pointer[func(server string, q *catchup.Request) bool]
 
 	firstSeq   uint64
@@ -95,7 +95,7 @@ type trio struct {
 
 	mu    sync.Mutex // guards the fields below
 	nodes [3]*cluster.Node
-	lost  func(to string) bool // whether what is sent to a server is lost, nil for never
+	lost  func(to string) bool // reports whether to drop a Raft message to a server; nil drops none
 }
 
 func (x *trio) node(i int) *cluster.Node {
@@ -136,7 +136,7 @@ func (x *trio) start(i int) {
 		Place: func() cluster.PlacementInfo { return cluster.PlacementInfo{} }, OnCommitted: func(meta.Key, *meta.Record) {},
 		Send: func(to string, m []byte) {
 			if o := x.node(int(to[1] - '0')); o != nil && !x.loses(to) {
-				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
+				_ = o.Receive(slices.Clone(m), false) // Raft tolerates lost messages
 			}
 		},
 		Broadcast: func(m []byte) {
@@ -197,10 +197,10 @@ func (x *trio) stop(i int) {
 	b.group.Wait()
 }
 
-// publish has a client publish wherever the stream is led, until that is acknowledged.
+// publish publishes text on every running server, retries until it is acknowledged, and returns its sequence number.
 func (x *trio) publish(text string) (seq uint64) {
 	x.t.Helper()
-	responses := make(chan string, 300) // its own: a publish that was repeated may be acknowledged late, and twice
+	responses := make(chan string, 300) // one channel per call: a retried publish may be acknowledged late, or twice
 	reply := fmt.Sprint("reply.", x.published.Add(1))
 	for _, b := range x.brokers {
 		sub, err := b.account.Handle(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -263,13 +263,13 @@ func (x *trio) begin() *trio {
 	return x
 }
 
-// A stream on three servers continues when the one that leads it ends, and has all that was acknowledged
+// A stream with three replicas keeps working when its leader stops, and still has every message that was acknowledged
 // before. [JC-43] [JC-44]
 func TestStreamOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		<-time.After(time.Second)
-		if found, err := x.replicas[1].Restart(); err != nil || !found { // the leader has been faster
+		if found, err := x.replicas[1].Restart(); err != nil || !found { // the leader has already added this replica
 			t.Errorf("a replica that was already added does not continue: %t, %v", found, err)
 		}
 		if n := len(x.replicas[0].Progress()); n < 1 {
@@ -385,7 +385,8 @@ func TestIdleReplicaIsRepairedLater(t *testing.T) {
 	})
 }
 
-// A message that has rotted on one server's disk is read from another server, and put back. [JC-114]
+// A message that is corrupted on one server's disk is fetched from another server, and the local copy is repaired.
+// [JC-114]
 func TestRottenMessageComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startRottenTrio(t)
@@ -425,7 +426,7 @@ func (x *trio) rot(i int, text string) (n int) {
 	return n
 }
 
-// A new stream takes no message while it has one replica, wherever its sequences begin.
+// A new replicated stream accepts no messages while it has only one replica, whatever its first sequence number is.
 func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 	for _, first := range []uint64{0, 1, 10} {
 		synctest.Test(t, func(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Replicas are saved long before saveInterval is over once they have logged much, and not again for the little
-// that follows.
+// Replicas are saved long before saveInterval has passed if their logs have grown large. A few more entries after that
+// do not trigger another early save.
 func TestReplicasAreSavedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)

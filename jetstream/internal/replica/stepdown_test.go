@@ -14,7 +14,8 @@ import (
 // ackWait is the AckWait of the readers' consumers.
 const ackWait = 2 * time.Second
 
-// reader is a client of a consumer. It hears all three servers, and speaks to the one that leads.
+// reader is a client of a consumer. It receives deliveries from all three servers, and sends its requests to the
+// leader.
 type reader struct {
 	*trio
 	name  string
@@ -61,7 +62,8 @@ func (x *trio) send(server int, subject, reply, text string) {
 	b.client.EndBatch()
 }
 
-// expect returns the next delivery, which has to have a text.
+// expect returns the next delivery, and fails the test unless its payload is text. For a pull consumer it first sends a
+// pull request to the leader.
 func (r *reader) expect(leader int, text string) delivery {
 	r.t.Helper()
 	if r.pulls {

@@ -10,10 +10,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// The servers of a trio have no routes: a test sends a publish to those that would get it.
+// The servers of a trio have no routes, so a test sends each publish directly to the servers that would receive it.
 
-// transferWith transfers leadership from the first server to the second, and calls step before each forwarding
-// step. The step is lost if that returns false.
+// transferWith transfers leadership from the first server to the second. It calls step before each request of the
+// protocol that forwards held publishes (see transfer.go), and drops the request if step returns false.
 func (x *trio) transferWith(step func(s catchup.Step) bool) {
 	x.t.Helper()
 	x.watchRequests(func(_ string, q *catchup.Request) bool { return q.Forwarding == nil || step(q.Forwarding.Step) })
@@ -22,7 +22,8 @@ func (x *trio) transferWith(step func(s catchup.Step) bool) {
 	}
 }
 
-// expectStored waits until all has settled, and compares the second replica's messages.
+// expectStored waits for the transfer to finish. It then checks that the second replica has the messages in want, and
+// that exactly one server subscribes to the stream's subject.
 func (x *trio) expectStored(want ...string) {
 	x.t.Helper()
 	<-time.After(10 * time.Second)
@@ -93,8 +94,8 @@ func TestSlowForwardingLosesNothing(t *testing.T) {
 	})
 }
 
-// A successor of an earlier version knows of no forwarding. The leader stores what it has held, and transfers
-// leadership all the same. [JC-96]
+// A successor that runs an earlier version does not support forwarding. The leader stores the publishes that it has
+// held back, and still transfers leadership. [JC-96]
 func TestTransferToAnEarlierVersion(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.transferWith(func(catchup.Step) bool {
@@ -108,8 +109,9 @@ func TestTransferToAnEarlierVersion(t *testing.T) {
 	})
 }
 
-// The successor never hears that it is to lead. The leader stays, and stores what has come meanwhile.
-// The successor drops its own share, also when it leads later.
+// The Raft messages to the successor are lost, so the transfer fails. The leader keeps leading, and stores the
+// publishes that arrived in the meantime. The successor drops the publishes that it has held back, and does not store
+// them when it becomes the leader later.
 func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.setLost(func(to string) bool { return to == "N1" })
@@ -128,8 +130,8 @@ func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
 	})
 }
 
-// What the leader has held never reaches its successor, which cannot know what was stored of its own share. It
-// drops that, and continues.
+// The leader's forwarded publishes never reach the successor. The successor therefore cannot tell which of its own held
+// publishes are duplicates. It drops them all, and goes on to store new publishes.
 func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.transferWith(func(s catchup.Step) bool {
@@ -145,8 +147,8 @@ func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 	})
 }
 
-// The lines that servers add to a traced publish differ by the way that it has come, and do not hide a twin.
-// A line of its publisher's tells it from another publish.
+// The duplicate filter ignores the headers that servers add to a traced publish, because they depend on the path that
+// the publish took. Two publishes that differ in a header set by the publisher are not duplicates.
 func TestTwinsOfTracedPublishes(t *testing.T) {
 	publish := func(header string) catchup.Publish {
 		return catchup.Publish{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}

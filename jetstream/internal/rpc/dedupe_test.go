@@ -2,8 +2,8 @@ package rpc
 
 import "testing"
 
-// A request is admitted once, by whichever way it arrives again. A client that uses one inbox for all its
-// requests always gets a response. [JC-23]
+// A request is admitted only once, whether its duplicate is a repetition or was forwarded by another server. A client
+// that uses one inbox for all its requests always gets a response. [JC-23]
 func TestRequestsAreAdmittedOnce(t *testing.T) {
 	var d Dedupe
 	for _, c := range []struct {

@@ -18,7 +18,7 @@ func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 	const never = 0
 	for _, c := range []struct {
 		name            string
-		responds, stops int     // at which arrival of the request
+		responds, stops int     // the arrival, counted from 1, at which the service responds or the server stops
 		want            []int64 // when it arrives, in milliseconds
 	}{
 		{"response at once", 1, never, []int64{0}},

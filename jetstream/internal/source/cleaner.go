@@ -47,7 +47,7 @@ type originConsumer struct {
 	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
-	Metadata map[string]string `json:"metadata"` // shows whether a consumer of this name is still this one
+	Metadata map[string]string `json:"metadata"` // distinguishes this consumer from a later one with the same name
 
 	nextRequestAt     time.Time // when to send the next request
 	retryDelay        time.Duration
