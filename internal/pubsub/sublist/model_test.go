@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// model is the index done the obvious way: a list, searched.
+// model is a naive reference implementation of the index: a list that is searched linearly.
 type model struct{ entries []entry[*int] }
 
 func (m *model) insert(k Key, v *int) {
@@ -42,8 +42,7 @@ func (m *model) match(subj string) string {
 
 func line(queue string, v *int) string { return fmt.Sprintf("%q %d", queue, *v) }
 
-// text puts a Result into the form of model.match, and fails on groups that are
-// empty or come twice.
+// text formats a Result in the same way as model.match. It fails the test if a queue group is empty or occurs twice.
 func text(t testing.TB, r *Result[*int]) string {
 	t.Helper()
 	var lines []string
@@ -73,7 +72,8 @@ func pointers(n int) []*int {
 	return all
 }
 
-// source draws subjects from few tokens, so that operations meet.
+// source generates random subjects. It uses only a few different tokens, so that operations often hit the same
+// subjects.
 type source struct{ *rand.Rand }
 
 func (r source) subject(tokens []string, depth int) string {
@@ -121,7 +121,7 @@ type workload struct {
 func (w workload) run(t *testing.T, r source) {
 	s, m, values := New[*int](), &model{}, pointers(w.values)
 	var cache Cache[*int]
-	kept := make(map[*Result[*int]]string) // results and what they said at first
+	kept := make(map[*Result[*int]]string) // each result and its text when first seen
 	for range 2000 {
 		k := Key{Subject: r.pattern(w.depth)}
 		if r.IntN(2) == 0 {
@@ -129,7 +129,7 @@ func (w workload) run(t *testing.T, r source) {
 		}
 		v := values[r.IntN(len(values))]
 		if r.IntN(10) < w.removes {
-			if len(m.entries) > 0 && r.IntN(2) == 0 { // one that is there
+			if len(m.entries) > 0 && r.IntN(2) == 0 { // remove an existing subscription
 				e := m.entries[r.IntN(len(m.entries))]
 				k, v = e.key, e.v
 			}
@@ -204,7 +204,7 @@ func checkAll(t *testing.T, s *Sublist[*int], m *model) {
 	}
 }
 
-// checkBare fails unless an index without subscriptions has nothing left.
+// checkBare checks that an index whose subscriptions were all removed has no map entries or tree nodes left.
 func checkBare(t *testing.T, s *Sublist[*int]) {
 	t.Helper()
 	if s.Len() != 0 || len(s.literals) != 0 {

@@ -70,7 +70,8 @@ func TestInvalidSubjectIsRefused(t *testing.T) {
 	}
 }
 
-// TestLiteralSubscriptionsComeFirst, and equals in the order they came.
+// TestLiteralSubscriptionsComeFirst checks that a Result lists literal subscriptions before wildcard subscriptions, and
+// subscriptions to the same subject in the order of insertion.
 func TestLiteralSubscriptionsComeFirst(t *testing.T) {
 	s, v := New[*int](), pointers(5)
 	mustInsert(t, s, v[3], ">")
@@ -84,8 +85,8 @@ func TestLiteralSubscriptionsComeFirst(t *testing.T) {
 	}
 }
 
-// TestQueueGroupIsItsName: members on different patterns are one group.
-// [client protocol: queue groups]
+// TestQueueGroupIsItsName checks that subscriptions with the same queue name form one group, even if their patterns
+// differ. [client protocol: queue groups]
 func TestQueueGroupIsItsName(t *testing.T) {
 	s, v := New[*int](), pointers(4)
 	for i, k := range []Key{{"foo", "q"}, {"*", "q"}, {">", "q"}, {">", "other"}} {
@@ -118,7 +119,8 @@ func TestSameSubscriptionCountsOnce(t *testing.T) {
 	}
 }
 
-// TestResultsStayAsTheyWere holds results over changes of every list in them.
+// TestResultsStayAsTheyWere checks that a retained Result does not change when its subscriptions are removed and others
+// are added.
 func TestResultsStayAsTheyWere(t *testing.T) {
 	for _, n := range []int{1, 2, indexThreshold + 5, 300} {
 		s, v := New[*int](), pointers(n)
@@ -143,7 +145,7 @@ func TestResultsStayAsTheyWere(t *testing.T) {
 	}
 }
 
-// TestMapShrinks: what a storm of inboxes needed is given back.
+// TestMapShrinks checks that the map of literal subjects shrinks after many inbox subscriptions were added and removed.
 func TestMapShrinks(t *testing.T) {
 	s, v := New[*int](), new(int)
 	for i := range 20_000 {
@@ -160,7 +162,7 @@ func TestMapShrinks(t *testing.T) {
 	}
 }
 
-// TestDeepSubjects: thousands of tokens, on either side, are only slow.
+// TestDeepSubjects checks that published subjects and subscriptions with thousands of tokens work, even if slowly.
 func TestDeepSubjects(t *testing.T) {
 	s, v := New[*int](), new(int)
 	deep := strings.Repeat("a.", 2000) + "a"

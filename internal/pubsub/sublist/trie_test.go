@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// cachedTrie is what the benchmarks compare with: a tree of tokens with a map of
-// results in front, both shared and locked. Matching only.
+// cachedTrie is the baseline for the benchmarks: a token tree with a result cache in front of it, both shared under one
+// lock. It is used only to measure matching.
 type cachedTrie struct {
 	mu      sync.RWMutex
 	root    trieNode
@@ -19,7 +19,7 @@ type trieNode struct {
 	subs []*subscription
 }
 
-// trieResults is the number of results kept; of more, some are dropped.
+// trieResults is the capacity of the result cache. Above that number, some results are evicted.
 const trieResults = 1024
 
 func newCachedTrie() *cachedTrie {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// fakeRemote ends its attempts as listed.
+// fakeRemote is a Remote whose Connect method returns the errors in results, one per attempt.
 type fakeRemote struct {
 	results  []error
 	attempts int
@@ -26,8 +26,8 @@ func (r *fakeRemote) NextAttempt(failures int) (pause time.Duration, again bool)
 	return time.Duration(failures) * time.Second, r.attempts < len(r.results)
 }
 
-// Another server is dialed again after each connection and each failure. Of failures in
-// a row the first is reported, and then as many as the settings say.
+// KeepConnected dials again after each closed connection and each failure. It reports the first of several consecutive
+// failures, and then every nth, as set by the FailureLogPolicy.
 func TestKeepConnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := errors.New("refused")

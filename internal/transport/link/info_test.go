@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The first line of a dialed server is read as an INFO or an error, whatever it is, and nothing
-// behind it is read. [L-3]
+// ReadInfo returns either an INFO or an error for any first line that a dialed server sends, and does not read beyond
+// that line. [L-3]
 func FuzzFirstInfo(f *testing.F) {
 	for _, s := range []string{"INFO {}\r\n", "INFO {\"client_id\":1} \r\n", "INFO {\r\n", "PING\r\n", "\n", "I", "INFO {\"cluster\":1}\r\n"} {
 		f.Add([]byte(s))
@@ -18,7 +18,7 @@ func FuzzFirstInfo(f *testing.F) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			_, _ = theirs.Write(said) // cut short when the reader has had enough
+			_, _ = theirs.Write(said) // fails if the reader closes early
 			_ = theirs.Close()
 		}()
 		info, err := ReadInfo(ours, time.Second)

@@ -12,7 +12,7 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// The table of route.md 8.
+// Negotiate chooses the compression mode according to the table in route.md 8.
 func TestWhatTwoServersChoose(t *testing.T) {
 	for _, c := range []struct{ own, theirs, want string }{
 		{Accept, "", NotSupported}, {Fast, "", NotSupported}, {Fast, NotSupported, NotSupported},
@@ -43,7 +43,7 @@ func TestLevelsOfAuto(t *testing.T) {
 	}
 }
 
-// wire is a connection to memory.
+// wire is a net.Conn that writes to and reads from a memory buffer.
 type wire struct {
 	net.Conn
 	bytes.Buffer
@@ -52,8 +52,8 @@ type wire struct {
 func (w *wire) Read(p []byte) (int, error)  { return w.Buffer.Read(p) }
 func (w *wire) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
 
-// Each write is a stream of its own, in any level, and what was recorded of
-// another server is read.
+// Each write starts a new S2 stream, at every compression level. A stream that was recorded from another server can be
+// read too.
 func TestStreams(t *testing.T) {
 	w := new(wire)
 	out := NewConn(w, Auto, Compression{Mode: Auto})
@@ -87,7 +87,8 @@ func TestStreams(t *testing.T) {
 	}
 }
 
-// narrow is a connection that takes a few bytes at a time, and then none.
+// narrow is a connection whose TryWrite accepts only a limited number of bytes, like a socket with a nearly full
+// buffer.
 type narrow struct {
 	wire
 	space int
@@ -99,8 +100,8 @@ func (n *narrow) TryWrite(p []byte) (int, error) {
 	return n.wire.Write(p[:taken])
 }
 
-// The part of a frame that a socket has taken, wherever it ends, and later writes are
-// one stream.
+// If the socket accepts only part of a frame, later writes complete the frame, so the reader gets the data intact. The
+// test splits the frame at every possible offset.
 func TestPartsOfFrames(t *testing.T) {
 	block := bytes.Repeat([]byte("0123456789"), 20)
 	for space := range len(block) + 2*frameHeaderBytes {
@@ -118,7 +119,7 @@ func TestPartsOfFrames(t *testing.T) {
 			}
 			n += more
 		}
-		out.RecordRTT(time.Minute) // the rest is compressed, but not what has begun
+		out.RecordRTT(time.Minute) // later data is compressed, but not the partly sent frame
 		for _, rest := range [][]byte{block[n:], block} {
 			if n, err := out.Write(rest); n != len(rest) || err != nil {
 				t.Fatal(n, err)
@@ -131,7 +132,7 @@ func TestPartsOfFrames(t *testing.T) {
 	}
 }
 
-// A peer that sends a bomb has it decompressed block by block.
+// A decompression bomb from a peer is decompressed block by block, not all at once.
 func TestBombIsReadInBlocks(t *testing.T) {
 	w := new(wire)
 	bomb := s2.NewWriter(&w.Buffer, s2.WriterBlockSize(maxBlockBytes))

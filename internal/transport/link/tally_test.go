@@ -2,8 +2,8 @@ package link
 
 import "testing"
 
-// Of plain interest another server hears when it begins and when it ends, of a queue
-// group whenever the number of its members changes.
+// Another server is told about plain interest only when it begins or ends, and about a queue group whenever the number
+// of its members changes.
 func TestTallyReportsChanges(t *testing.T) {
 	tally := make(Tally)
 	plain, group := Interest{Subject: "a"}, Interest{Subject: "a", Queue: "q"}
@@ -14,7 +14,7 @@ func TestTallyReportsChanges(t *testing.T) {
 	}{
 		{plain, 1, 1, true}, {plain, 1, 2, false}, {plain, -1, 1, false}, {plain, -1, 0, true},
 		{group, 2, 2, true}, {group, 3, 5, true}, {group, -4, 1, true}, {group, -1, 0, true},
-		{plain, -1, 0, false}, // it was never there
+		{plain, -1, 0, false}, // the count is already zero
 	} {
 		before, now := tally.Add(step.i, step.by)
 		if now != step.now || step.i.NeedsUpdate(before, now) != step.told {

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A server without a certificate is refused although verify is not set. Where only
-// known servers may connect, others are refused too.
+// A server that connects without a certificate is refused, even if the verify option is not set. If a list of known
+// URLs is given, a certificate for any other host is refused too.
 func TestServerTLS(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	cert := func(name string) tls.Certificate {
@@ -41,7 +41,7 @@ func TestServerTLS(t *testing.T) {
 		go func() {
 			c := tls.Client(a, &tls.Config{Certificates: test.certs, RootCAs: ca.Pool, ServerName: "127.0.0.1"})
 			if c.Handshake() == nil {
-				_, _ = c.Read(make([]byte, 1)) // what the other side says to a refused certificate
+				_, _ = c.Read(make([]byte, 1)) // consume the TLS alert for a refused certificate
 			}
 		}()
 		err := tls.Server(b, link.ServerTLS(own, test.known)).Handshake()

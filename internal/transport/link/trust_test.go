@@ -12,8 +12,9 @@ import (
 	"time"
 )
 
-// certificate returns a certificate for 127.0.0.1 that is valid between two hours relative to now.
-// Without an issuer it is an authority's. Both have the key that the seed gives.
+// certificate returns a certificate for 127.0.0.1. The from and until arguments give its validity period, in hours
+// relative to now. If issuer is nil, the result is a self-signed CA certificate. The key derived from seed is both the
+// certificate's key and the signing key.
 func certificate(t *testing.T, seed byte, issuer *x509.Certificate, from, until time.Duration) *x509.Certificate {
 	t.Helper()
 	key := ed25519.NewKeyFromSeed(append(make([]byte, ed25519.SeedSize-1), seed))

@@ -16,7 +16,7 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// ask sends a request to rules and returns the response and what became of it.
+// ask sends the HTTP request in text to r.Accept. It returns the HTTP response, if any, and the results of Accept.
 func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, error) {
 	t.Helper()
 	near, far := net.Pipe()
@@ -43,7 +43,7 @@ func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, er
 		t.Errorf("a connection and an error: %v", err)
 	}
 	if err != nil {
-		_ = near.Close() // as the caller has to
+		_ = near.Close() // the caller must close after a failed Accept
 	}
 	return <-responses, c, err
 }
@@ -95,8 +95,8 @@ func TestHandshakeExtensions(t *testing.T) {
 		"permessage-deflate": ours,
 		ours:                 ours,
 		"x-other, " + ours:   ours,
-		"permessage-deflate; client_max_window_bits":                        ours, // what Chrome says
-		"permessage-deflate; server_max_window_bits=10":                     "",   // a window that is not kept to
+		"permessage-deflate; client_max_window_bits":                        ours, // Chrome's offer
+		"permessage-deflate; server_max_window_bits=10":                     "",   // unsupported window size
 		"permessage-deflate; server_max_window_bits=10, permessage-deflate": ours,
 		"permessage-deflate; nonsense=1":                                    "",
 		"x-webkit-deflate-frame":                                            "",
@@ -118,7 +118,7 @@ func TestHandshakeExtensions(t *testing.T) {
 	}
 }
 
-// Pages of others do not reach the server through their visitors' browsers.
+// The origin check keeps pages of other web sites from reaching the server through their visitors' browsers.
 func TestOrigins(t *testing.T) {
 	listed, err := NewOrigins([]string{"https://app.example", "http://other.example:8080"})
 	if err != nil {
@@ -162,8 +162,7 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-// Only cookies that somebody asks for are kept, and configured headers are
-// sent.
+// Only the cookies listed in AcceptOptions.Cookies are kept, and the configured headers are sent in the response.
 func TestCookiesAndHeaders(t *testing.T) {
 	r := open()
 	r.Cookies, r.Headers = []string{"jwt"}, http.Header{"X-Edge": {"a b"}}
@@ -227,7 +226,7 @@ func TestHandshakeIsBounded(t *testing.T) {
 	}
 }
 
-// One byte a second does not hold a handshake open.
+// A client cannot keep a handshake open past the timeout by sending one byte per second.
 func TestHandshakeHasADeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -238,7 +237,7 @@ func TestHandshakeHasADeadline(t *testing.T) {
 				if _, err := io.WriteString(far, request(nil)[i:i+1]); err != nil {
 					return
 				}
-				<-time.After(time.Second) // of the bubble
+				<-time.After(time.Second) // synctest's fake clock
 			}
 		}()
 		r := &AcceptOptions{Timeout: 5 * time.Second, MaxMessage: 100}
@@ -254,8 +253,8 @@ func TestHandshakeHasADeadline(t *testing.T) {
 	})
 }
 
-// A peer that sends PINGs and reads nothing ends its own connection, not
-// longer after than a response may take.
+// If a peer sends PINGs and reads nothing, its connection fails when writing the PONG times out, after
+// controlWriteTimeout.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -274,7 +273,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// The end of a connection does not wait for a write that nobody reads.
+// Close does not wait for a Write that is blocked because the peer does not read.
 func TestCloseDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -298,7 +297,7 @@ func TestCloseDoesNotWait(t *testing.T) {
 	})
 }
 
-// The response to a PING does not change how long the owner's writes may take.
+// Sending a PONG does not change the write deadline that was set with SetWriteDeadline.
 func TestPongLeavesTheWriteDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -344,8 +343,8 @@ func TestDialIsPicky(t *testing.T) {
 	}
 }
 
-// FuzzAccept sends arbitrary requests. The response shows whether there is a
-// connection, and who cannot be understood gets none.
+// FuzzAccept sends arbitrary requests. Accept must return a connection if and only if it responds with status 101. It
+// may reject a request without sending any response.
 func FuzzAccept(f *testing.F) {
 	for _, headers := range []map[string]string{
 		nil, {"Origin": "https://nats.example"}, {"Origin": "null"}, {"Cookie": "jwt=a; jwt=b"}, {"Host": ""}, {"path": "http://a/b"},
