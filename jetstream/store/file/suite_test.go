@@ -12,7 +12,7 @@ import (
 // testKey is a key for encrypted test streams.
 var testKey = []byte("a key for tests")
 
-// variants are the ways to store a stream that the suite runs through.
+// variants lists the store configurations (sync level, compression and encryption) that the test suite is run with.
 var variants = map[string]Options{
 	"always":   {},
 	"interval": {Sync: SyncInterval},
@@ -22,8 +22,8 @@ var variants = map[string]Options{
 	"chacha":   {Cipher: ChaCha, Key: testKey, Compress: true},
 }
 
-// TestSuite runs the common suite over every way to store a stream, with
-// segments and caches so small that the random operations cross all borders.
+// TestSuite runs the common store test suite with every configuration in variants. Segments and caches are very small,
+// so that the random operations cross segment boundaries and exceed the cache sizes.
 func TestSuite(t *testing.T) {
 	all := maps.Clone(variants)
 	all["memory sizes"] = Options{MemorySizes: true}

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A server opens all its streams before it serves any. With thousands of them it would run out of
-// descriptors if each kept its files open until then. They are reopened on demand.
+// TestCloseIdleFiles checks that a store can close its files and reopens them on demand. A server opens all its streams
+// before it serves any, so with thousands of streams it would otherwise run out of file descriptors.
 func TestCloseIdleFiles(t *testing.T) {
 	disk := vfs.NewMem()
 	for i := range uint64(3) {

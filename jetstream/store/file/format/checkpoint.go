@@ -23,7 +23,7 @@ const (
 // CheckpointMagic is the magic number at the start of a checkpoint file.
 var CheckpointMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'C', 'K', 'P'}
 
-// ErrCheckpoint is the error for a checkpoint that does not verify or contradicts itself.
+// ErrCheckpoint is the error for a checkpoint that fails verification or has inconsistent contents.
 var ErrCheckpoint = errors.New("checkpoint is damaged")
 
 // SealCheckpoint turns b into a checkpoint file: it encrypts the body, b[CheckpointHead:], if there is a cipher, and

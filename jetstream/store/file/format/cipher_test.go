@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// What is sealed comes back with the key that it was sealed with, current or
-// previous, and with nothing else.
+// TestSeal checks that Unseal decrypts sealed data only if it is given the key that Seal used, whether as the current
+// or the previous key.
 func TestSeal(t *testing.T) {
 	one, two := []byte("one"), []byte("two")
 	for _, c := range []Cipher{NoCipher, AESGCM, ChaCha} {

@@ -10,7 +10,7 @@ import (
 
 // This file is on the hot path of message handling.
 
-// ErrFrame is the error for a frame that does not verify.
+// ErrFrame is the error for a frame that fails verification.
 var ErrFrame = errors.New("frame does not verify")
 
 // Codec encodes and decodes the frames of one segment. The offsets that its methods take are offsets in the segment's

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// FuzzMessageFrame: a message comes back as it was encoded, and with any byte
-// changed the frame does not verify.
+// FuzzMessageFrame checks that a message survives encoding and decoding unchanged, and that its frame fails
+// verification if any byte is changed.
 func FuzzMessageFrame(f *testing.F) {
 	f.Add("a.b", []byte("NATS/1.0\r\n\r\n"), []byte("payload"), uint64(1), int64(2), int64(0), 0)
 	f.Add("", []byte{}, []byte{}, uint64(1)<<63, int64(-1), int64(-1), 40)
@@ -41,8 +41,8 @@ func FuzzMessageFrame(f *testing.F) {
 	})
 }
 
-// FuzzDecode: whatever the bytes are, no decoder panics or allocates beyond its
-// input.
+// FuzzDecode feeds arbitrary bytes to the decoders. No decoder may panic, or allocate more memory than the size of its
+// input justifies.
 func FuzzDecode(f *testing.F) {
 	h := Header{ID: 1, Last: 1, Base: 1}
 	f.Add(h.Encode())
@@ -63,7 +63,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzHeader: a header comes back as it was encoded.
+// FuzzHeader checks that a segment header survives encoding and decoding unchanged.
 func FuzzHeader(f *testing.F) {
 	f.Add(uint64(1), uint64(2), uint64(3), uint32(4), int64(5))
 	f.Fuzz(func(t *testing.T, id, base, stream uint64, generation uint32, end int64) {

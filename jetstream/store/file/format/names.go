@@ -11,7 +11,7 @@ const (
 	SegmentSuffix = ".seg"
 	IndexSuffix   = ".idx"
 	MetaSuffix    = ".meta"
-	MetaOldSuffix = ".meta.old" // second of the two files that writes alternate between; despite its name, it may be the newer
+	MetaOldSuffix = ".meta.old" // the second file; writes alternate between the two, so it may be the newer
 	TempSuffix    = ".tmp"      // a file that is still being written
 )
 
