@@ -24,8 +24,8 @@ func TestSyncReportsItsError(t *testing.T) {
 	}
 }
 
-// A sync releases its processor through runtime internals, so many at once must not disturb the garbage
-// collector.
+// On Linux, Sync uses runtime internals to release the goroutine's processor (P). Many concurrent syncs must not
+// interfere with garbage collection.
 func TestSyncsBesideTheCollector(t *testing.T) {
 	dir := t.TempDir()
 	var writers sync.WaitGroup

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestSameBehaviour runs one scenario on the real file system and on the one in
-// memory: the tests of the store are worth something only if both agree.
+// TestSameBehaviour runs one scenario on both the real and the in-memory file system. The store's tests use the
+// in-memory file system, so they are meaningful only if the two behave alike.
 func TestSameBehaviour(t *testing.T) {
 	for name, fs := range map[string]FS{"os": OS{}, "mem": NewMem()} {
 		dir := filepath.ToSlash(t.TempDir()) + "/d"
@@ -110,7 +110,7 @@ func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	}
 }
 
-// TestFaults: the chosen call fails, and a failed write is a partial one.
+// TestFaults checks that Faults makes the chosen call fail, and that a failed write still writes part of its data.
 func TestFaults(t *testing.T) {
 	f := &Faults{FS: NewMem()}
 	file, err := f.Create("a.seg")
@@ -132,7 +132,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// A directory is renamed with all that is in it.
+// Renaming a directory also moves everything in it.
 func TestMemRenamesDirectories(t *testing.T) {
 	m := NewMem()
 	if err := m.MkdirAll("a/b/c"); err != nil {
@@ -152,7 +152,8 @@ func TestMemRenamesDirectories(t *testing.T) {
 	}
 }
 
-// A kill loses nothing, and makes nothing durable: a power loss after it may still take the file or its bytes.
+// Mem.Kill loses no data, but does not sync it either. A later power loss may still lose an unsynced file or its
+// contents.
 func TestKillSyncsNothing(t *testing.T) {
 	disk := NewMem()
 	f, err := disk.Create("a")

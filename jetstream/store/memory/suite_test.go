@@ -10,7 +10,7 @@ import (
 
 var _ store.Stream = (*Store)(nil)
 
-// TestSuite runs the suite of the file store. [J-76]
+// TestSuite runs the common store test suite, which the file store must also pass. [J-76]
 func TestSuite(t *testing.T) {
 	storetest.Run(t, storetest.Options{
 		Volatile: true,
@@ -21,8 +21,8 @@ func TestSuite(t *testing.T) {
 	})
 }
 
-// TestLimitsFreeMemory: a stream at its limit keeps no more than it holds, and
-// an append costs the message itself and no more. [J-75]
+// TestLimitsFreeMemory checks that a stream at its message limit releases the memory of removed messages: its blocks
+// and per-subject sequence lists do not grow with further appends. [J-75]
 func TestLimitsFreeMemory(t *testing.T) {
 	s := Open(store.Limits{MaxMsgs: 5000}, 1)
 	recs := make([]store.Record, 1)

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestMetaSurvivesOneFlip: a flip in either generation leaves the other one; two
-// make the asset unreadable, not missing. [J-68]
+// TestMetaSurvivesOneFlip checks that Read falls back to the intact generation if a bit is flipped in the other
+// generation's file. If both files are damaged, the metadata must be reported as unreadable rather than missing. [J-68]
 func TestMetaSurvivesOneFlip(t *testing.T) {
 	disk := vfs.NewMem()
 	for _, data := range []string{"first", "second", "third"} {
@@ -50,7 +50,7 @@ func TestMetaSurvivesOneFlip(t *testing.T) {
 	}
 }
 
-// TestMetaCrash: a crash anywhere leaves the old or the new data. [J-73]
+// TestMetaCrash checks that a crash at any point during a write leaves either the old or the new data. [J-73]
 func TestMetaCrash(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -98,7 +98,8 @@ func TestRemoveMeta(t *testing.T) {
 	}
 }
 
-// A segment counts under each name that quarantine gives it.
+// HasSegments recognizes a segment file under its normal name and under the names that quarantine gives it, lost-NAME
+// and lost-N-NAME.
 func TestHoldsOwn(t *testing.T) {
 	for prefix, want := range map[string]bool{"": true, "lost-": true, "lost-2-": true, "2-": false, "lost-old-": false} {
 		disk, name := vfs.NewMem(), prefix+format.SegmentName(7)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// However many subjects match, and whenever they come, a filter finds the same
-// ones as testing each.
+// A Match finds the same subjects as testing each subject individually would. This holds for any number of matching
+// subjects, and for subjects that are added between calls of Update.
 func TestMatchOfAnySize(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
