@@ -19,24 +19,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// world is a stream on three servers. Everything happens in one goroutine, and what comes
-// next is drawn from a seed.
+// world simulates a stream that is replicated on three servers. It runs on one goroutine, and a seeded random generator
+// chooses each step.
 type world struct {
 	rng     *rand.Rand
 	servers [replicas]*server
-	links   [replicas][replicas][][]byte // frames on their way, from and to
+	links   [replicas][replicas][][]byte // frames in transit, indexed by sender and then by receiver
 	cut     [replicas][replicas]bool
 	calm    bool
 	busy    bool  // the leader is too busy to serve snapshots
-	err     error // found by a state machine
+	err     error // the first error that a state machine found
 
-	proposals []*storetest.Model // the stream after each turn of any leader
-	committed []committedTurn    // by index
+	proposals []*storetest.Model // the expected content of the stream after each proposal of any leader
+	committed []committedTurn    // in order of log index
 
 	// damaged is the server whose disk damages files of the stream, nil for none.
 	damaged *server
-	all     bool  // checkpoints and indexes, too
-	failure error // its last one
+	all     bool  // damage checkpoints and indexes as well as segments
+	failure error // the last error with which the damaged server's store failed
 
 	installed, fromFollowers, rolledBack, stopped, flipped, fetched int
 }
@@ -65,17 +65,18 @@ func (s *server) Send(to string, frame []byte) {
 	}
 }
 
-// state machine is a replica of the stream. It implements [raft.StateMachine].
+// machine is a replica of the stream. It implements [raft.StateMachine].
 type machine struct {
 	world    *world
 	store    *file.Store
 	sender   Sender
 	receiver Receiver
 
-	runner      *storetest.Runner // of a leader
-	uncommitted []uint64          // turns, by proposal
-	staged      bool              // there is more that was not proposed yet
-	// unsure is the index up to which an installed snapshot may already include removals.
+	runner      *storetest.Runner // makes random changes; nil unless this replica leads
+	uncommitted []uint64          // this leader's uncommitted proposals, as indexes into world.proposals
+	staged      bool              // the store has changes that have not been proposed yet
+	// unsure is the log index from which the store can be compared with the model. Before that index, an installed
+	// snapshot may already include the removals of later entries.
 	unsure uint64
 	failed bool
 }
@@ -98,10 +99,11 @@ func (w *world) modelAt(index uint64) *storetest.Model {
 	return storetest.NewModel(1, store.FileMsgBytes)
 }
 
-// problem notes what is wrong with a replica.
+// problem records err, if it is not nil, as the error of the simulation. A failed store on the damaged server is
+// expected, and only makes that server restart.
 func (m *machine) problem(err error) {
 	if d := m.world.damaged; err != nil && d != nil && d.machine == m && errors.Is(errors.Join(err, m.store.Sync()), store.ErrFailed) {
-		m.failed, m.world.failure = true, err // it is reopened
+		m.failed, m.world.failure = true, err // step restarts the server
 		return
 	}
 	if err != nil && m.world.err == nil {
@@ -109,7 +111,8 @@ func (m *machine) problem(err error) {
 	}
 }
 
-// commit notes what was committed, and compares it with what others have at the same index.
+// commit records that a proposal was committed at index, and checks that no other replica has a different proposal at
+// that index.
 func (m *machine) commit(index, proposal uint64) {
 	w := m.world
 	if index > w.top() {
@@ -135,14 +138,14 @@ func (m *machine) compare() {
 	}
 }
 
-// repair reads a replica whose disk damages files, lets it repair itself from the others, and reports whether
-// it is intact.
+// repair reads all messages of the damaged replica, lets it repair itself from the other replicas, and reports whether
+// it is then intact.
 func (m *machine) repair(model *storetest.Model) bool {
 	err := m.readAll(model)
 	for more := true; more && err == nil; {
 		more, err = m.store.Maintain(0)
 	}
-	if err == nil { // what was read from memory before may come from the disk now
+	if err == nil { // read again: messages that were in memory before may now come from the disk
 		err = m.readAll(model)
 	}
 	if errors.Is(err, store.ErrReplicasUnavailable) {
@@ -152,8 +155,8 @@ func (m *machine) repair(model *storetest.Model) bool {
 	return m.store.State().Lost.Count == 0
 }
 
-// readAll reads a damaged replica as a consumer does: nothing may be missing but what the others have removed
-// meanwhile.
+// readAll reads a damaged replica as a consumer does. Every message of the model must be readable, unless the other
+// replicas have removed it in the meantime.
 func (m *machine) readAll(model *storetest.Model) error {
 	s, later := m.store, map[uint64]bool{}
 	for _, x := range m.world.modelAt(m.world.top()).Msgs {
@@ -166,7 +169,7 @@ func (m *machine) readAll(model *storetest.Model) error {
 	for _, want := range model.Msgs {
 		from := want.Seq
 		if !later[from] {
-			_ = s.Load(from, &r) // finds damage
+			_ = s.Load(from, &r) // read only so that the store detects any damage
 			continue
 		}
 		seq, err := s.Next(nil, from, &r)
@@ -177,7 +180,7 @@ func (m *machine) readAll(model *storetest.Model) error {
 	return nil
 }
 
-// flip damages the stream's files on a server: a few bits, the end of one, or a whole one.
+// flip damages one of the stream's files on a server. It either flips a few bits or truncates the file.
 func (s *server) flip() {
 	var names []string
 	for _, name := range s.disk.Files() {
@@ -271,17 +274,17 @@ func (s *server) turn(g *raft.Group) error {
 		return nil
 	}
 	damaged := s == s.world.damaged && !m.repair(m.runner.Model)
-	if damaged && !m.staged { // sizes of what is damaged are guesses
+	if damaged && !m.staged { // make no changes: the store can only estimate the sizes of damaged messages
 		return nil
 	}
 	m.staged = true
 	for range 1 + s.world.rng.IntN(3) {
-		if s.world.calm || damaged { // only propose what is staged: repairs wait for that
+		if s.world.calm || damaged { // propose only the staged changes, which repairs have to wait for
 			break
 		}
 		err := m.runner.Step()
 		if st, want := m.store.State(), m.runner.Model.Totals(); s == s.world.damaged && (st.Messages != want.Messages || st.Bytes != want.Bytes) {
-			return store.ErrUncommitted // a limit has removed by the guessed size of what was just found damaged
+			return store.ErrUncommitted // a limit removed messages based on the estimated size of newly found damage
 		}
 		if err != nil {
 			return err
@@ -304,7 +307,7 @@ func (s *server) turn(g *raft.Group) error {
 
 const group = "ORDERS"
 
-var _ [raft.MaxPartBytes - maxPieceBytes]struct{} // a piece fits into a part
+var _ [raft.MaxPartBytes - maxPieceBytes]struct{} // compile-time check that a piece fits into a Raft snapshot part
 
 // newMachine opens the replica on a server's disk.
 func (s *server) newMachine() (*machine, error) {
@@ -323,7 +326,7 @@ func (s *server) newMachine() (*machine, error) {
 	if s.machine != nil {
 		unsure = s.machine.unsure
 	}
-	if s == s.world.damaged { // it may end before removals that a compaction has already done
+	if s == s.world.damaged { // its applied index may be older than removals that a compaction has already made
 		unsure = s.world.top()
 	}
 	s.machine = &machine{world: s.world, store: st, unsure: unsure}
@@ -331,7 +334,7 @@ func (s *server) newMachine() (*machine, error) {
 	return s.machine, nil
 }
 
-// fetcher reads messages of the other replicas.
+// fetcher returns a Fetcher that reads messages directly from the stores of the other reachable replicas.
 func (s *server) fetcher() *Fetcher {
 	return &Fetcher{
 		Group: group,
@@ -377,7 +380,7 @@ func (s *server) start() error {
 	return err
 }
 
-// stop is kill -9, or a power loss.
+// stop simulates kill -9 or, if power is set, a power loss.
 func (s *server) stop(power bool) {
 	w := s.world
 	w.stopped++
@@ -392,7 +395,7 @@ func (s *server) stop(power bool) {
 	}
 }
 
-// step does the next thing on some server.
+// step performs one random action on a random server.
 func (w *world) step() error {
 	s := w.servers[w.rng.IntN(replicas)]
 	if s.host == nil {
@@ -425,7 +428,7 @@ func (w *world) step() error {
 		if g != nil && g.Leads() && (!w.calm || s.machine.staged) {
 			err = s.turn(g)
 		}
-	case k < 920: // the log forgets what is in the store
+	case k < 920: // compact the log up to the entry that the store has applied
 		if g != nil && len(s.machine.uncommitted) == 0 {
 			if err = s.machine.store.Sync(); err == nil {
 				err = g.CompactLog(s.machine.store.State().Applied)
@@ -442,7 +445,7 @@ func (w *world) step() error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrTooManyUncommitted), errors.Is(err, raft.ErrTransferring):
 		err = nil
 	case errors.Is(err, store.ErrUncommitted), // the model has the change, the store does not
-		s == w.damaged && errors.Is(err, store.ErrFailed): // after reopening it ends before the damage
+		s == w.damaged && errors.Is(err, store.ErrFailed): // once reopened, the store ends before the damage
 		s.stop(false)
 		return nil
 	}
@@ -474,7 +477,7 @@ func (w *world) injectFault(s *server) {
 	case k < 20 && s == w.damaged:
 		g := s.host.Group(group)
 		if g != nil && !slices.ContainsFunc(g.Members(), func(m raft.Member) bool { return m.Role&raft.Voter == 0 }) {
-			s.flip() // others have all that was committed
+			s.flip() // all members are voters, so the others have every committed entry
 		}
 	}
 }
@@ -490,7 +493,8 @@ func (w *world) String() (text string) {
 	return text
 }
 
-// settled reports whether all replicas have everything.
+// settled reports whether all servers are running members, have applied every committed entry, and have no uncommitted
+// changes.
 func (w *world) settled() bool {
 	for _, s := range w.servers {
 		if s.host == nil || s.host.Group(group) == nil || len(s.host.Group(group).Members()) != replicas ||
@@ -501,7 +505,7 @@ func (w *world) settled() bool {
 	return true
 }
 
-// simulate runs one history: faults begin when there are three replicas.
+// simulate runs the simulation for one seed. It begins to inject faults once the group has three replicas.
 func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 4)), calm: true}
 	names := []string{}
@@ -541,7 +545,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 		}
 	}
 	for _, s := range w.servers {
-		s.machine.store.RepairFrom(nil) // what is on its own disk
+		s.machine.store.RepairFrom(nil) // check only what is on the server's own disk
 		if err := w.modelAt(w.top()).Check(s.machine.store); err != nil {
 			return w, fmt.Errorf("%s in the end: %w", s.name, err)
 		}
@@ -556,7 +560,7 @@ func TestReplicasStayEqual(t *testing.T) {
 	var total world
 	turns := 0
 	for seed := from; seed < to; seed++ {
-		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts there
+		cryptotest.SetGlobalRandom(t, seed) // etcd/raft takes its election timeouts from crypto/rand
 		w, err := simulate(seed, 30_000, seed%2 == 0, false)
 		if err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
@@ -572,15 +576,15 @@ func TestReplicasStayEqual(t *testing.T) {
 	}
 }
 
-// One of three disks keeps damaging the stream's files. Readers of that replica get everything, its totals
-// match the others', also when it leads, and in the end it is intact on its own disk. [JC-114]
+// One of three disks keeps damaging the stream's files. Readers of that replica still get every message, and its totals
+// match those of the other replicas, even while it leads. In the end the replica is intact on its own disk. [JC-114]
 func TestDamagedReplicaIsRepaired(t *testing.T) {
 	from, to := testutil.Seeds(5)
 	seeds := []uint64{}
 	for seed := from; seed < to; seed++ {
 		seeds = append(seeds, seed)
 	}
-	if from == 0 && to == 5 { // replicas have taken damaged messages for removed here, or counted them wrong
+	if from == 0 && to == 5 { // regression seeds: damaged messages were mistaken for removed, or miscounted
 		seeds = append(seeds, 30, 96, 146, 291, 308, 5536)
 	}
 	flipped, fetched := 0, 0

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A replica lacks a megabyte. The sender reads about 128 KB for each request, so its own work is never delayed
-// for long.
+// When a replica lacks a megabyte of messages, the sender reads only about 128 KB for each request, so that the
+// sender's other work is never delayed for long.
 func TestSnapshotIsSentInSmallParts(t *testing.T) {
 	const messages, messageBytes = 1024, 1024
 	from, into := openStore(t), openStore(t)
@@ -77,8 +77,9 @@ func TestReplicaThatIsAheadRefusesTheSnapshot(t *testing.T) {
 	}
 }
 
-// A busy leader serves messages while it has uncommitted entries, so publishers need not wait for each part.
-// It serves no gap then: the removal may be rolled back, and the replica would lack the message.
+// A busy leader serves a snapshot's messages even while it has uncommitted entries, so publishers need not wait for
+// each part. But it refuses to serve a range with a gap during that time: the removal that made the gap may be rolled
+// back, and the replica would then lack the message.
 func TestLeaderServesMessagesWhileUncommitted(t *testing.T) {
 	from := openStore(t)
 	appendMessages(t, from, 3, 10)
@@ -129,7 +130,7 @@ func openStore(t *testing.T) *file.Store {
 	return s
 }
 
-// appendMessages stages n messages of a size.
+// appendMessages appends n messages of the given size, without committing them.
 func appendMessages(t *testing.T, s *file.Store, n, size int) {
 	t.Helper()
 	records := make([]store.Record, n)
