@@ -23,8 +23,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a test fixture: a stream whose turns the test runs, and a client that records all responses.
-// Nothing happens on any other goroutine.
+// bench is a test fixture: a stream, and a client that records all responses. The stream has no goroutine of its own.
+// The test runs each of its turns (rounds of handling the queued input), and nothing happens on any other goroutine.
 type bench struct {
 	group        group.Group
 	broker       *core.Broker
@@ -32,15 +32,15 @@ type bench struct {
 	client       *core.Publisher
 	disk         *vfs.Faults
 	stream       *Stream
-	replicas     [2]*Stream // stream is one of them; nil if it is not replicated
-	changes      []change   // of its turns that are not committed
-	skipRollback bool       // a planted fault: it skips the rollback
+	replicas     [2]*Stream // both replicas, one of which is stream; nil if the stream is not replicated
+	changes      []change   // log entries of the leader's uncommitted turns
+	skipRollback bool       // injected fault: a leader that steps down does not roll back
 
-	watch        func(m *core.Msg) // receives the client's messages instead of heard, unless nil
-	heard        []string          // by the client
-	committing   bool              // the effects of committed turns are being sent
+	watch        func(m *core.Msg) // if not nil, is called with the client's messages, which are then not recorded
+	heard        []string          // the messages that the client has received
+	committing   bool              // the messages that waited for a commit are being sent
 	early        []string          // deliveries that count against max_deliver and were sent uncommitted
-	numCommitted int               // how many entries of heard depend only on committed turns
+	numCommitted int               // how many of the received messages depend only on committed turns
 	acks         map[string]string
 
 	from feed
@@ -48,10 +48,10 @@ type bench struct {
 
 // feed fakes the origin stream FROM, as a mirror or source sees it.
 type feed struct {
-	messages uint64 // that it has
+	messages uint64 // number of messages in the origin
 	deliver  string // the deliver subject of the sourcing consumer
-	next     uint64 // its next message
-	sent     uint64 // how many it has sent
+	next     uint64 // stream sequence of the next message to deliver
+	sent     uint64 // number of messages that the current consumer has delivered
 }
 
 // host is a Host without limits.
@@ -103,7 +103,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 	return b
 }
 
-// noFile keeps nothing.
+// noFile is a source.DeletionsFile that discards what is saved.
 type noFile struct{}
 
 func (noFile) Load() ([]byte, error) { return nil, nil }
@@ -113,7 +113,7 @@ func (noFile) Save([]byte) error     { return nil }
 func (b *bench) beginFeed(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	var q api.ConsumerRequest
 	if err := json.Unmarshal(m.Payload(), &q); err != nil {
-		panic(err) // the server has written it
+		panic(err) // cannot happen: the server encoded this request itself
 	}
 	b.from.deliver, b.from.next, b.from.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
 	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
@@ -231,7 +231,7 @@ func (l manualLog) Commit(index uint64, changed bool, notes []metadataChange) (u
 	return index, false, err
 }
 
-// ReadIndex implements entryLog. The test decides who leads.
+// ReadIndex implements entryLog. It does not confirm leadership, because the test decides which replica leads.
 func (manualLog) ReadIndex() uint64 { return 0 }
 
 // replicate gives the stream a second replica, with a disk of its own. From then on the leader's turns stay
