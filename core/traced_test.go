@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Of several reasons not to deliver a message, its sender's wish not to have it is
-// told first, whether it is only traced or really published. [T-31]
+// If several reasons prevent a delivery, the trace reports "no echo" (the sender does not want its own messages) in
+// preference to the others. This holds for both trace-only and normal messages. [T-31]
 func TestNoEchoIsToldFirst(t *testing.T) {
 	b := newBench(t)
 	c, other := b.join(KindClient, "A", access.Rules{SubscribeDeny: []string{"a.secret"}}), b.join(KindClient, "A")
@@ -28,8 +28,8 @@ func TestNoEchoIsToldFirst(t *testing.T) {
 	}
 }
 
-// What is only to be traced does not go to a server that cannot trace. Nobody has it then,
-// and its sender is told so, whether a subscription or a queue group waits there. [T-33]
+// A trace-only message is not sent to a server that does not support tracing. Publish then reports the message as
+// undelivered, whether that server has a plain subscription or a queue group for it. [T-33]
 func TestTracedOnlyMessageForAnOlderServer(t *testing.T) {
 	hdr := []byte("NATS/1.0\r\nNats-Trace-Dest: my.traces\r\nNats-Trace-Only: true\r\n\r\n")
 	h, ok := trace.Scan(hdr)

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// Auto-unsubscribe counts every delivery since the subscription was made; a
-// later UNSUB replaces the maximum, and one that is reached already removes at
-// once. [P-14]
+// Auto-unsubscribe counts every delivery since the subscription was created. A later UNSUB replaces the maximum. If the
+// new maximum has already been reached, the subscription is removed at once. [P-14]
 func TestAutoUnsubscribe(t *testing.T) {
 	type step struct {
 		unsub int // UNSUB 1 max; -1 publishes instead
@@ -49,8 +48,8 @@ func TestAutoUnsubscribe(t *testing.T) {
 	}
 }
 
-// The maximum holds within one batch, and for a member of a queue group, whose
-// place others take. [P-14]
+// The auto-unsubscribe maximum is also enforced within one batch. When a member of a queue group reaches its maximum,
+// the other members receive the remaining messages. [P-14]
 func TestAutoUnsubscribeInBatch(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
@@ -87,16 +86,16 @@ func TestDuplicateAndUnknownSID(t *testing.T) {
 	m.wants("1 b z")
 }
 
-// fakeObserver keeps what links would be told.
+// fakeObserver records the subscription changes that would be announced to other servers.
 type fakeObserver struct{ changes []string }
 
-// SubscriptionChanged notes a change.
+// SubscriptionChanged records a change.
 func (o *fakeObserver) SubscriptionChanged(s *Subscription, by int32) {
 	o.changes = append(o.changes, fmt.Sprintf("%s %s %s %d", s.Account().Name(), s.Subject(), s.Queue(), by))
 }
 
-// Observers hear of each subscription once as it comes and once as it goes,
-// also when it goes by itself.
+// Observers are notified once when a subscription is added and once when it is removed, even if auto-unsubscribe
+// removes it.
 func TestInterestIsObserved(t *testing.T) {
 	b := newBench(t)
 	o := new(fakeObserver)
@@ -113,8 +112,7 @@ func TestInterestIsObserved(t *testing.T) {
 	}
 }
 
-// A handler of the server's own takes part like any subscription, and not
-// after its end.
+// A handler that the server registers receives messages like any other subscription, until it is removed.
 func TestHandler(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")

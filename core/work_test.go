@@ -2,14 +2,13 @@ package core
 
 import "testing"
 
-// worker notes when it is called.
+// worker runs a function when the publisher calls its Work method.
 type worker struct{ work func() }
 
 func (w *worker) Work() { w.work() }
 
-// Work that a client's message leaves behind is done once, after all messages of the
-// batch have been sent. Work from a link's messages is not done on the link's
-// goroutine.
+// Work that is deferred while a client's message is handled runs once, after all messages of the batch have been sent.
+// The publisher of a link (such as a route) refuses deferred work, so that it never runs on the link's goroutine.
 func TestWorkComesAfterTheBatch(t *testing.T) {
 	b := newBench(t)
 	c, listener, link := b.join(KindClient, ""), b.join(KindClient, ""), b.join(KindRoute, "")

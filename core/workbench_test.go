@@ -19,8 +19,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a workbench: a broker whose connections have sockets of memory. The
-// test is their read loop: it publishes and subscribes for them.
+// bench is a test fixture: a broker whose connections use in-memory sockets. The test takes the place of their read
+// loops, and publishes and subscribes on their behalf.
 type bench struct {
 	t      testing.TB
 	group  *group.Group
@@ -45,7 +45,8 @@ type member struct {
 	peer  *fakePeer
 }
 
-// join makes a connection of a kind in an account, "" for the global one.
+// join returns a new connection of the given kind that has been admitted to an account. An empty name selects the
+// global account.
 func (b *bench) join(kind Kind, account string, rules ...access.Rules) *member {
 	b.t.Helper()
 	m := b.stranger(kind)
@@ -58,7 +59,7 @@ func (b *bench) join(kind Kind, account string, rules ...access.Rules) *member {
 	return m
 }
 
-// stranger makes a connection without a grant.
+// stranger returns a new connection that has not been authenticated.
 func (b *bench) stranger(kind Kind) *member {
 	m := &member{bench: b, sock: newFakeSocket(), peer: new(fakePeer)}
 	m.Conn = b.broker.NewConn(m.sock, kind, m.peer)
@@ -81,7 +82,7 @@ func (b *bench) grant(account string, rules ...access.Rules) *Grant {
 	return g
 }
 
-// sub subscribes with words as behind SUB: subject [queue] sid.
+// sub subscribes. The words argument has the form of the arguments of SUB: subject [queue] sid.
 func (m *member) sub(words string) {
 	m.bench.t.Helper()
 	if err := m.trySub(words); err != nil {
@@ -128,7 +129,7 @@ func (m *member) got() []string {
 	return messages(m.bench.t, m.sock.take())
 }
 
-// wants compares what was written since the last call.
+// wants fails the test unless the messages written to the connection since the last check equal want.
 func (m *member) wants(want ...string) {
 	m.bench.t.Helper()
 	if got := m.got(); !slices.Equal(got, want) {
@@ -159,7 +160,7 @@ func messages(t testing.TB, stream []byte) (list []string) {
 	return list
 }
 
-// end returns the reason for which the connection ended, once it has.
+// end waits for pending writes and returns the reason why the connection was closed, or "open" if it is still open.
 func (m *member) end() string {
 	m.bench.settle()
 	reason, closed := m.Closed()
@@ -169,7 +170,7 @@ func (m *member) end() string {
 	return reason.String()
 }
 
-// fakePeer responds to PING and takes nothing else.
+// fakePeer is a minimal protocol handler for a test connection. It implements only PING and PONG.
 type fakePeer struct {
 	Operations
 	mu     sync.Mutex
@@ -177,7 +178,7 @@ type fakePeer struct {
 	ops    int
 }
 
-// HandleOp responds to PING and counts the rest.
+// HandleOp handles PING and PONG, returns an error for SUB and UNSUB, and counts all other operations.
 func (p *fakePeer) HandleOp(op protocol.Op, _ *protocol.Parser) error {
 	switch op {
 	case protocol.OpPing:
@@ -197,25 +198,25 @@ func (p *fakePeer) HandleOp(op protocol.Op, _ *protocol.Parser) error {
 // Regrant does nothing.
 func (p *fakePeer) Regrant(*Grant) {}
 
-// Refused has nothing to say.
+// Refused does nothing.
 func (p *fakePeer) Refused(error, *protocol.Parser) {}
 
-// Closed notes the reason.
+// Closed records the reason.
 func (p *fakePeer) Closed(r protocol.CloseReason) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = append(p.closed, r)
 }
 
-// fakeSocket is a socket in memory. It takes everything, or, held, nothing
-// until it is released, closed or its deadline passes.
+// fakeSocket is an in-memory socket. By default it accepts every write. After a call to hold, a write that exceeds the
+// allowed bytes blocks until the socket is released or closed, or the write deadline passes.
 type fakeSocket struct {
 	onClose func() // optional; set before the socket is used
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced with each change
 	written  []byte
-	allowed  int // bytes that it takes; negative for any number
+	allowed  int // bytes that Write still accepts; negative for no limit
 	closed   bool
 	deadline time.Time
 	fail     error
@@ -240,10 +241,10 @@ func (s *fakeSocket) take() []byte {
 	return b
 }
 
-// hold lets only n bytes more through.
+// hold makes writes block after n more bytes.
 func (s *fakeSocket) hold(n int) { s.change(func() { s.allowed = n }) }
 
-// release takes everything again.
+// release makes the socket accept all writes again.
 func (s *fakeSocket) release() { s.change(func() { s.allowed = -1 }) }
 
 // breaks makes every further write fail.
@@ -312,5 +313,5 @@ func (s *fakeSocket) isClosed() bool {
 	return s.closed
 }
 
-// pass lets time go by in a bubble.
+// pass waits for d, which advances the fake clock of a synctest bubble.
 func pass(d time.Duration) { <-time.After(d) }

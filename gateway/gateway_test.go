@@ -13,7 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// start starts a server of a cluster with a gateway that dials the given ones.
+// start starts a server in the named cluster, with gateways configured to the clusters of the servers in remotes. If
+// change is not nil, it adjusts the options first.
 func start(t *testing.T, name, cluster string, change func(o *server.Options), remotes ...*server.Server) *server.Server {
 	t.Helper()
 	opts := &server.Options{
@@ -31,7 +32,7 @@ func start(t *testing.T, name, cluster string, change func(o *server.Options), r
 	return harness.Run(t, opts)
 }
 
-// member makes a server one of a cluster, with a route to the given ones.
+// member returns a function that configures a server as a member of a cluster, with routes to the given servers.
 func member(cluster string, routes ...*server.Server) func(o *server.Options) {
 	return func(o *server.Options) {
 		o.Cluster = conf.ClusterOpts{Name: cluster, Host: "127.0.0.1", Port: -1}
@@ -41,8 +42,9 @@ func member(cluster string, routes ...*server.Server) func(o *server.Options) {
 	}
 }
 
-// Clusters that are a chain in their files find each other, and requests with a
-// reply that nobody else has heard of get responses. [G-8] [G-9] [G-26] [G-27]
+// Two clusters that are each configured with a gateway to only a third cluster discover each other. A request gets its
+// response even if the other clusters have not yet learned of the interest in its reply subject. [G-8] [G-9] [G-26]
+// [G-27]
 func TestThreeClustersFindEachOther(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
@@ -74,8 +76,8 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 	}
 }
 
-// A response reaches a requester on the other server of its cluster, and messages
-// every server there. [G-10] [G-21] [G-28] [G-31]
+// With two servers in each cluster, messages reach every server, and a response reaches the requester even if it enters
+// the requester's cluster through the other server. [G-10] [G-21] [G-28] [G-31]
 func TestClustersOfTwo(t *testing.T) {
 	a1 := start(t, "A1", "GA", member("GA"))
 	a2 := start(t, "A2", "GA", member("GA", a1))
@@ -115,8 +117,8 @@ func TestClustersOfTwo(t *testing.T) {
 	}
 }
 
-// A queue group with a member at home is served there, and without one once by
-// another cluster. [G-23]
+// A message for a queue group goes to a member in the publisher's cluster, if there is one. Otherwise it is delivered
+// once in another cluster. [G-23]
 func TestQueueGroupAtHomeFirst(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
@@ -157,8 +159,9 @@ func TestQueueGroupAtHomeFirst(t *testing.T) {
 	}
 }
 
-// A queue group that listens to responses gets each of them once: in the cluster that asked
-// if it has a member there, or else in another, even in the one that responded. [G-23]
+// A queue group that subscribes to reply subjects gets each response once. The response goes to a member in the
+// requester's cluster if there is one, and otherwise to a member in another cluster, which may be the responder's.
+// [G-23]
 func TestQueueGroupGetsResponses(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)

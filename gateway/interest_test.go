@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// Plain interest counts when the other server has told everything, and groups at
-// once; what ends is not wanted any more. [G-12] [G-14] [G-20]
+// Plain (non-queue) subscriptions match only after the other server has sent its complete interest, whereas queue
+// groups match at once. Interest that has been withdrawn no longer matches. [G-12] [G-14] [G-20]
 func TestWants(t *testing.T) {
 	heard := make(map[link.Interest]int32) // what leafnodes are told
 	c := new(Conn)

@@ -12,9 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Requests cross gateways to and from servers that hang below one as leafnodes,
-// or below such a leafnode, in both directions, and between two of those; each is
-// served once, by one member of a group. [G-30] [gateway.md 8.3] [leafnode.md 7.1]
+// Requests cross gateways in both directions between hubs, their leafnodes, and a leafnode of a leafnode. Each request
+// is served once, by one member of a queue group. [G-30] [gateway.md 8.3] [leafnode.md 7.1]
 func TestRequestsThroughLeafnodes(t *testing.T) {
 	withLeafs := func(o *server.Options) {
 		o.LeafNode = conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1}
@@ -67,8 +66,7 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 	}
 }
 
-// below starts a server that is a leafnode of another one, as a user of it if one is
-// given.
+// below starts a server that connects to hub as a leafnode. It logs in as user, if one is given.
 func below(t *testing.T, name string, hub *server.Server, user ...*url.Userinfo) *server.Server {
 	t.Helper()
 	_, addr, _ := strings.Cut(hub.PortsInfo(time.Minute).LeafNodes[0], "://")
@@ -82,8 +80,8 @@ func below(t *testing.T, name string, hub *server.Server, user ...*url.Userinfo)
 	})
 }
 
-// A reply from another cluster has a prefix that no user sees: what a leafnode's user
-// may publish is about the rest. [gateway.md 8.3] [L-14]
+// A reply subject from another cluster has a routing prefix that users never see. The publish permissions of a
+// leafnode's user are checked against the subject without that prefix. [gateway.md 8.3] [L-14]
 func TestRestrictedLeafnodesRespond(t *testing.T) {
 	for name, p := range map[string]*conf.Permissions{
 		"inboxes":   {Publish: &conf.SubjectPermission{Allow: []string{"_INBOX.>"}}},
@@ -103,7 +101,7 @@ func TestRestrictedLeafnodesRespond(t *testing.T) {
 			asker, service := harness.ConnectTo(t, far.ClientURL(), nats.UserInfo("c", "pw")), harness.ConnectTo(t, spoke.ClientURL())
 			harness.Respond(t, service, "svc.a", func(*nats.Msg) []byte { return []byte("response") })
 			harness.Until(t, "a response", func() bool {
-				inbox := nats.NewInbox() // nobody has heard of it when the request leaves
+				inbox := nats.NewInbox() // no other server knows this inbox when the request is sent
 				sub, err := asker.SubscribeSync(inbox)
 				if err != nil {
 					t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// secured returns gateways certificates and a user, as other clusters have to know
-// them.
+// secured returns a function that configures a server's gateways with mutual TLS, using a certificate from ca, and with
+// a user that both accepted and dialed connections log in as.
 func secured(t *testing.T, ca *harness.Authority, user string) func(o *server.Options) {
 	certFile, keyFile := ca.Issue(t, "gateway", "")
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
@@ -34,8 +34,8 @@ func secured(t *testing.T, ca *harness.Authority, user string) func(o *server.Op
 	}
 }
 
-// Gateways with the same authority and user connect. With another authority or another
-// user they do not. [G-6] [gateway.md 2]
+// Gateways connect if they have the same certificate authority and the same user. They do not connect if either
+// differs. [G-6] [gateway.md 2]
 func TestGatewaysAreSecured(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	a := start(t, "A", "GA", secured(t, ca, "gw"))

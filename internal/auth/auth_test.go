@@ -23,7 +23,7 @@ func hashed(t *testing.T, text string) string {
 	return string(h)
 }
 
-// users makes a table by name.
+// users returns a map of the given users, keyed by name.
 func users(list ...*auth.User) map[string]*auth.User {
 	m := make(map[string]*auth.User)
 	for _, u := range list {
@@ -32,7 +32,7 @@ func users(list ...*auth.User) map[string]*auth.User {
 	return m
 }
 
-// The user that each kind of credentials is let in as. [A-5] [A-6] [P-21]
+// Each kind of credentials authenticates a client as the expected user. [A-5] [A-6] [P-21]
 func TestAuthenticate(t *testing.T) {
 	b := newBench(t)
 	global, a := b.account(core.GlobalAccount), b.account("A")
@@ -90,8 +90,8 @@ func TestAuthenticate(t *testing.T) {
 	}
 }
 
-// Passwords that are taken for a hash: the four prefixes with two digits, nothing else.
-//
+// A password is treated as a bcrypt hash only if it begins with one of the four bcrypt prefixes, followed by two
+// digits.
 func TestIsBcrypt(t *testing.T) {
 	for stored, want := range map[string]bool{
 		"$2a$04$x": true, "$2b$11$x": true, "$2x$11$": true, "$2y$11$": true,
@@ -103,8 +103,8 @@ func TestIsBcrypt(t *testing.T) {
 	}
 }
 
-// An nkey signs the nonce's text; its signature may be in either base64
-// alphabet, and must be its own. [A-6] [P-22]
+// A client with an nkey signs the text of the nonce. The signature may use either base64 alphabet, and must have been
+// made with that nkey. [A-6] [P-22]
 func TestNKeys(t *testing.T) {
 	b := newBench(t)
 	key, other := newKey(t), newKey(t)
@@ -112,7 +112,7 @@ func TestNKeys(t *testing.T) {
 	u := &auth.User{Name: public, Account: b.account("A")}
 	a := auth.New(&auth.Rules{NKeys: users(u), Users: users(&auth.User{Name: "u", Password: "p", Account: b.account("A")})})
 	encodings := map[string]*base64.Encoding{"url": base64.RawURLEncoding, "standard": base64.StdEncoding}
-	alphabets := map[bool]bool{} // signatures with and without the characters that differ
+	alphabets := map[bool]bool{} // whether signatures with and without "+" or "/" were seen
 	for i := range 40 {
 		nonce := strings.Repeat(string(rune('a'+i%26)), 14) + string(rune('0'+i/26))
 		sig := sign(t, key, nonce)
@@ -147,7 +147,7 @@ func TestNKeys(t *testing.T) {
 	}
 }
 
-// A configured key that is none cannot be used, whatever was signed.
+// A configured user whose name is not a valid nkey cannot log in, whatever the signature.
 func TestNKeyThatIsNone(t *testing.T) {
 	b := newBench(t)
 	a := auth.New(&auth.Rules{NKeys: users(&auth.User{Name: "UNONE", Account: b.account("A")})})
@@ -156,8 +156,8 @@ func TestNKeyThatIsNone(t *testing.T) {
 	}
 }
 
-// A default user that is an nkey is given to whoever names it, whatever the
-// signature. [client.md 10]
+// If the default user is an nkey user, a client that presents that nkey is admitted whatever its signature. [client.md
+// 10]
 func TestDefaultNKey(t *testing.T) {
 	b := newBench(t)
 	u := &auth.User{Name: publicOf(t, newKey(t)), Account: b.account("A")}
@@ -169,7 +169,7 @@ func TestDefaultNKey(t *testing.T) {
 	}
 }
 
-// A user may be bound to kinds of connection, in any case.
+// A user may be restricted to certain connection types. The type names are not case-sensitive.
 func TestConnectionTypes(t *testing.T) {
 	b := newBench(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -202,7 +202,7 @@ func TestConnectionTypes(t *testing.T) {
 	}
 }
 
-// Other rules count from the moment they are applied.
+// New rules take effect as soon as they are applied.
 func TestApply(t *testing.T) {
 	b := newBench(t)
 	a := auth.New(&auth.Rules{Token: "old", GlobalAccount: b.account(core.GlobalAccount)})

@@ -34,7 +34,7 @@ func newBench(t *testing.T) *bench {
 
 func (b *bench) account(name string) *core.Account { return b.broker.Account(name) }
 
-// conn returns a connection on a socket, nil for one within the process.
+// conn returns a client connection on nc, or on an in-memory pipe if nc is nil.
 func (b *bench) conn(nc net.Conn, nonce string) *core.Conn {
 	if nc == nil {
 		server, client := net.Pipe()
@@ -47,7 +47,7 @@ func (b *bench) conn(nc net.Conn, nonce string) *core.Conn {
 	return c
 }
 
-// admitted returns a connection with a grant.
+// admitted returns a connection that has been admitted with the account and permissions in g.
 func (b *bench) admitted(g *core.Grant) *core.Conn {
 	c := b.conn(nil, "")
 	if err := c.Admit(g); err != nil {
@@ -56,5 +56,5 @@ func (b *bench) admitted(g *core.Grant) *core.Conn {
 	return c
 }
 
-// say makes what a CONNECT says of user and password.
+// say returns a CONNECT with the given user name and password.
 func say(user, pass string) *protocol.Connect { return &protocol.Connect{User: user, Pass: pass} }

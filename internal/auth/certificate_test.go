@@ -34,8 +34,8 @@ func makeCert(t *testing.T, tmpl *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// shake returns the server's side of a connection with a client certificate, nil
-// for none.
+// shake performs a TLS handshake in which the client presents certs, which may be empty. It returns the server's side
+// of the connection.
 func shake(t *testing.T, certs ...tls.Certificate) net.Conn {
 	t.Helper()
 	server, client := net.Pipe()
@@ -68,14 +68,13 @@ func mustURL(t *testing.T, s string) *url.URL {
 	return u
 }
 
-// dc returns a domain component, which the standard library knows by number only.
+// dc returns a domain component (DC) attribute. The standard library has no name for it, so it is given by its OID.
 func dc(value string) pkix.AttributeTypeAndValue {
 	return pkix.AttributeTypeAndValue{Type: asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}, Value: value}
 }
 
-// The identities of a certificate count in order: e-mail addresses, DNS names,
-// URIs, the subject as written, its parts in any order, with domain components.
-//
+// The names in a certificate are matched against user names in this order: e-mail addresses, DNS names, URIs, the
+// subject as written, and the subject's attributes in any order. The attributes may include domain components.
 func TestCertificateIdentities(t *testing.T) {
 	b := newBench(t)
 	full := makeCert(t, &x509.Certificate{
@@ -136,8 +135,8 @@ func TestCertificateIdentities(t *testing.T) {
 	}
 }
 
-// A single user may be named by a certificate too; without one, or without TLS,
-// nobody is.
+// A certificate can also identify the single user of a configuration that has no list of users. A client without a
+// certificate, or without TLS, is refused.
 func TestCertificateOfSingleUser(t *testing.T) {
 	b := newBench(t)
 	a := auth.New(&auth.Rules{MapTLS: true, SingleUser: &auth.User{Name: "host.x", Account: b.account(core.GlobalAccount)}})

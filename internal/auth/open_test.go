@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A client without credentials stays after a reload if such clients still enter the
-// global account, and not if they are a user from then on.
+// A client without credentials stays connected after a reload if the new rules still admit such clients to the global
+// account. It is closed if the new rules map such clients to a default user.
 func TestRecheckWithoutCredentials(t *testing.T) {
 	b := newBench(t)
 	admin := &auth.User{Name: "admin", Account: b.account("SYS")}
