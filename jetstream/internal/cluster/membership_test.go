@@ -43,8 +43,8 @@ func (n *network) expectMembers(want ...string) (leader string) {
 	return leader
 }
 
-// startCluster starts servers that expect size servers, waits until all are members, and returns the meta
-// leader. The servers are stopped when the test ends.
+// startCluster starts the named servers with the given cluster size, and waits until all are members. It returns their
+// network and the meta leader. The servers are stopped when the test ends.
 func startCluster(t *testing.T, size int, names ...string) (n *network, leader string) {
 	t.Helper()
 	n = newNetwork(t, size)
@@ -60,8 +60,8 @@ func (n *network) check(err error) {
 	}
 }
 
-// A removed server stays removed while it runs, after it restarts, after all others do, and under a leader
-// that received the record in a snapshot. [JC-37]
+// A removed server stays removed while it keeps running, after it restarts, and after all servers restart. It also
+// stays removed under a leader that received the membership record in a snapshot. [JC-37]
 func TestRemovalSticks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := []string{"N1", "N2", "N3", "N4", "N5"}
@@ -157,7 +157,7 @@ func TestRenamedServersStayMembers(t *testing.T) {
 	})
 }
 
-// A removed server stays removed under a new name, also after a new server has taken its former one. [JC-37]
+// A removed server stays removed under a new name, even after a new server has taken its former name. [JC-37]
 func TestRemovalSticksThroughRenames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, leader := startCluster(t, 3, "N1", "N2", "N3", "N4")
@@ -179,8 +179,8 @@ func TestRemovalSticksThroughRenames(t *testing.T) {
 	})
 }
 
-// A renamed server is lost, and the others restart, so none of them has heard its disk under the new name. It
-// is still replaced or removed under that name. [JC-37]
+// A renamed server is lost and the other servers restart, so none of them has seen its disk ID under the new name since
+// starting. The lost server can still be replaced or removed under the new name. [JC-37]
 func TestRenamedServerIsLost(t *testing.T) {
 	for _, then := range []string{"replaced", "removed"} {
 		t.Run(then, func(t *testing.T) {
@@ -212,8 +212,8 @@ func (n *network) rename(from, to string) {
 	delete(n.disks, from)
 }
 
-// A server cannot know that it has the name of a member that joined while it was offline. It learns that, and
-// no record changes.
+// A server is renamed to the name of a member that joined while it was offline, so it cannot detect the conflict at
+// startup. It reports the conflict once it has caught up, and no membership record changes.
 func TestRenameToAnUnknownMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := startCluster(t, 3, "N1", "N2", "N3")
@@ -234,7 +234,8 @@ func TestRenameToAnUnknownMember(t *testing.T) {
 	})
 }
 
-// A server that has never heard an absent member can assign a replica to it.
+// A server can assign a replica to an offline member even if it has received no announcement from that member since it
+// started.
 func TestPlaceOfAMemberNeverHeard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := startCluster(t, 3, "N1", "N2", "N3")

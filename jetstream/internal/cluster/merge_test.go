@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Two servers of three lose their disks while the third is offline, and bootstrap a new meta group. The third
-// returns with the old one, which has three members and can never elect a leader. Whichever side hears the
-// other first, the working group survives with its streams.
+// Two of three servers lose their disks while the third is offline, and bootstrap a new meta group. The third server
+// returns with the old meta group, which has three members and can never elect a leader. The working group survives
+// with its streams, no matter which side receives the other's announcement first.
 func TestOldMetaGroupDoesNotEndTheNewOne(t *testing.T) {
 	for tenths := range time.Duration(10) {
 		synctest.Test(t, func(t *testing.T) {

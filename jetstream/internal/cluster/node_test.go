@@ -19,7 +19,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// network connects nodes. Servers in different partitions do not hear each other.
+// network is a simulated network of nodes. Servers in different partitions cannot reach each other.
 type network struct {
 	t         *testing.T
 	size      int
@@ -53,7 +53,7 @@ func (n *network) wire(name string, node *Node) {
 	n.wired[name] = node
 }
 
-// reach calls f for the servers that another one reaches.
+// reach calls f for each other server that the server named from can reach.
 func (n *network) reach(from string, f func(to string, node *Node)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -309,7 +309,7 @@ func TestDamagedMetaStore(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n.wait(time.Minute) // it is on disk
+		n.wait(time.Minute) // until the meta store has been synced to disk
 		n.stop("N3")
 		damaged := 0
 		for _, name := range n.disks["N3"].Files() {
@@ -327,8 +327,8 @@ func TestDamagedMetaStore(t *testing.T) {
 	})
 }
 
-// Servers that start in two partitions have a meta group only where a majority is, and a single one after the
-// partition ends.
+// When servers start in two partitions, only the partition with a majority forms a meta group. After the partition
+// heals, all servers are in a single meta group.
 func TestHalvesThatMeet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 5)

@@ -19,7 +19,7 @@ type Placer struct {
 	pending           map[meta.Key]placement
 	lastPlacementInfo map[string]PlacementInfo // each server's last announced PlacementInfo, by server name
 
-	savedPlacementInfo map[string]PlacementInfo // the places as last written to disk; owned by the goroutine that calls SavePlacementInfo
+	savedPlacementInfo map[string]PlacementInfo // as last written to disk; owned by the goroutine that calls SavePlacementInfo
 }
 
 // placement records the servers that were chosen for a stream that is being created.

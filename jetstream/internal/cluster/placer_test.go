@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// A create that is sent twice goes to the same server, but only while that server is present, the request
-// needs the same, and the stream was not deleted. [JC-30]
+// A create request that is sent twice goes to the same server. A new server is chosen if the first has left, the
+// placement requirements have changed, or the stream was deleted in between. [JC-30]
 func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
 	a := Peer{Server: "A", Place: PlacementInfo{Cluster: "EAST", Tags: []string{"ssd"}}}
 	b := Peer{Server: "B", Place: PlacementInfo{Cluster: "WEST", Tags: []string{"hdd"}}}
@@ -47,7 +47,8 @@ func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
 	}
 }
 
-// A stream may shrink on servers that have no space for a new replica, and keeps its leader's. [JC-33]
+// A stream can be scaled down even if its servers have no room for a new replica, and the leader keeps its replica.
+// [JC-33]
 func TestStreamShrinksOnFullServers(t *testing.T) {
 	var p Placer
 	st := &State{Members: []string{"A", "B", "C"}}
@@ -60,7 +61,8 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 	}
 }
 
-// newState returns a meta group of the servers A to E. The arguments are strings of their names.
+// newState returns the State of a meta group of the servers A to E. Each argument lists servers by their one-letter
+// names, such as "BC".
 func newState(offline, full, removed string) *State {
 	st := &State{Members: strings.Split("ABCDE", ""), Memberships: make(Memberships)}
 	for _, name := range st.Members {
@@ -72,7 +74,8 @@ func newState(offline, full, removed string) *State {
 	return st
 }
 
-// newAssignment returns a replicated stream on the servers whose names are in a string.
+// newAssignment returns the assignment of a replicated stream. members lists its servers by their one-letter names,
+// such as "ABC".
 func newAssignment(members string) *meta.Assignment {
 	return &meta.Assignment{
 		Record:       &meta.Record{Group: "G", Members: strings.Split(members, "")},
@@ -159,7 +162,8 @@ func TestStepDownRefusals(t *testing.T) {
 	}
 }
 
-// Servers that a rescue has left out are listed until they are removed, and do not count for the majority. [JC-100]
+// Servers that `midge js rescue` has dropped from the meta group are listed until they are removed, and do not count
+// toward the majority. [JC-100]
 func TestMetaGroupListsLeftOutServers(t *testing.T) {
 	st := newState("BCDE", "", "C")
 	st.Members = []string{"A"}

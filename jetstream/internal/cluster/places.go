@@ -25,8 +25,9 @@ func (p *Placer) LoadPlacementInfo(node *Node) {
 	p.lastPlacementInfo, p.savedPlacementInfo = known, maps.Clone(known)
 }
 
-// SavePlacementInfo remembers the PlacementInfo that each server has announced, so that it is still known when the server is
-// offline, and writes the places to disk when they change. It must always be called from the same goroutine.
+// SavePlacementInfo remembers the PlacementInfo that each server has announced, so that it is still known when the
+// server is offline. It writes that information to disk when it changes. It must always be called from the same
+// goroutine.
 func (p *Placer) SavePlacementInfo(node *Node) {
 	p.mu.Lock()
 	p.rememberPlacementInfoLocked(node.State())
@@ -39,7 +40,7 @@ func (p *Placer) SavePlacementInfo(node *Node) {
 	if err == nil {
 		err = metafile.WriteUnsynced(node.opt.Store.FS, node.opt.Store.Dir, placesFileName, text)
 	}
-	// After an error the places do not count as saved, so the next call retries the write.
+	// After an error the information does not count as saved, so the next call retries the write.
 	if err == nil {
 		p.savedPlacementInfo = known
 	}

@@ -43,8 +43,8 @@ func TestQuiescedServersSendLess(t *testing.T) {
 	})
 }
 
-// A quiesced leader survives a short silence and is replaced after a long one, wherever between two heartbeats
-// the silence begins.
+// A quiesced leader keeps leading after a short partition, and is replaced after a long one. This holds no matter when
+// between two heartbeats the partition begins.
 func TestQuiescedLeaderFallsSilent(t *testing.T) {
 	for offset := time.Duration(0); offset < 300*time.Millisecond; offset += 50 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
