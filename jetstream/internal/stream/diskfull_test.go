@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// full makes the disk full for messages, or frees it again.
+// full makes writes to the store's segment files fail as on a full disk, or, if the argument is false, succeed again.
 func (b *bench) full(is bool) {
 	b.disk.SetHook(func(_ int, op vfs.Op, name string) error {
 		if is && op == vfs.OpWrite && strings.Contains(name, ".seg") {
@@ -26,8 +26,8 @@ func (b *bench) send(subj, header, payload string) {
 	b.turn(action{do: func(b *bench) { b.publish(subj, "_INBOX.x", header, payload) }})
 }
 
-// A schedule that a full disk has refused never fires, and the one that it would have replaced
-// continues. [J-70] [J-100]
+// A schedule that was refused because the disk was full never fires. The existing schedule that it would have replaced
+// keeps firing. [J-70] [J-100]
 func TestFullDiskSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{
@@ -64,7 +64,7 @@ func TestFullDiskSchedule(t *testing.T) {
 	})
 }
 
-// An id whose message was refused is free, also after a restart. [J-23] [J-70]
+// The id of a message that was refused because the disk was full can be used again, even after a restart. [J-23] [J-70]
 func TestFullDiskSavedIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{

@@ -81,7 +81,8 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	}
 }
 
-// streamPair are two streams with the same work: one leads all the time, the other loses leadership now and then.
+// streamPair is two streams that get the same client actions. The steady stream is always the leader. The shaky stream
+// is replicated, and loses leadership at random.
 type streamPair struct {
 	rng           *rand.Rand
 	steady, shaky *bench
@@ -108,7 +109,7 @@ func newStreamPair(t *testing.T, seed uint64) *streamPair {
 	filter := "s.>"
 	if cfg.Retention != api.WorkQueueRetention {
 		filter = "s.1"
-		if cfg.Retention != api.InterestRetention || r.rng.IntN(2) == 0 { // else nobody wants some messages
+		if cfg.Retention != api.InterestRetention || r.rng.IntN(2) == 0 { // without ALL, some messages have no interested consumer
 			r.addConsumer(t, api.ConsumerConfig{Durable: "ALL", AckPolicy: api.AckAll, MaxDeliver: -1})
 		}
 		r.addConsumer(t, api.ConsumerConfig{Durable: "PUSH", AckPolicy: api.AckExplicit, DeliverSubject: "push", FilterSubject: "s.2", AckWait: 3110 * time.Millisecond, MaxDeliver: 2})
@@ -186,7 +187,7 @@ func (r *streamPair) run() error {
 		r.shaky.turn(a)
 		r.uncommitted = append(r.uncommitted, a)
 		if !a.pulls && r.rng.IntN(2) == 0 {
-			r.shaky.deliver() // nothing new: it is not committed
+			r.shaky.deliver() // must deliver nothing new, because the turn is not committed
 		}
 		if r.rng.IntN(4) == 0 {
 			r.rolledBack += len(r.uncommitted)
@@ -257,14 +258,14 @@ func (r *streamPair) loseLead() error {
 // settle commits and delivers everything, and compares the two streams.
 func (r *streamPair) settle() error {
 	asks := slices.ContainsFunc(r.uncommitted, func(a action) bool { return a.pulls })
-	if !asks { // else nothing has changed, and the client asks again
+	if !asks { // a pull request has changed nothing yet; the client repeats it after a leader change
 		if err := r.commit(); err != nil {
 			return err
 		}
 	}
 	r.steady.deliver()
 	r.shaky.deliver()
-	if r.rng.IntN(4) == 0 { // what was delivered is not known to the next leader
+	if r.rng.IntN(4) == 0 { // lose leadership before the deliveries are committed
 		if err := r.loseLead(); err != nil {
 			return err
 		}
@@ -327,7 +328,7 @@ func (r *streamPair) compare() error {
 		return fmt.Errorf("there are %d consumers, and now %d, of a stream that is %q, and now %q",
 			len(a.stream.consumers), len(b.stream.consumers), a.stream.Config().Description, b.stream.Config().Description)
 	}
-	for name := range a.stream.consumers { // how far a consumer has scanned without a match is not stored
+	for name := range a.stream.consumers { // skips the delivered stream sequence: scanning past non-matching messages is not stored
 		i, k := a.stream.Consumer(name).Info(), b.stream.Consumer(name).Info()
 		if i.NumPending != k.NumPending || i.NumAckPending != k.NumAckPending || i.NumRedelivered != k.NumRedelivered ||
 			i.Delivered.Consumer != k.Delivered.Consumer || k.NumWaiting != 0 {
@@ -400,7 +401,7 @@ func (r *streamPair) header() string {
 	return api.HeaderVersion + "\r\n" + h + "\r\n"
 }
 
-// batch returns an atomic batch, which its client may forget to commit.
+// batch returns an action that publishes an atomic batch. Some batches are left without a commit.
 func (r *streamPair) batch(inbox string) action {
 	id, n, end := r.steps, 1+r.rng.IntN(4), r.rng.IntN(3) > 0
 	return action{name: fmt.Sprintf("batch of %d, committed %v", n, end), do: func(b *bench) {
@@ -414,7 +415,8 @@ func (r *streamPair) batch(inbox string) action {
 	}}
 }
 
-// schedule returns the publish of a schedule. There is only one at a time; see newStreamPair.
+// schedule returns an action that publishes a message schedule. All schedules use one subject, so that only one exists
+// at a time and no two fire simultaneously; see newStreamPair.
 func (r *streamPair) schedule(inbox string) action {
 	when := fmt.Sprintf("@every %ds", 1+r.rng.IntN(5))
 	if r.rng.IntN(2) == 0 {
@@ -424,7 +426,7 @@ func (r *streamPair) schedule(inbox string) action {
 	return action{name: "schedule " + when, do: func(b *bench) { b.publish("s.plan", inbox, h, "planned") }}
 }
 
-// change creates or deletes a consumer, or changes the configuration of the stream.
+// change returns an action that creates or deletes a consumer, or changes the configuration of the stream.
 func (r *streamPair) change() action {
 	if r.rng.IntN(2) == 0 {
 		text := fmt.Sprint("changed in step ", r.steps)
@@ -474,7 +476,7 @@ func (r *streamPair) remove() action {
 	}}
 }
 
-// acknowledge responds to a message that was delivered.
+// acknowledge returns an action that sends an ACK, NAK or TERM for a delivered message.
 func (r *streamPair) acknowledge(inbox string) action {
 	list := r.steady.delivered()
 	if len(list) == 0 {

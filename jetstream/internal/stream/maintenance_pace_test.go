@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A stream gets maintenance on each tick for a while after it was active, and on every fifth from then on.
+// A stream's maintenance runs on every tick for a while after the stream was active, and on every fifth tick after
+// that.
 func TestPace(t *testing.T) {
 	var p maintenancePace
 	var due []int

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A leader whose clients never pause still sends a snapshot to a new replica: it starts no turn until
-// its changes are committed, and continues once it has responded.
+// A leader whose clients never pause can still send a snapshot to a new replica. It stops processing its inbox until
+// its changes are committed, and resumes once it has responded to the snapshot request.
 func TestBusyLeaderSendsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := &members{t: t, rng: rand.New(rand.NewPCG(1, 1)), stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{}}
