@@ -30,7 +30,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// Only these steps are ever repeated.
+// Only read-only steps may be repeated until they have the expected outcome.
 func TestStepsThatOnlyRead(t *testing.T) {
 	for api, want := range map[string]bool{
 		"INFO": true, "STREAM.INFO.S": true, "CONSUMER.NAMES.S": true, "STREAM.MSG.GET.S": true, "DIRECT.GET.S": true,

@@ -120,7 +120,7 @@ func (n *normalizer) traceRequest(t *trace) {
 	}
 }
 
-// resize changes the size of the traced message.
+// resize adds bytes, which may be negative, to the reported size of the traced message.
 func (t *trace) resize(bytes int) {
 	if size, err := strconv.Atoi(fmt.Sprint(t.request()["msgsize"])); err == nil {
 		t.request()["msgsize"] = size + bytes

@@ -38,7 +38,7 @@ func sleepMillis(millis int) { <-time.After(duration(millis)) }
 
 func duration(millis int) time.Duration { return time.Duration(millis) * time.Millisecond }
 
-// closedInTime waits for a channel to be closed.
+// closedInTime waits for a channel to be closed, and reports whether that happened within waitTimeout.
 func closedInTime(ch <-chan struct{}) bool {
 	select {
 	case <-ch:

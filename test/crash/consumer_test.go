@@ -9,10 +9,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// confirmer takes one message after the other and has each acknowledgement
-// confirmed.
+// confirmer is a client that consumes one message at a time, and waits for the server to confirm each acknowledgement.
 type confirmer struct {
-	seqs map[uint64]bool // whose acknowledgement was confirmed
+	seqs map[uint64]bool // stream sequences whose acknowledgement was confirmed
 	open int             // acknowledgements that were sent and not confirmed
 	err  error
 }
@@ -54,7 +53,7 @@ func (c *confirmer) audit(t *testing.T, js jetstream.JetStream, last uint64) {
 		t.Error(c.err)
 	}
 	t.Logf("%d acknowledgements confirmed", confirmed)
-	// One that was sent and not confirmed may count or not.
+	// An acknowledgement that was sent but not confirmed may or may not have taken effect.
 	if missing := int(last) - len(c.seqs); missing > c.open || confirmed == 0 {
 		t.Errorf("%d messages were neither confirmed nor delivered, %d may be", missing, c.open)
 	}

@@ -119,7 +119,7 @@ func (l *load) audit(t *testing.T, srv harness.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Nothing removes messages here, so all sequences that were ever given have one.
+	// Nothing removes messages in this test, so every sequence that was ever assigned must have a message.
 	state := s.CachedInfo().State
 	if state.FirstSeq != 1 || state.Msgs != state.LastSeq || state.NumDeleted != 0 {
 		t.Errorf("%d messages from sequence %d to %d, %d of them missing", state.Msgs, state.FirstSeq, state.LastSeq, state.NumDeleted)

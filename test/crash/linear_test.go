@@ -112,8 +112,8 @@ func TestLinearizable(t *testing.T) {
 	h.judge(t)
 }
 
-// useBucket has a client on each server use a bucket with three replicas, whose leader serves all reads, until judge
-// is called.
+// useBucket creates a bucket with three replicas, whose leader serves all reads, and starts a client on each server
+// that uses it. The returned function stops the clients and checks that their history is linearizable.
 func (x *trio) useBucket(seed uint64) (judge func()) {
 	x.t.Helper()
 	x.create(jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, Replicas: 3, MaxMsgsPerSubject: 3})
@@ -200,7 +200,7 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 		if a.unknown && !c.write {
 			continue
 		} else if a.unknown && !js.Conn().IsClosed() {
-			ended = math.MaxInt64 // it may still be done
+			ended = math.MaxInt64 // the write may still take effect at any later time
 		}
 		h.mu.Lock()
 		h.all = append(h.all, porcupine.Operation{ClientId: client, Input: c, Call: int64(began), Output: a, Return: int64(ended)})

@@ -14,7 +14,7 @@ type publisher struct {
 	who    int
 	window int // messages in flight
 
-	// acks are the sequences of the messages, by number, that are acknowledged.
+	// acks holds the stream sequence of each acknowledged message, indexed by message number.
 	acks []uint64
 }
 
@@ -24,8 +24,8 @@ type stored struct {
 	data string
 }
 
-// data returns what is in a message: some take several pages of memory, so that a kill
-// finds them half written.
+// data returns the payload of a message. Some payloads span several memory pages, so that a kill can leave them half
+// written.
 func (p *publisher) data(number int) string {
 	pad := number % 100
 	if number%10 == 0 {
@@ -34,9 +34,8 @@ func (p *publisher) data(number int) string {
 	return fmt.Sprintf("%d.%d %s", p.who, number, strings.Repeat("x", pad))
 }
 
-// work publishes until the server is gone, beginning with the first message that
-// is not acknowledged. Each has an id, so that one that was stored without its
-// acknowledgement having arrived is not stored twice.
+// work publishes until the server is gone, starting with the first unacknowledged message. Each message has an id, so
+// that it is not stored twice if only its acknowledgement was lost.
 func (p *publisher) work(ctx context.Context, js jetstream.JetStream, acked chan<- struct{}) {
 	var waiting []jetstream.PubAckFuture
 	for number := len(p.acks); ; {

@@ -25,7 +25,7 @@ type trio struct {
 	routes  [3]*harness.Cable      // to each server
 	js      jetstream.JetStream    // of a client that reconnects to any server
 	near    [3]jetstream.JetStream // of clients that stay with their server
-	streams []string               // that create has made
+	streams []string               // names of the streams made by create
 
 	acks  []uint64 // sequences of the messages, by number; owned by the publisher until it has ended
 	acked atomic.Int64
@@ -117,7 +117,7 @@ func (x *trio) publish(ctx context.Context) {
 	}
 }
 
-// progress waits for more acknowledgements.
+// progress waits until 20 more publishes are acknowledged. what describes the situation in the failure message.
 func (x *trio) progress(what string) {
 	x.t.Helper()
 	want := x.acked.Load() + 20
@@ -156,7 +156,7 @@ func (x *trio) isCurrent(name string) bool {
 func TestReplicasOutliveKills(t *testing.T) {
 	seed, _ := testutil.Seeds(1)
 	rng := rand.New(rand.NewPCG(seed, 1))
-	x := startTrio(t, "2m") // a killed server has written what it has acknowledged
+	x := startTrio(t, "2m") // acknowledged messages are already written, so a kill loses none
 	stop := x.begin()
 	for range max(*kills/4, 1) {
 		x.progress("by all servers")
@@ -171,7 +171,7 @@ func TestReplicasOutliveKills(t *testing.T) {
 	x.audit()
 }
 
-// audit compares the stream with the ledger.
+// audit compares the stream with the acknowledgements that the publisher recorded.
 func (x *trio) audit() {
 	ctx := x.t.Context()
 	s, err := x.js.Stream(ctx, "S")

@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// rescue runs the command at the first server and returns what it prints, and whether it succeeds.
+// rescue runs "midge js rescue" against the first server, and returns its output and whether it succeeded.
 func (x *trio) rescue(input string, args ...string) (string, bool) {
 	x.t.Helper()
 	args = append([]string{"js", "rescue", "--server", x.servers[0].URL(), "--user", "admin", "--password", "secret"}, args...)
@@ -26,7 +26,7 @@ func (x *trio) rescue(input string, args ...string) (string, bool) {
 	return string(out), err == nil
 }
 
-// expect runs the command and looks for words in what it prints.
+// expect runs "midge js rescue", and checks that it succeeds or fails as expected and that its output contains words.
 func (x *trio) expect(success bool, input string, args, words []string) {
 	x.t.Helper()
 	out, ok := x.rescue(input, args...)
@@ -54,7 +54,8 @@ func (x *trio) expectOnlyLeaderResponds() {
 	}
 }
 
-// complete reports whether each server belongs to so many groups, which have three members each.
+// complete reports whether each server belongs to the given number of Raft groups that have three members and no
+// membership change in progress.
 func (x *trio) complete(groups int) bool {
 	for _, s := range x.servers {
 		nc, err := harness.Dial(s, nats.UserInfo("admin", "secret"))

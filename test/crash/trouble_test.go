@@ -20,7 +20,8 @@ type trouble struct {
 	make func(x *trio, i int, rng *rand.Rand)
 }
 
-// oldCopy is a trouble that the servers notice if the restored disk is more than a second old.
+// oldCopy names the fault in which a server restarts from an old copy of its disk. The servers detect this fault if the
+// copy is more than a second old.
 const oldCopy = "gets back an old copy of its disk"
 
 var troubles = []trouble{
@@ -89,7 +90,7 @@ func TestReplicasOutliveTrouble(t *testing.T) {
 	}
 }
 
-// makeTrouble has each trouble happen once, in the order of a seed.
+// makeTrouble injects each fault once, in a random order that the seed determines.
 func makeTrouble(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	x := startTrio(t, []string{"always", "2m"}[seed%2])

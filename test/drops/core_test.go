@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// shop has a user who may do anything, and one who may not.
+// shop is the base server configuration. In account A, user "a" may do anything and user "few" has restricted
+// permissions.
 var shop = harness.Cluster{}.String() + `
 	server_name: S
 	accounts {
@@ -28,11 +29,11 @@ var shop = harness.Cluster{}.String() + `
 
 // stories are scenarios that lose messages, by the drop reason.
 var stories = map[string]struct {
-	subject string // of the example
+	subject string // subject of the example message in /dropz
 	from    string // its sender's name
 	to      string // the name of the intended receiver
 	n       int64  // how many, 0 for any number
-	config  string // more than shop
+	config  string // added to the base configuration
 	tell    func(t *testing.T, srv harness.Server)
 }{
 	"no_interest": {subject: "nobody", from: "a", n: 1, tell: func(t *testing.T, srv harness.Server) {
@@ -136,7 +137,7 @@ func flood(t *testing.T, nc *nats.Conn) {
 	harness.Flush(t, nc)
 }
 
-// A leafnode may send no more at once than a client of its hub.
+// The hub's max_payload applies to a leafnode as it does to a client. A larger message counts as dropped.
 func TestTooLargeFromLeafnode(t *testing.T) {
 	srv := harness.StartEmbedded(t, shop)
 	leaf := harness.OpenLeaf(t, srv)
@@ -149,7 +150,7 @@ func TestTooLargeFromLeafnode(t *testing.T) {
 	}
 }
 
-// A mapping whose weights do not add up loses the rest.
+// If the weights of a mapping add up to less than 100%, the remaining messages are dropped.
 func TestMapping(t *testing.T) {
 	srv := harness.StartEmbedded(t, `mappings { beta: [ {destination: beta, weight: "0%"} ] }`)
 	nc := harness.Connect(t, srv)
@@ -160,7 +161,7 @@ func TestMapping(t *testing.T) {
 	}
 }
 
-// What another server sends for an account that is not here counts for the system account.
+// A message that another server sends for an unknown account counts as a drop in the system account.
 func TestUnknownAccount(t *testing.T) {
 	srv := harness.StartEmbedded(t, shop)
 	w := harness.OpenRoute(t, srv)

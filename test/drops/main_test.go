@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// party is who sent a message, or should have had it.
+// party is the sender or the intended receiver of a message.
 type party struct{ Kind, Name string }
 
 // example is one discarded message.
@@ -22,7 +22,7 @@ type example struct {
 	From, To party
 }
 
-// ledger is what /dropz has of an account.
+// ledger is the record of an account's dropped messages, as /dropz reports it.
 type ledger struct {
 	Account string `json:"acc"`
 	Dropped map[string]int64
@@ -40,8 +40,8 @@ func dropz(t *testing.T, srv harness.Server, account string) ledger {
 	return page.Accounts[0]
 }
 
-// wants waits until an account has lost n messages for one reason, any number if n is 0, and
-// none for others. It returns the last example.
+// wants waits until an account has dropped n messages for the given reason, or any number if n is 0. It checks that
+// none was dropped for another reason, and returns the latest example.
 func wants(t *testing.T, srv harness.Server, account, reason string, n int64) example {
 	t.Helper()
 	var l ledger
@@ -62,7 +62,7 @@ func wants(t *testing.T, srv harness.Server, account, reason string, n int64) ex
 	return last[len(last)-1]
 }
 
-// as connects one of the users, whose name is the password and the connection's name.
+// as connects as the given user. The user name is also the password and the connection's name.
 func as(t *testing.T, srv harness.Server, user string, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	return harness.Connect(t, srv, append(options, nats.UserInfo(user, user), nats.Name(user))...)

@@ -17,7 +17,7 @@ import (
 var streamStories = map[string]struct {
 	stream  jetstream.StreamConfig
 	n       int64
-	unknown bool // which message it was
+	unknown bool // the ledger cannot tell which message was lost
 	tell    func(ctx context.Context, js jetstream.JetStream) error
 }{
 	"duplicate": {n: 1, tell: func(ctx context.Context, js jetstream.JetStream) error {
@@ -58,7 +58,7 @@ func publish(ctx context.Context, js jetstream.JetStream, options ...jetstream.P
 	return nil
 }
 
-// refused returns nil for the expected error.
+// refused returns an error if err is nil, that is, if the stream accepted a message that it should refuse.
 func refused(err error) error {
 	if err == nil {
 		return fmt.Errorf("the stream has taken the message")

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// programVariable names the program that this test binary is to be, instead of tests.
+// programVariable is the environment variable that makes the test binary run the named program instead of the tests.
 const programVariable = "MIDGE_TEST_PROGRAM"
 
 func TestMain(m *testing.M) {
@@ -33,7 +33,7 @@ type program struct {
 	log   lockedBuffer
 }
 
-// run starts a program of the table. It ends with the test.
+// run starts the named entry of programs as a process, which ends with the test.
 func run(t *testing.T, name string, env ...string) *program {
 	t.Helper()
 	p := &program{cmd: exec.Command(os.Args[0]), lines: make(chan string, 100)}

@@ -21,7 +21,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Certificates are loaded as tests do it, and only TLSConfig switches TLS on.
+// Only Options.TLSConfig enables TLS; the options TLS, TLSCert and TLSKey alone do not. The certificates are loaded
+// with GenTLSConfig, as users' tests do.
 func TestTLS(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	cert, key := ca.Issue(t, "server", "")
@@ -51,7 +52,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// Operators from Go: accounts and users come from tokens that a program keeps itself.
+// A program can set up operator mode in Go, with account and user JWTs that it manages itself.
 func TestTrustedOperators(t *testing.T) {
 	operator, _ := nkeys.CreateOperator()
 	account, _ := nkeys.CreateAccount()
@@ -90,7 +91,7 @@ func TestTrustedOperators(t *testing.T) {
 		t.Error(err)
 	}
 
-	// In files, with a system account that exchanges them, and with a token that comes
+	// Now use a resolver that keeps the JWTs in files and exchanges them through a system account. One JWT is added
 	// while the server runs.
 	system, _ := nkeys.CreateAccount()
 	files, err := server.NewDirAccResolver(t.TempDir(), 0, 0, server.NoDelete)
@@ -201,7 +202,8 @@ func TestOptionsFromFile(t *testing.T) {
 	}
 }
 
-// Other options count without a file too, with the chosen ports in them.
+// ReloadOptions applies new options to a server that has no configuration file. The new options may contain the random
+// port that was chosen at the start, but no other port.
 func TestReloadOptions(t *testing.T) {
 	opts := test.DefaultTestOptions
 	opts.Port = -1

@@ -30,14 +30,14 @@ var programs = map[string]func(){
 
 func say(v ...any) { fmt.Fprintln(os.Stdout, v...) }
 
-// check ends a program that does not work.
+// check exits the program if err is not nil.
 func check(err error) {
 	if err != nil {
 		server.PrintAndDie(err.Error())
 	}
 }
 
-// runServer is little more than a server: the signals end it.
+// runServer runs a server until a signal stops it.
 func runServer() {
 	opts := &server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: os.Getenv("DIR")}
 	if file := os.Getenv("CONFIG"); file != "" {
@@ -61,7 +61,7 @@ func (p printer) Fatalf(format string, v ...any)  { p.Noticef(format, v...) }
 func (p printer) Debugf(format string, v ...any)  {}
 func (p printer) Tracef(format string, v ...any)  {}
 
-// runTwoServers has two servers that take the signals of the process.
+// runTwoServers runs two servers that both handle the signals of the process.
 func runTwoServers() {
 	var all []*server.Server
 	for _, name := range []string{"a", "b"} {
@@ -75,10 +75,10 @@ func runTwoServers() {
 	for _, ns := range all {
 		ns.WaitForShutdown()
 	}
-	select {} // the process ends all the same
+	select {} // the servers' signal handling exits the process anyway
 }
 
-// runOwnSignals takes the signals itself and cleans up behind the server.
+// runOwnSignals handles SIGTERM itself, and does its own cleanup after it has shut the server down.
 func runOwnSignals() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
@@ -107,7 +107,8 @@ func runPortTaken() {
 	say("ready", ns.ReadyForConnections(10*time.Second))
 }
 
-// runOnlyStarted does not wait for its server, and ends as any program.
+// runOnlyStarted starts a server and shuts it down. It then sends itself SIGTERM, which must have its default effect
+// again.
 func runOnlyStarted() {
 	ns := server.New(&server.Options{Host: "127.0.0.1", Port: -1})
 	ns.Start()
@@ -115,7 +116,7 @@ func runOnlyStarted() {
 	check(err)
 	nc.Close()
 	ns.Shutdown()
-	check(syscall.Kill(os.Getpid(), syscall.SIGTERM)) // which ends the process as before
+	check(syscall.Kill(os.Getpid(), syscall.SIGTERM)) // kills the process, as if no server had run
 	select {}
 }
 
@@ -180,7 +181,7 @@ func TestSignalStopsAllServers(t *testing.T) {
 	}
 }
 
-// With NoSigs the signals are the program's. [E-1]
+// With NoSigs the server leaves signal handling to the program. [E-1]
 func TestSignalsAreThePrograms(t *testing.T) {
 	p := run(t, "own signals")
 	if line := p.next(t); line != "ready true" {

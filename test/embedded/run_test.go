@@ -16,7 +16,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// RunServerWithOptions returns what many tests call their own function for this.
+// RunServerWithOptions starts a server. Many users' tests define a helper of this name.
 func RunServerWithOptions(opts *server.Options) *server.Server { return test.RunServer(opts) }
 
 func connect(t *testing.T, s *server.Server, options ...nats.Option) *nats.Conn {
@@ -37,10 +37,10 @@ func echoes(t *testing.T, nc *nats.Conn) {
 	harness.Expect(t, sub, "echo", "hello")
 }
 
-// freePort returns one that a server can have again after a restart.
+// freePort returns an unused port that a server can listen on again after a restart.
 func freePort(t *testing.T) int { return harness.FreePort(t) }
 
-// The ways in which tests start a server, by what they use. [embedded.md 4]
+// Each of the ways in which users' tests start a server works. [embedded.md 4]
 func TestWaysToRun(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "server.conf")
 	if err := os.WriteFile(config, []byte("listen: 127.0.0.1:-1\nserver_name: configured"), 0o600); err != nil {
@@ -143,7 +143,7 @@ func TestRunPanics(t *testing.T) {
 	}
 }
 
-// The caller's options hold the ports that were chosen, but for monitoring. [E-2]
+// The server writes the random ports that it chose into the caller's options, except for the monitoring port. [E-2]
 func TestChosenPorts(t *testing.T) {
 	opts := server.Options{
 		Host: "127.0.0.1", Port: -1, HTTPPort: -1, ServerName: "s", NoSigs: true,

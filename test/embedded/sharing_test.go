@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Accounts made in Go exchange messages, whether they are told to before the server is made
-// or while it runs; the global account too.
+// Accounts created in Go share messages through exports and imports, which can be added before the server is created or
+// while it runs. The global account can share messages too.
 func TestAccountsShare(t *testing.T) {
 	shop, audit := server.NewAccount("SHOP"), server.NewAccount("AUDIT")
 	check := func(err error) {

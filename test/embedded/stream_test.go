@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// jetStream returns the API of streams by the client's older package, which most tests use.
+// jetStream returns the legacy JetStream API of nats.go, which most tests use.
 func jetStream(t *testing.T, nc *nats.Conn) nats.JetStreamContext {
 	t.Helper()
 	js, err := nc.JetStream(nats.MaxWait(20 * time.Second))
@@ -25,7 +25,7 @@ func jetStream(t *testing.T, nc *nats.Conn) nats.JetStreamContext {
 	return js
 }
 
-// store stores a message in the stream ORDERS, and makes it if there is none.
+// store publishes a message to the stream ORDERS, and creates the stream if it does not exist.
 func store(t *testing.T, s *server.Server) {
 	t.Helper()
 	js := jetStream(t, connect(t, s))
@@ -169,7 +169,7 @@ func TestSwitchStreams(t *testing.T) {
 		if stored(t, s) == -1 {
 			store(t, s)
 		}
-		config = s.JetStreamConfig() // which leads to the same streams
+		config = s.JetStreamConfig() // enabling JetStream with this configuration finds the same streams
 		if config.MaxMemory != 1<<20 {
 			t.Errorf("configuration %+v", config)
 		}

@@ -79,7 +79,7 @@ func runCrowd(task string) error {
 	return c.publishLoop(conns, gone)
 }
 
-// joinCrowd connects a client, and responds to the server's pings as long as it is there.
+// joinCrowd connects a client, and responds to the server's PINGs until the connection closes.
 func joinCrowd(addr string, i int) (net.Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {

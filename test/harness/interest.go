@@ -2,8 +2,8 @@ package harness
 
 import "testing"
 
-// HasInterest reports whether a server has an interest in exactly this subject, in any
-// account: its own or another server's.
+// HasInterest reports whether a server has interest in exactly this subject, in any account. The subscriber may be on
+// this server or on another.
 func HasInterest(t testing.TB, srv Server, subject string) bool {
 	t.Helper()
 	var page struct {

@@ -21,7 +21,7 @@ type Server interface {
 	// WebURL is where WebSocket clients connect, ws:// or wss://; empty without
 	// such a listener.
 	WebURL() string
-	// MonitorURL is the base of the monitoring pages, without a slash behind it.
+	// MonitorURL is the base URL of the monitoring pages, without a trailing slash.
 	MonitorURL() string
 	// Reload replaces the configuration and tells the server to reload it, without waiting for the result. The new
 	// configuration must omit the listeners or leave them unchanged.

@@ -32,7 +32,7 @@ func TestWithoutSocket(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer nc.Close()
-		// With a context no timer of nats.go's own is used.
+		// Given a context, nats.go does not use its pooled timers.
 		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
 		defer cancel()
 		js, err := nc.JetStream()
