@@ -36,8 +36,8 @@ func TestReadTakesFramesApart(t *testing.T) {
 		name      string
 		a         connParams
 		in        [][]byte
-		want      string // that is read
-		err       string // that ends it, "EOF" for the regular end
+		want      string // the bytes that Read returns
+		err       string // the error that ends reading; "EOF" for a normal end
 		responses []string
 	}{
 		{"one message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "PING\r\n")}, "PING\r\n", "EOF", nil},
@@ -124,7 +124,7 @@ func TestReadTakesFramesApart(t *testing.T) {
 	}
 }
 
-// readAll reads to the end; a part of a message that is too big may come or not.
+// readAll reads from c until an error occurs. If a message is too big, the result may or may not include a part of it.
 func readAll(c *Conn) (string, error) {
 	var b strings.Builder
 	p := make([]byte, 512)
@@ -137,7 +137,7 @@ func readAll(c *Conn) (string, error) {
 	}
 }
 
-// A server is not told to mask, and does not take what another masks as its own.
+// A server must not mask its frames, so a client rejects a masked frame. The client's own close frame is masked.
 func TestClientTakesUnmaskedFramesOnly(t *testing.T) {
 	f := &fed{in: bytes.NewReader(frame(ws.OpBinary, "a"))}
 	c := newConn(f, connParams{side: ws.StateClientSide, masked: true, maxMessage: 100})
@@ -150,7 +150,8 @@ func TestClientTakesUnmaskedFramesOnly(t *testing.T) {
 	}
 }
 
-// The peer hears why the connection ends, once, as far as it can still hear.
+// CloseWithReason sends one close frame with the reason, even if it is called twice. After a read or write error it
+// sends none.
 func TestCloseSendsReason(t *testing.T) {
 	for reason, want := range map[protocol.CloseReason][]string{
 		protocol.ClientClosed:             {"CLOSE 1000 Client Closed"},
@@ -177,7 +178,7 @@ func TestCloseSendsReason(t *testing.T) {
 	}
 }
 
-// From block to socket and back nothing is allocated, compression aside.
+// Reading and writing uncompressed frames does not allocate.
 func TestFramesAllocateNothing(t *testing.T) {
 	message := bytes.Repeat([]byte("x"), 1000)
 	f := &endless{one: frame(ws.OpBinary, string(message))}
@@ -202,7 +203,7 @@ func TestFramesAllocateNothing(t *testing.T) {
 	}
 }
 
-// endless is a socket on which the same comes forever.
+// endless is a fake socket whose Read returns the same frame over and over, and whose Write discards the data.
 type endless struct {
 	fed
 	one []byte
@@ -253,8 +254,8 @@ func TestConnectionsCarryBytes(t *testing.T) {
 	}
 }
 
-// FuzzFrames feeds a connection anything: it reads the same however the bytes
-// are cut, and never more than they hold.
+// FuzzFrames feeds arbitrary bytes to a connection. The result must be the same whether they arrive all at once or byte
+// by byte. Without compression, the output must not be longer than the input.
 func FuzzFrames(f *testing.F) {
 	f.Add(slices.Concat(frame(ws.OpBinary, "PI", more), frame(ws.OpPing, "hi"), frame(ws.OpContinuation, "NG\r\n")), true)
 	f.Add(frame(ws.OpBinary, packed(f, strings.Repeat("abc", 100)), rsv(4)), true)

@@ -15,8 +15,8 @@ import (
 
 const testTimeout = 10 * time.Second
 
-// request returns what a browser asks, with headers in place of others; "" takes one
-// away.
+// request returns a handshake request like a browser's. The headers argument overrides the default headers; an empty
+// value removes a header. The keys "method" and "path" set the request line.
 func request(headers map[string]string) string {
 	all := map[string]string{
 		"Host": "nats.example", "Upgrade": "websocket", "Connection": "keep-alive, Upgrade",
@@ -43,15 +43,15 @@ func request(headers map[string]string) string {
 	return b.String() + "\r\n"
 }
 
-// rules that let everybody in.
+// open returns AcceptOptions that accept every client.
 func open() *AcceptOptions { return &AcceptOptions{Timeout: testTimeout, MaxMessage: 1 << 20} }
 
-// pair returns both ends of a connection, made by handshakes.
+// pair performs a handshake over a pipe, and returns both ends of the connection.
 func pair(t testing.TB, r *AcceptOptions, w DialOptions) (server, client *Conn) {
 	t.Helper()
 	near, far := net.Pipe()
 	t.Cleanup(func() {
-		// Closed before in some tests.
+		// Errors are ignored, because some tests have already closed the connection.
 		_ = near.Close()
 		_ = far.Close()
 	})
@@ -100,9 +100,9 @@ func closing(code ws.StatusCode, reason string) string {
 	return string(binary.BigEndian.AppendUint16(nil, uint16(code))) + reason
 }
 
-// fed is a socket that holds what the peer sends, and takes what it is sent.
+// fed is a fake socket that reads from its in field and writes to its out field.
 type fed struct {
-	net.Conn // for what nobody asks
+	net.Conn // nil; supplies the methods that the tests never call
 	in       io.Reader
 	out      bytes.Buffer
 }
@@ -113,7 +113,7 @@ func (f *fed) Close() error                     { return nil }
 func (f *fed) SetDeadline(time.Time) error      { return nil }
 func (f *fed) SetWriteDeadline(time.Time) error { return nil }
 
-// serverOn returns the server's end of a connection on which all of this came.
+// serverOn returns the server's end of a connection that receives the bytes of in, and the fake socket under it.
 func serverOn(in io.Reader, a connParams) (*Conn, *fed) {
 	f := &fed{in: in}
 	a.side = ws.StateServerSide
@@ -123,8 +123,8 @@ func serverOn(in io.Reader, a connParams) (*Conn, *fed) {
 	return newConn(f, a), f
 }
 
-// responses parses the frames of a server: "text" of data, "PONG x", "CLOSE 1002
-// reason".
+// responses parses the frames that a server has sent, and returns one string for each: the payload of a data frame, or
+// a description of a control frame, such as "PONG x" or "CLOSE 1002 reason".
 func responses(t *testing.T, raw []byte) (list []string) {
 	t.Helper()
 	for r := bytes.NewReader(raw); r.Len() > 0; {

@@ -11,7 +11,7 @@ import (
 
 var space = Options{BoxWidth: 180, Width: 1000, Height: 800}
 
-// apart reports whether two rectangles have nothing in common.
+// apart reports whether two rectangles do not overlap.
 func apart(a, b Rect) bool {
 	return a.X+a.Width <= b.X || b.X+b.Width <= a.X || a.Y+a.Height <= b.Y || b.Y+b.Height <= a.Y
 }
@@ -21,7 +21,7 @@ func inside(a, b Rect) bool {
 	return a.X >= b.X && a.Y >= b.Y && a.X+a.Width <= b.X+b.Width && a.Y+a.Height <= b.Y+b.Height
 }
 
-// piece returns a straight piece of a link as a rectangle, without its ends.
+// piece returns the line segment from a to b as a rectangle of zero width or height.
 func piece(a, b Point) Rect {
 	return Rect{min(a.X, b.X), min(a.Y, b.Y), max(a.X, b.X) - min(a.X, b.X), max(a.Y, b.Y) - min(a.Y, b.Y)}
 }
@@ -89,8 +89,8 @@ func checkLink(l Link, way []Point, d *Drawing, bothWays bool) string {
 	return ""
 }
 
-// A cluster of three, another behind a gateway, and a leafnode fit on a screen: they go
-// from left to right. On a phone the same go down.
+// A small system (two clusters of three joined by a gateway, and a leafnode) is drawn from left to right on a desktop
+// screen, and from top to bottom on a phone.
 func TestPlaceSmallSystem(t *testing.T) {
 	boxes := []Box{{"", 30}, {"EAST", 140}, {"EAST", 60}, {"EAST", 60}, {"", 60}, {"WEST", 60}, {"WEST", 60}, {"WEST", 60}}
 	links := []Link{{0, 1, 0}, {1, 2, 1}, {1, 3, 1}, {3, 4, 3}, {1, 5, 2}, {5, 6, 1}, {5, 7, 1}}
@@ -115,7 +115,7 @@ func TestPlaceSmallSystem(t *testing.T) {
 	}
 }
 
-// Two hundred servers of one cluster stand in rows instead of one endless column.
+// Two hundred servers of one cluster are laid out in rows instead of one very long column.
 func TestPlaceLargeCluster(t *testing.T) {
 	boxes, links := []Box{{"", 30}}, []Link{{0, 1, 0}}
 	for i := range 200 {
@@ -133,8 +133,7 @@ func TestPlaceLargeCluster(t *testing.T) {
 	}
 }
 
-// Whatever leads where: nothing overlaps, and each link goes from its box to the other
-// without crossing one.
+// In any random graph, no boxes or frames overlap, and each link joins its two boxes without crossing a box.
 func TestPlaceAnySystem(t *testing.T) {
 	from, to := testutil.Seeds(500)
 	for seed := from; seed < to; seed++ {
@@ -147,7 +146,7 @@ func TestPlaceAnySystem(t *testing.T) {
 				links = append(links, Link{rnd.IntN(i), i, rnd.IntN(5)})
 			}
 		}
-		for range rnd.IntN(5) { // several to one server, back, or to itself
+		for range rnd.IntN(5) { // extra links, which may be duplicates, lead backward, or be self-loops
 			links = append(links, Link{rnd.IntN(len(boxes)), rnd.IntN(len(boxes)), 0})
 		}
 		s := Options{BoxWidth: 150, Width: 200 + rnd.IntN(1500), Height: rnd.IntN(2000)}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A minute with a page that is open: small responses are requested in every round, and
-// what fills megabytes so seldom that it stays within its rate.
+// The test simulates one minute of polling. Endpoints with small responses are polled at their normal interval.
+// Endpoints whose responses take megabytes are polled less often, to stay within maxResponseRate.
 func TestLargePagesAreRequestedLessOften(t *testing.T) {
 	const rounds = int(time.Minute / defaultInterval)
 	sizes := map[string]int{"STATSZ": 1 << 20, "ROUTEZ": 1 << 20, "JSZ": 4 << 20, "CONNZ": 1 << 10, "LEAFZ": 1 << 10}
@@ -21,7 +21,7 @@ func TestLargePagesAreRequestedLessOften(t *testing.T) {
 		now = now.Add(defaultInterval)
 	}
 	for page, want := range map[string]int{
-		"STATSZ": rounds, // or a server would seem to be gone
+		"STATSZ": rounds, // never throttled, or servers would appear to be down
 		"LEAFZ":  rounds, "CONNZ": rounds / 3, "ROUTEZ": 8, "JSZ": 2,
 	} {
 		if asked[page] != want {

@@ -20,12 +20,12 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// system responds to surveys as servers do, at once.
+// system is a fake system of servers that responds to surveys immediately, with fixed responses.
 type system struct {
 	responses map[string][]string // by page
 
 	mu     sync.Mutex // guards the fields below
-	open   int        // surveys
+	open   int        // number of open surveys
 	asked  int
 	closed chan struct{} // gets a value for each survey that ends
 }
@@ -61,10 +61,10 @@ func (s *survey) Close() {
 	s.closed <- struct{}{}
 }
 
-// nobodyTraces returns a watcher without accounts that have a destination.
+// nobodyTraces is a Watcher that never receives a trace, as if no account had a trace destination.
 func nobodyTraces(func(string, []byte, string)) (func(), error) { return func() {}, nil }
 
-// serve returns the address of a live page, as a server has it below its monitoring pages.
+// serve starts an HTTP server with the live page at /ui/, and returns the page's URL.
 func serve(t *testing.T, source SurveyStarter) string {
 	t.Helper()
 	return serveWith(t, source, func(context.Context, TraceRequest) (*tracepage.Report, error) {
@@ -72,7 +72,7 @@ func serve(t *testing.T, source SurveyStarter) string {
 	})
 }
 
-// serveWith is serve for pages that trace.
+// serveWith is like serve, but uses the given Tracer for the trace form.
 func serveWith(t *testing.T, source SurveyStarter, trace Tracer) string {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -87,7 +87,7 @@ func serveWith(t *testing.T, source SurveyStarter, trace Tracer) string {
 	return srv.URL + "/ui/"
 }
 
-// watch opens the page's stream until stop is called. next returns the next view.
+// watch subscribes to the page's server-sent events until stop is called. next returns the next view.
 func watch(t *testing.T, url string) (next func() *View, stop func()) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -122,7 +122,8 @@ func watch(t *testing.T, url string) (next func() *View, stop func()) {
 	}, stop
 }
 
-// A browser that may reach the server also runs pages of strangers. They must not use it.
+// Cross-site requests are refused. A browser that can reach the server also runs pages of other web sites, which must
+// not be able to use the live page.
 func TestPagesOfOthersAreRefused(t *testing.T) {
 	url := serve(t, (&system{closed: make(chan struct{}, 1)}).source)
 	own := strings.TrimSuffix(strings.TrimPrefix(url, "http://"), "/ui/")
@@ -177,8 +178,8 @@ func TestPagesOfOthersAreRefused(t *testing.T) {
 	}
 }
 
-// Two servers with a route, one of them with a client that reads slowly and a stream that is
-// behind: all of it is on the page, once for everybody who looks.
+// The view shows two servers, the route between them, a slow client and a stream with a backlog. All open pages share
+// one survey.
 func TestEverybodySeesTheSystem(t *testing.T) {
 	const a, b = `{"server": {"id": "A", "name": "east-1", "cluster": "EAST", "ver": "2.15.3"}, `, `{"server": {"id": "B", "name": "east-2\u202e", "cluster": "EAST"}, `
 	s := &system{closed: make(chan struct{}, 1), responses: map[string][]string{
@@ -223,10 +224,10 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 	s.mu.Unlock()
 	leave()
 	leaveToo()
-	<-s.closed // nobody looks, so nobody is asked
+	<-s.closed // the survey ends when the last page is closed
 }
 
-// Only so many pages may be open, and a server that cannot ask others says so.
+// At most maxListeners pages may be open. If the survey cannot be started, the server responds with status 503.
 func TestListenersAreLimited(t *testing.T) {
 	s := &system{closed: make(chan struct{}, 1)}
 	h := &hub{startSurvey: s.source, watch: nobodyTraces}
@@ -259,8 +260,8 @@ func TestListenersAreLimited(t *testing.T) {
 	}
 }
 
-// The page's script gets a list where there is nothing too: before any server has responded, and of
-// one that stands alone.
+// Empty lists in a view are encoded as [] and never as null, because the page's script expects lists. The test covers
+// the view before any server has responded, and the view of a standalone server.
 func TestSmallSystem(t *testing.T) {
 	var none, one inbox
 	one.add("STATSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "statsz": {}}`))
@@ -295,7 +296,7 @@ func TestLargeSystem(t *testing.T) {
 	}
 }
 
-// The response to the form is a page for the frame: that of the trace, or why there is none.
+// The trace form responds with a page for the iframe: either the trace page or an error page.
 func TestWhereWouldThisGo(t *testing.T) {
 	url := serveWith(t, (&system{}).source, func(_ context.Context, q TraceRequest) (*tracepage.Report, error) {
 		if q != (TraceRequest{Subject: "orders.new", User: "shop", Password: "p&q"}) {
@@ -345,13 +346,13 @@ func TestWhereWouldThisGo(t *testing.T) {
 	}
 }
 
-// Servers stay at their places when something begins to wait on a link between them.
+// Servers keep their positions in the drawing when a link between them starts to have pending bytes.
 func TestServersStayOnTheDrawing(t *testing.T) {
 	views := make([]*View, 2)
 	for i := range views {
 		v := &View{Servers: []ServerView{{Name: "a-1", Cluster: "A"}, {Name: "a-2", Cluster: "A"}, {Name: "a-3", Cluster: "A"}, {Name: "b-1", Cluster: "B"}, {Name: "b-2", Cluster: "B"}}}
 		v.Links = []LinkView{{0, 1, kindRoute, 1, 0}, {0, 2, kindRoute, 1, 0}, {0, 3, kindGateway, 1, 0}, {1, 2, kindRoute, 1, 0}, {1, 4, kindGateway, 1, 0}, {3, 4, kindRoute, 1, 0}}
-		if i == 1 { // the last two links are behind, and come first
+		if i == 1 { // two links have pending bytes, so they are sorted first
 			v.Links = append([]LinkView{{1, 4, kindGateway, 1, 1 << 20}, {1, 2, kindRoute, 1, 1 << 19}}, v.Links[0], v.Links[1], v.Links[2], v.Links[5])
 		}
 		v.draw()

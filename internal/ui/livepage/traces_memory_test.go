@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Any client may publish to its account's trace destination. What the page keeps of that is bounded
-// after decompression, for each trace and for all together.
+// Any client may publish to its account's trace destination, so the page limits the memory that decompressed traces
+// use, both per trace and in total.
 func TestTracesTakeBoundedMemory(t *testing.T) {
 	packed := func(hop string, events int) []byte {
 		var b bytes.Buffer
@@ -27,7 +27,7 @@ func TestTracesTakeBoundedMemory(t *testing.T) {
 	if views := all.view(); len(views) != 0 {
 		t.Errorf("%d traces are shown that are too large", len(views))
 	}
-	for _, body := range [][]byte{packed("", 1000), packed("1", 1000)} { // the second waits for its first server
+	for _, body := range [][]byte{packed("", 1000), packed("1", 1000)} { // the trace of hop "1" stays unmatched
 		for range 3 {
 			for range 60 {
 				all.receive("A", body, "gzip")

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// A program sends two messages with one traceparent, to different servers. Their traces come
-// first, and in the other order. Each message gets its own.
+// An application sends two messages with the same traceparent, and they are forwarded to different servers. The traces
+// of those servers arrive in reverse order, one even before the first server's trace. Each trace must still be matched
+// to the right message.
 func TestTracesOfOneSpan(t *testing.T) {
 	const context = `"traceparent": ["00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"]`
 	first := func(subject, to string) []byte {
