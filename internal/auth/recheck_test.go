@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// At a reload a live connection stays, gets an authorization violation, or is closed
-// without an error. [C-18]
+// Depending on what a reload changes, an open connection stays open, is closed with an authorization violation, or is
+// closed without an error message. [C-18]
 func TestRecheck(t *testing.T) {
 	b := newBench(t)
 	global, a, other := b.account(core.GlobalAccount), b.account("A"), b.account("B")
@@ -72,7 +72,8 @@ func TestRecheck(t *testing.T) {
 	}
 }
 
-// Only a user whose rules changed gets a new grant. [P-19] [C-18]
+// After a reload, a connection gets a new grant (its account, user and permissions) only if its user's permissions have
+// changed. [P-19] [C-18]
 func TestRegrant(t *testing.T) {
 	b := newBench(t)
 	a := b.account("A")

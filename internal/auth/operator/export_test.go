@@ -6,8 +6,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Claims ask for latency reports about a service by percent or, with 0, by headers; a
-// stream has none, and reports go to one subject.
+// A service export in the claims enables latency tracking, with a sampling percentage or, if that is 0, with sampling
+// by request headers. There is no latency tracking for a stream export, or if the results subject is empty or has a
+// wildcard.
 func TestExportLatency(t *testing.T) {
 	claim := func(typ jwt.ExportType, sampling jwt.SamplingRate, results jwt.Subject) *jwt.Export {
 		return &jwt.Export{Subject: "svc", Type: typ, Latency: &jwt.ServiceLatency{Sampling: sampling, Results: results}}

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// signed makes a token of any JSON at all: its signature is good.
+// signed returns a JWT with a valid signature over the given header and claims, which may be arbitrary JSON.
 func signed(t testing.TB, by nkeys.KeyPair, header, claims string) string {
 	t.Helper()
 	text := base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + base64.RawURLEncoding.EncodeToString([]byte(claims))
@@ -36,9 +36,8 @@ func pair(t testing.TB, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, st
 	return kp, public
 }
 
-// Tokens that an operator signed, but nobody should have written, are refused
-// or of no effect, and never crash: missing and null fields, short keys, unknown
-// versions, other issuers. [A-21] [A-22]
+// Malformed tokens are refused or have no effect, and never cause a panic, even if an operator signed them. The cases
+// include missing and null fields, short keys, unknown versions and other issuers. [A-21] [A-22]
 func TestHostileClaims(t *testing.T) {
 	op, opKey := pair(t, nkeys.CreateOperator)
 	acc, accKey := pair(t, nkeys.CreateAccount)
@@ -72,7 +71,7 @@ func TestHostileClaims(t *testing.T) {
 			t.Errorf("%s: accepted as %+v", c.name, claims)
 		}
 	}
-	// Signed by the account while it says the operator did.
+	// This token names the operator as its issuer, but is signed with the account's key.
 	if _, err := trust.parseAccount(accKey, signed(t, acc, goodHeader, strings.Replace(whole, "%", `{"version":2,"type":"account"}`, 1))); err == nil {
 		t.Error("a forged signature was accepted")
 	}
@@ -126,7 +125,7 @@ func FuzzAccountClaims(f *testing.F) {
 		a, _ := m.compileAccount(accKey, "", c)
 		for _, im := range c.Imports {
 			remote, _ := importSubjects(im)
-			_, _, _ = a.authorizeImport(accKey, im, remote, claimTime(1)) // refusals are as good
+			_, _, _ = a.authorizeImport(accKey, im, remote, claimTime(1)) // errors are fine; only a panic fails
 		}
 		_, _ = a.permissionsOf(&jwt.UserClaims{ClaimsData: jwt.ClaimsData{Issuer: accKey}})
 		_, _ = a.compilePermissions(&jwt.UserPermissionLimits{})

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// A manager that has no source yet says so, and loads from the store once it has one.
+// Before Open is called, a Manager fails to load accounts with ErrNotOpen. After Open, it looks them up in the store.
 func TestManagerBeforeOpen(t *testing.T) {
 	m := New(Config{})
 	defer m.Stop()

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// account makes a public key and a function that signs tokens for it.
+// account returns the public key of a new account, and a function that creates signed tokens for that account.
 func account(t *testing.T) (id string, token func(description string) string) {
 	t.Helper()
 	op, err := nkeys.CreateOperator()
@@ -47,8 +47,8 @@ func open(t *testing.T, set Settings) *Dir {
 	return d
 }
 
-// A crash while a token is written leaves the old one or the new one, whole, and
-// nothing else after the next start.
+// A crash while a token is being written leaves either the old or the new token intact. The next Open removes any
+// temporary file.
 func TestCrash(t *testing.T) {
 	for step, replaced := range map[string]bool{"created": false, "half written": false, "written": false, "renamed": true} {
 		dir := t.TempDir()
@@ -77,8 +77,7 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// A cache gives up the token that was used longest ago, and each after its time.
-//
+// A cache evicts the least recently used token when it is full, and every token when its TTL expires.
 func TestCacheForgets(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -103,15 +102,15 @@ func TestCacheForgets(t *testing.T) {
 		if !there(0) || there(1) || !there(2) {
 			t.Error("another one has gone than the one used longest ago")
 		}
-		<-time.After(time.Hour + time.Second) // of the bubble
+		<-time.After(time.Hour + time.Second) // fake time, in the synctest bubble
 		if there(0) || there(2) || len(d.List()) != 0 {
 			t.Error("still there after their time")
 		}
 	})
 }
 
-// A full resolver takes no more than its limit, and deletes only if it may.
-//
+// A resolver of type "full" (not a cache) refuses tokens beyond its limit, and deletes tokens only if AllowDelete is
+// set.
 func TestFull(t *testing.T) {
 	for _, hard := range []bool{false, true} {
 		dir := t.TempDir()
@@ -139,8 +138,8 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// People put tokens into the directory as Windows saves them, and as tools write them with
-// lines around them.
+// Token files that were put into the directory by hand can be loaded. They may have a byte order mark or be in UTF-16,
+// as on Windows, or have the BEGIN and END lines that tools add.
 func TestTokensSavedByPeople(t *testing.T) {
 	dir := t.TempDir()
 	want := make(map[string]string)
@@ -165,8 +164,8 @@ func TestTokensSavedByPeople(t *testing.T) {
 	}
 }
 
-// Files that others have put into the directory are neither removed nor replaced: what
-// lies where a token belongs, and a token that was deleted before, get another name.
+// Files that the resolver did not write are neither removed nor overwritten. An unrelated file that has the name of a
+// token file is renamed, and so is the file of a token that was deleted earlier.
 func TestOthersFilesStay(t *testing.T) {
 	dir := t.TempDir()
 	id, token := account(t)
