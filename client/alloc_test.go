@@ -12,14 +12,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// roundtrip is one batch from a publisher's socket to its subscribers'.
+// roundtrip sends one batch of messages from a publisher's socket and reads it from the subscribers' sockets.
 type roundtrip struct {
 	broker *core.Broker
 
 	batch []byte
 	pub   *wire
 	subs  []*wire
-	bytes []int // that each subscriber gets for a batch
+	bytes []int // bytes that each subscriber receives per batch
 	buf   []byte
 }
 
@@ -34,8 +34,8 @@ func (r *roundtrip) run(t testing.TB) {
 	}
 }
 
-// wiring returns a publisher and subscribers of t.a and t.*; one takes no
-// headers. Everybody has permissions.
+// wiring connects a publisher and four subscribers that match t.a, all with permissions, and returns a roundtrip whose
+// batch is count copies of msg.
 func wiring(t testing.TB, msg string, count int) *roundtrip {
 	b := newBench(t, defaults())
 	perms, err := access.NewPermissions(access.Rules{PublishAllow: []string{"t.>", "reply"}, SubscribeAllow: []string{"t.>"}, SubscribeDeny: []string{"t.secret"}})
@@ -56,7 +56,7 @@ func wiring(t testing.TB, msg string, count int) *roundtrip {
 	if _, err := r.pub.nc.Write([]byte(msg)); err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range r.subs { // how long one delivery is
+	for _, s := range r.subs { // measure the size of one delivery
 		line := s.line()
 		var total int
 		f := strings.Fields(line)
@@ -87,7 +87,7 @@ func TestPublishAllocs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := wiring(t, msg, 10)
-			for range 20 { // buffers reach their size, caches their content
+			for range 20 { // warm up the buffers and caches
 				r.run(t)
 			}
 			if n := testing.AllocsPerRun(200, func() { r.run(t) }); n != 0 {
@@ -97,7 +97,7 @@ func TestPublishAllocs(t *testing.T) {
 	}
 }
 
-// BenchmarkFanout is the same path with a clock.
+// BenchmarkFanout times the path that TestPublishAllocs checks: from one publisher to four subscribers.
 func BenchmarkFanout(b *testing.B) {
 	r := wiring(b, "PUB t.a 128\r\n"+strings.Repeat("x", 128)+"\r\n", 100)
 	b.ReportAllocs()

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// guarded returns a server that wants user u with password p, in account A; with
-// anonymous there is a user for those who say nothing, in account ANY.
+// guarded returns a server that requires user u with password p, who joins account A. If anonymous is true, the server
+// also has a no_auth_user, so clients without credentials join account ANY.
 func guarded(t testing.TB, make func(testing.TB, *client.Settings) *bench, anonymous bool) *bench {
 	s := defaults()
 	s.AuthRequired, s.HasNoAuthUser, s.AuthTimeout = true, anonymous, time.Second
@@ -31,7 +31,8 @@ func guarded(t testing.TB, make func(testing.TB, *client.Settings) *bench, anony
 	return b
 }
 
-// Where authentication is required it comes first. Errors never have the reason. [P-21]
+// If authentication is required, the first operation must be CONNECT. The error sent to the client does not say what
+// was wrong with the credentials. [P-21]
 func TestAuthentication(t *testing.T) {
 	b := guarded(t, newBench, false)
 	for name, row := range map[string]struct{ send, want string }{
@@ -56,9 +57,8 @@ func TestAuthentication(t *testing.T) {
 	}
 }
 
-// With a user for those who say nothing any operation may come first; a wrong
-// user is still wrong. INFO asks for nothing at first, and admits later that
-// there are users. [P-21] [client.md 2]
+// With a no_auth_user, any operation may come first, but an unknown user is still rejected. The first INFO does not set
+// auth_required; the INFO after CONNECT does. [P-21] [client.md 2]
 func TestDefaultUser(t *testing.T) {
 	b := guarded(t, newBench, true)
 	w := b.dial("")
@@ -78,8 +78,8 @@ func TestDefaultUser(t *testing.T) {
 	b.talk(`SUB a 1|CONNECT {"user":"u","pass":"p"}|SUB a 1|PUB a 1|x|`, "+OK|+OK|+OK|+OK|MSG a 1 1|x|")
 }
 
-// A client that sends nothing in time is closed, with a default user as well. One that
-// sends something stays. [P-21]
+// A client that sends nothing within the authentication timeout is closed, even if there is a no_auth_user. A client
+// that authenticates in time stays connected. [P-21]
 func TestAuthTimeout(t *testing.T) {
 	for _, anonymous := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestAuthTimeout(t *testing.T) {
 			good := b.dial(crlf(`CONNECT {"verbose":false,"user":"u","pass":"p"}|PING|`))
 			good.wants("PONG")
 			<-time.After(5 * time.Second)
-			if good.line() != "PING\r\n" { // the early one
+			if good.line() != "PING\r\n" { // the server's early first PING
 				t.Error("no PING came")
 			}
 			good.idle()
@@ -101,7 +101,7 @@ func TestAuthTimeout(t *testing.T) {
 	}
 }
 
-// A grant that expires ends the connection then. [client.md 10]
+// A connection is closed when its grant (the result of its authentication) expires. [client.md 10]
 func TestGrantExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := defaults()
@@ -120,8 +120,8 @@ func TestGrantExpires(t *testing.T) {
 	})
 }
 
-// An account that is full refuses after CONNECT; a full server refuses behind
-// INFO. [client.md 11]
+// An account at its connection limit refuses a client after CONNECT, whereas a server at its limit refuses a client
+// right after INFO. [client.md 11]
 func TestConnectionLimits(t *testing.T) {
 	b := newBench(t, defaults())
 	acc := b.broker.Account(core.GlobalAccount)
@@ -132,7 +132,7 @@ func TestConnectionLimits(t *testing.T) {
 	b.talk("PING|", full)
 }
 
-// Refused sockets are told, behind INFO. [client.md 11]
+// A refused client receives INFO and then the error. [client.md 11]
 func TestRefuse(t *testing.T) {
 	for _, e := range []*protocol.Error{protocol.ErrMaxConnections, protocol.ErrThrottled} {
 		synctest.Test(t, func(t *testing.T) {

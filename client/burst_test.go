@@ -12,24 +12,24 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// hearers are the other clients in the test below: what each says first.
+// hearers holds the opening operations of each subscriber in TestBurstsAreInvisible.
 var hearers = []string{
 	hq + "SUB a 1|SUB b 2|SUB b.> 3|",
 	q + "SUB a 1|SUB a.b 2|",      // takes no headers
-	hq + "SUB a 1|UNSUB 1 7|",     // has had enough after seven
+	hq + "SUB a 1|UNSUB 1 7|",     // unsubscribes after seven messages
 	hq + "SUB b 1|SUB b 2|",       // gets each message twice
 	hq + "SUB b.* g 1|SUB b.* 2|", // a queue group of one
 }
 
-// importers are clients of an account that imports a as far.a, and b with all below
-// it as it is.
+// importers holds the opening operations of each subscriber in the importing account. That account imports a as far.a,
+// and b and b.> unchanged.
 var importers = []string{
 	hq + "SUB far.> 1|SUB b 2|SUB b.c 3|",
 	hq + "SUB far.* 1|SUB far.a 2|UNSUB 2 5|",
 	q + "SUB far.a 1|SUB b.> h 2|",
 }
 
-// imports makes that account.
+// imports creates the importing account, with its stream imports from the global account.
 func imports(t *testing.T, b *bench) *core.Account {
 	t.Helper()
 	from, acc := b.broker.Account(core.GlobalAccount), b.broker.Account("IMP")
@@ -45,9 +45,8 @@ func imports(t *testing.T, b *bench) *core.Account {
 	return acc
 }
 
-// Messages to one subject in a row are delivered together. Nobody can tell: the
-// same conversation gives the same bytes whether the server reads all of it at
-// once or one operation at a time.
+// Consecutive messages to one subject are delivered together, as a burst. Clients cannot observe this: they receive the
+// same bytes whether the server reads the publisher's operations all at once or one at a time.
 func TestBurstsAreInvisible(t *testing.T) {
 	for range 20 {
 		seed := rand.Uint64()
@@ -61,7 +60,8 @@ func TestBurstsAreInvisible(t *testing.T) {
 	}
 }
 
-// conversation makes up what a client says: mostly the same as before.
+// conversation returns random operations for a client to send. Most are publishes to the same subject as the previous
+// one.
 func conversation(r *rand.Rand) (ops []string) {
 	subject, verb := "a", 0
 	for range 300 {
@@ -89,8 +89,8 @@ func conversation(r *rand.Rand) (ops []string) {
 	return ops
 }
 
-// hear returns what each hearer gets of a conversation, and last the client itself,
-// which is read in those parts.
+// hear sends each of parts from a publisher in a separate write. It returns the bytes that each subscriber received,
+// followed by those that the publisher itself received.
 func hear(t *testing.T, parts []string) (heard []string) {
 	b := newPipes(t, defaults())
 	var all []chan string
@@ -135,8 +135,8 @@ func hear(t *testing.T, parts []string) (heard []string) {
 	return heard
 }
 
-// A write costs the kernel as much as dozens of messages, and wakes the receiver: what one
-// read brings to one subject leaves in one write.
+// Messages to one subject that arrive in one read are sent to a subscriber in one write. This matters because a write
+// costs the kernel as much as dozens of messages, and wakes the receiver.
 func TestFullReadLeavesInOneWrite(t *testing.T) {
 	b := newPipes(t, defaults())
 	sub := b.recite(crlf(hq + "SUB a 1|PING|"))
@@ -149,10 +149,10 @@ func TestFullReadLeavesInOneWrite(t *testing.T) {
 	}
 }
 
-// reciter is the socket of a client that says a text, as fast as it is read, and takes all
-// that it is sent.
+// reciter is a fake client socket. It supplies a fixed text as fast as the server reads it, discards all writes, and
+// counts the reads and writes.
 type reciter struct {
-	net.Conn // has the addresses, and ends with the server
+	net.Conn // supplies the addresses, and is closed with the server
 	text     *strings.Reader
 	done     chan struct{} // closed when all was read and processed
 	reads    atomic.Int64
@@ -172,7 +172,7 @@ func (b *bench) recite(text string) *reciter {
 func (c *reciter) Read(buf []byte) (int, error) {
 	if c.text.Len() == 0 {
 		close(c.done)
-		return c.Conn.Read(buf) // waits for the end
+		return c.Conn.Read(buf) // blocks until the connection is closed
 	}
 	c.reads.Add(1)
 	return c.text.Read(buf)

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The log has the error and the client, also where the client gets no error. [C-14]
+// A protocol error is logged together with the client's description, even if the error is not sent to the client.
+// [C-14]
 func TestComplaints(t *testing.T) {
 	s := defaults()
 	s.MaxPayload, s.MaxSubs = 5, 1

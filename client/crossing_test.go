@@ -10,13 +10,14 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// crossing is a lab in account A that reaches into others, and a client of B.
+// crossing is a fixture for tracing across accounts. The embedded fixture's clients are in account A, and remote is a
+// client in account B.
 type crossing struct {
 	*lab
 	remote *wire
 }
 
-// newCrossing makes one; remote subscribes to what follows.
+// newCrossing returns a crossing whose remote client has sent the SUB operations in subs.
 func newCrossing(t *testing.T, subs string) *crossing {
 	t.Helper()
 	c := &crossing{lab: newLab(t, nil, nil, "")}
@@ -32,7 +33,8 @@ func newCrossing(t *testing.T, subs string) *crossing {
 	return c
 }
 
-// service has one account import a subject of another.
+// service makes the account importer import the service subj from the account exporter, under the subject local. The
+// allow argument sets allow_trace on the export.
 func (c *crossing) service(importer, exporter, subj, local string, allow bool) {
 	c.t.Helper()
 	im, err := core.NewServiceImport(c.broker.Account(exporter), subj, local, false, &core.Export{Subject: subj, IsService: true, AllowTrace: allow})
@@ -44,7 +46,8 @@ func (c *crossing) service(importer, exporter, subj, local string, allow bool) {
 	}
 }
 
-// events traces one publish and writes its events as words.
+// events publishes a traced message to subj and returns a one-line summary of the trace's events. If only is true, the
+// message is trace-only.
 func (c *crossing) events(subj string, only bool) string {
 	c.t.Helper()
 	headers := []string{"Nats-Trace-Dest: tr"}
@@ -73,8 +76,8 @@ func (c *crossing) events(subj string, only bool) string {
 	return strings.Join(list, ", ")
 }
 
-// Without leave tracing ends where a request crosses: the service gets it with
-// the sentinel, and nothing when it is trace-only. [T-43]
+// Without allow_trace, a trace ends at the service import. The service receives the request with "Nats-Trace-Dest:
+// trace disabled", or receives nothing if the request is trace-only. [T-43]
 func TestTraceEndsAtService(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|")
 	c.service("A", "B", "svc", "svc.a", false)
@@ -94,9 +97,9 @@ func TestTraceEndsAtService(t *testing.T) {
 	}
 }
 
-// With leave it goes on behind: the service's egress is in the requester's
-// trace, and the message carries a way back for other servers' traces, which is
-// given up when none has been sent any. [T-44] [T-45] [T-46]
+// With allow_trace, the trace continues past the service import, so the egress to the service is in the requester's
+// trace. The message carries a reply subject through which other servers can return their trace messages. That subject
+// is released if the message was not sent to another server. [T-44] [T-45] [T-46]
 func TestTraceCrossesService(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|")
 	c.service("A", "B", "svc", "svc.a", true)
@@ -115,8 +118,8 @@ func TestTraceCrossesService(t *testing.T) {
 	c.remote.idle()
 }
 
-// A chain shows each crossing in order and stops at the first that does not
-// allow it. [T-47]
+// The trace of a chain of service imports shows each import in order, and ends at the first one that does not allow
+// tracing. [T-47]
 func TestTraceOfChain(t *testing.T) {
 	c := newCrossing(t, "")
 	inAB := c.grant
@@ -181,7 +184,7 @@ func TestTraceOfResponse(t *testing.T) {
 	c.traces.idle()
 }
 
-// A stream's importer decides whether its deliveries are traced. [T-27] [T-49]
+// For a stream import, the importing account decides whether its deliveries are traced. [T-27] [T-49]
 func TestTraceOfStreamImport(t *testing.T) {
 	for _, row := range []struct {
 		allow, only bool
@@ -205,7 +208,7 @@ func TestTraceOfStreamImport(t *testing.T) {
 		}
 		if row.only {
 			c.pub.send("SUB rep 9\r\n" + hpub("ev.x rep", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true"}, ""))
-			c.pub.idle() // counts as delivered
+			c.pub.idle() // no 503, because the request counts as delivered
 		} else if m := c.remote.readMsg(); m.subject != "local.x" || m.header != "NATS/1.0\r\nNats-Trace-Dest: tr\r\n\r\n" {
 			t.Errorf("%+v: the importer got %+v", row, m)
 		}

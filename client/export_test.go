@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// fakeExporter keeps what it is given.
+// fakeExporter records the traces that it is given to export.
 type fakeExporter struct {
 	full, adhoc bool
 
@@ -32,7 +32,7 @@ func (x *fakeExporter) Export(r *trace.Recorder, server *trace.Server) {
 	x.got, x.said = append(x.got, *r.Export()), append(x.said, r.Message(server))
 }
 
-// exportingServer is who exports, without a system account.
+// exportingServer identifies the server in exported traces. The tests need no system account for it.
 var exportingServer = &trace.Server{Name: "ONE", ID: "N1"}
 
 const (
@@ -42,8 +42,8 @@ const (
 	announceLine = "Midge-Trace-Parent: " + traceID + "-b7ad6b7169203331-01-1"
 )
 
-// A message is exported if and only if it is traced, has a sampled context and was
-// admitted; nobody gets another message for it. [O-1] [O-2] [O-4] [O-5] [O-6]
+// A message is exported if and only if it is traced, has a sampled trace context, and is admitted by the exporter.
+// Exporting it causes no additional NATS message. [O-1] [O-2] [O-4] [O-5] [O-6]
 func TestWhichMessagesAreExported(t *testing.T) {
 	for _, row := range []struct {
 		name     string
@@ -89,7 +89,7 @@ func TestWhichMessagesAreExported(t *testing.T) {
 				}
 			}
 			l.traces.idle()
-			l.pub.idle() // the batch before has ended
+			l.pub.idle() // wait until the server has finished the previous batch
 			if (len(x.got) == 1) != row.exported {
 				t.Fatalf("%d messages exported", len(x.got))
 			}
@@ -126,7 +126,7 @@ func TestRefusedMessagesAreExported(t *testing.T) {
 	}
 }
 
-// With the export on, what is not sampled allocates nothing. [O-35]
+// With the export enabled, a message that is not sampled causes no allocation. [O-35]
 func TestUnsampledAllocs(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
@@ -143,8 +143,8 @@ func TestUnsampledAllocs(t *testing.T) {
 	}
 }
 
-// unsampledLines are a traceparent that asks for nothing, and a header of the same length that
-// means nothing.
+// unsampledLines holds two header lines of equal length: a traceparent without the sampled flag, and a header that the
+// server does not interpret.
 var unsampledLines = map[string]string{
 	"unsampled": strings.TrimSuffix(sampledLine, "1") + "0",
 	"inert":     strings.Replace(strings.TrimSuffix(sampledLine, "1")+"0", "traceparent", "x-requestid", 1),
@@ -155,8 +155,8 @@ func headed(line string) string {
 	return fmt.Sprintf("HPUB t.a %d %d\r\n%shello\r\n", len(header), len(header)+5, header)
 }
 
-// BenchmarkUnsampled compares the two with the export on, in ten rounds by turns. Take
-// the numbers of the rounds off for benchstat: sed 's/#[0-9]*//'. [O-35]
+// BenchmarkUnsampled compares the two headers in unsampledLines with the export enabled, alternating between them for
+// ten rounds. For benchstat, remove the round numbers from the output with sed 's/#[0-9]*//'. [O-35]
 func BenchmarkUnsampled(b *testing.B) {
 	for range 10 {
 		for _, name := range []string{"inert", "unsampled"} {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A message goes to plain subscribers and one member of each queue group, and
-// the publisher's PONG comes behind everything it caused. [P-15] [P-17]
+// A message goes to all plain subscribers and to one member of each queue group. The publisher receives its PONG only
+// after everything that its earlier operations caused. [P-15] [P-17]
 func TestPublishReachesSubscribers(t *testing.T) {
 	b := newBench(t, defaults())
 	w := b.dial(quiet + "SUB a.* 1\r\nSUB a.b q 2\r\nSUB a.> q 3\r\nPING\r\n")
@@ -20,7 +20,7 @@ func TestPublishReachesSubscribers(t *testing.T) {
 	w.wants("hi", "PONG")
 }
 
-// A request without a responder gets its status at once. [P-12]
+// A request without a responder gets status 503 at once. [P-12]
 func TestNoResponders(t *testing.T) {
 	b := newBench(t, defaults())
 	w := b.dial(quiet + "SUB rep.* 4\r\nPUB nobody rep.5 0\r\n\r\nPING\r\n")

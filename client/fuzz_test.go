@@ -31,7 +31,7 @@ func FuzzClient(f *testing.F) {
 	}
 	s := defaults()
 	s.MaxPayload, s.MaxPending, s.MaxSubs, s.ProtocolLog = 4000, 1<<20, 50, new(core.ProtocolLog)
-	s.PingInterval = 0 // the witness is not to be asked for life
+	s.PingInterval = 0 // do not send PINGs to the bystander client
 	b := newPipes(f, s)
 	b.broker.SetServer(&trace.Server{Name: "S1", ID: "NID"})
 	acc := b.broker.Account("A")

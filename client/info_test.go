@@ -30,8 +30,7 @@ func (w *wire) keys() map[string]any {
 	return m
 }
 
-// The first line has the keys that are always there, with the client's own id
-// and address. [P-4]
+// The first INFO has all mandatory keys, including the client's own id and address. [P-4]
 func TestFirstInfo(t *testing.T) {
 	b := newBench(t, defaults())
 	m := b.on(b.connect()).keys()
@@ -50,7 +49,7 @@ func TestFirstInfo(t *testing.T) {
 	}
 }
 
-// A nonce is 15 characters, another one for everybody. [P-22]
+// A nonce has 15 characters and is different for each client. [P-22]
 func TestNonce(t *testing.T) {
 	s := defaults()
 	s.SendNonce = true
@@ -65,8 +64,8 @@ func TestNonce(t *testing.T) {
 	}
 }
 
-// Users of the system account are told, and may publish what servers say among
-// themselves. [P-6] [P-20]
+// INFO tells a user of the system account that it is in that account. Such a user may publish to $NRG subjects, which
+// are otherwise reserved for servers. [P-6] [P-20]
 func TestSystemUser(t *testing.T) {
 	b := newBench(t, defaults())
 	b.system = b.broker.Account("$SYS")
@@ -79,7 +78,7 @@ func TestSystemUser(t *testing.T) {
 	w.says("SUB $NRG.a 1|PUB $NRG.a 1|x|", "MSG $NRG.a 1 1|x|")
 }
 
-// Later INFOs go to clients of protocol 1 alone; lame duck mode is one of them.
+// Asynchronous INFOs, including the one that announces lame duck mode, go only to clients with protocol version 1.
 // [P-26] [P-27]
 func TestLaterInfo(t *testing.T) {
 	b := newBench(t, defaults())
@@ -108,8 +107,7 @@ func TestLaterInfo(t *testing.T) {
 	}
 }
 
-// New settings count for live clients at once: payload, subscriptions, pings.
-// [C-18]
+// New payload limits, subscription limits and ping settings apply at once to connected clients. [C-18]
 func TestApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newPipes(t, defaults())
@@ -143,8 +141,8 @@ func TestLoweredSubscriptionLimit(t *testing.T) {
 	few.says("PING|", "PONG|")
 }
 
-// A client is idle as long as it has no message and changes no subscription: pings
-// keep a connection, and are no use of it. [M-3: sort=idle]
+// A client is idle as long as it has no messages and changes no subscription. Pings keep the connection open but do not
+// count as activity. [M-3: sort=idle]
 func TestPingsAreNoActivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := defaults()
@@ -174,8 +172,8 @@ func TestPingsAreNoActivity(t *testing.T) {
 	})
 }
 
-// A reload that changes a user's permissions takes subscriptions away, with a
-// word for each. [P-19]
+// When a reload changes a user's permissions, the subscriptions that are no longer allowed are removed, and the client
+// gets an error for each. [P-19]
 func TestClientRegrant(t *testing.T) {
 	b := newBench(t, defaults())
 	w := b.dial(crlf(q + "SUB a 1|SUB b q 2|PING|"))
@@ -189,8 +187,8 @@ func TestClientRegrant(t *testing.T) {
 	w.says("PUB a 1|x|PUB b 1|y|", "MSG a 1 1|x|")
 }
 
-// The log shows operations as they came, without credentials, and as much of a
-// payload as it should. [C-14] [C-23]
+// The protocol log shows operations as they were received, with credentials hidden and payloads cut to the configured
+// length. [C-14] [C-23]
 func TestOperationLog(t *testing.T) {
 	s := defaults()
 	s.ProtocolLog = &core.ProtocolLog{MaxBytes: 4}

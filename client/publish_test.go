@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// feed is a client in memory that says the same again and again: what its
-// messages cost is the server's own work, and no socket's.
+// feed is an in-memory client connection that sends the same batch repeatedly. It lets a benchmark measure the server's
+// own work without the cost of a socket.
 type feed struct {
 	net.Conn
-	first  string // said once
-	batch  []byte // said in one read
-	rounds int    // how often
+	first  string // sent once, at the start
+	batch  []byte // returned by one Read
+	rounds int    // number of times to send batch
 }
 
 func (f *feed) Read(b []byte) (n int, err error) {
@@ -40,7 +40,7 @@ func (f *feed) SetDeadline(time.Time) error      { return nil }
 func (f *feed) SetReadDeadline(time.Time) error  { return nil }
 func (f *feed) SetWriteDeadline(time.Time) error { return nil }
 
-// BenchmarkPublish is a message that nobody wants: read, checked, matched.
+// BenchmarkPublish measures reading, checking and matching a message that has no subscriber.
 func BenchmarkPublish(b *testing.B) {
 	header := "NATS/1.0\r\nX-App: a\r\ntraceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01\r\n\r\n"
 	payload := strings.Repeat("x", 128)

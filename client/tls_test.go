@@ -20,8 +20,8 @@ import (
 	"github.com/midge-nats/midge/client"
 )
 
-// certificate makes a self-signed one, once: it serves as server's, client's and
-// authority.
+// certificate returns a self-signed certificate, created once. It serves as the server certificate, the client
+// certificate and the CA.
 var certificate = sync.OnceValues(func() (tls.Certificate, *x509.CertPool) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -66,8 +66,8 @@ func (b *bench) upgrade(nc net.Conn, certs ...tls.Certificate) *wire {
 	return b.on(tc)
 }
 
-// INFO asks for TLS in clear, the handshake follows, and nothing is said a
-// second time. [P-25]
+// The server sends a plaintext INFO that requires TLS, and the handshake follows. INFO is not repeated after the
+// handshake. [P-25]
 func TestTLSUpgrade(t *testing.T) {
 	b := newBench(t, secure(nil))
 	plain := b.dial("")
@@ -78,8 +78,8 @@ func TestTLSUpgrade(t *testing.T) {
 	w.says(q+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
 }
 
-// Plain text where a handshake should be, and silence, end the connection
-// without a word. [P-25]
+// If the client sends plain text or nothing instead of a TLS handshake, the server closes the connection without an
+// -ERR. [P-25]
 func TestTLSHandshakeFailure(t *testing.T) {
 	for _, say := range []string{"CONNECT {}\r\nPING\r\n", ""} {
 		synctest.Test(t, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestTLSHandshakeFailure(t *testing.T) {
 			w := b.dial("")
 			began := time.Now()
 			if say != "" {
-				// The server may hang up before all of it was taken.
+				// The server may close the connection before it has read all of the text.
 				if _, err := io.WriteString(w.nc, say); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 					t.Fatal(err)
 				}
@@ -109,7 +109,7 @@ func TestTLSHandshakeFailure(t *testing.T) {
 	}
 }
 
-// A certificate is asked for and must be there. [P-25]
+// With verify, the server requires a client certificate. [P-25]
 func TestTLSVerify(t *testing.T) {
 	b := newBench(t, secure(func(s *client.Settings) { s.TLS.ClientAuth = tls.RequireAndVerifyClientCert }))
 	cert, _ := certificate()
@@ -128,7 +128,7 @@ func TestTLSVerify(t *testing.T) {
 	}
 }
 
-// Where TLS is offered and not required the first byte decides. [P-25]
+// If TLS is offered but not required, the client's first byte decides whether it is used. [P-25]
 func TestAllowNonTLS(t *testing.T) {
 	b := newBench(t, secure(func(s *client.Settings) { s.AllowNonTLS = true }))
 	w := b.dial("")
@@ -139,8 +139,8 @@ func TestAllowNonTLS(t *testing.T) {
 	b.upgrade(b.dial("").nc).says(q+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
 }
 
-// A client that takes its time before its first word is no TLS client, and is
-// not turned away.
+// If TLS is optional, a client that is slow to send its first byte is treated as a plaintext client, and is not
+// disconnected.
 func TestAllowNonTLSWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newPipes(t, secure(func(s *client.Settings) { s.AllowNonTLS = true }))
@@ -150,7 +150,7 @@ func TestAllowNonTLSWaits(t *testing.T) {
 	})
 }
 
-// TLS first: not a byte before the handshake, then INFO. [P-25]
+// With handshake_first, the server sends nothing before the TLS handshake, and sends INFO after it. [P-25]
 func TestTLSFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newPipes(t, secure(func(s *client.Settings) { s.HandshakeFirst = true }))
@@ -171,9 +171,9 @@ func TestTLSFirst(t *testing.T) {
 	})
 }
 
-// With a fallback INFO comes in clear to whoever waits for it, and the usual upgrade
-// follows; who starts TLS at once gets INFO inside; who speaks in clear gets
-// INFO and may not go on so. [P-25]
+// With handshake_first and a fallback delay, a client that waits gets a plaintext INFO and then upgrades to TLS as
+// usual. A client that starts TLS at once gets INFO over TLS. A client that sends plain text gets INFO and then fails
+// the handshake. [P-25]
 func TestTLSFirstFallback(t *testing.T) {
 	settings := secure(func(s *client.Settings) { s.HandshakeFirst, s.TLSFallback = true, 50*time.Millisecond })
 	synctest.Test(t, func(t *testing.T) {
@@ -207,8 +207,7 @@ func TestTLSFirstFallback(t *testing.T) {
 	}
 }
 
-// With fallback and plain clients allowed, who speaks in clear at once is
-// served.
+// With a fallback delay and AllowNonTLS, a client that sends plain text at once is served.
 func TestTLSFirstFallbackPlain(t *testing.T) {
 	b := newBench(t, secure(func(s *client.Settings) {
 		s.HandshakeFirst, s.TLSFallback, s.AllowNonTLS = true, 5*time.Second, true
@@ -219,7 +218,7 @@ func TestTLSFirstFallbackPlain(t *testing.T) {
 	w.wants("MSG a 1 1", "x", "PONG")
 }
 
-// Messages of all sizes pass TLS whole. [P-15]
+// Messages of all sizes arrive intact over TLS. [P-15]
 func TestTLSLargeMessages(t *testing.T) {
 	b := newBench(t, secure(nil))
 	w := b.upgrade(b.dial("").nc)
@@ -231,8 +230,8 @@ func TestTLSLargeMessages(t *testing.T) {
 	}
 }
 
-// Handshakes cost much: over so many in a second clients are sent away, and may
-// come back in the next. [client.md 11]
+// TLS handshakes are expensive, so clients beyond the limit per second are refused. They can connect again in the next
+// second. [client.md 11]
 func TestTLSRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newPipes(t, secure(func(s *client.Settings) { s.MaxTLSHandshakeRate = 2 }))

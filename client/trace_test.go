@@ -20,7 +20,7 @@ import (
 // msg is a message as a client gets it.
 type msg struct{ subject, sid, reply, header, payload string }
 
-// readMsg expects a message.
+// readMsg reads the next message, and fails the test if something else arrives.
 func (w *wire) readMsg() (m msg) {
 	w.t.Helper()
 	line := strings.TrimSuffix(w.line(), "\r\n")
@@ -46,7 +46,7 @@ func (w *wire) readMsg() (m msg) {
 	return msg{f[1], f[2], strings.Join(words, " "), string(body[:hdr]), string(body[hdr:total])}
 }
 
-// hpub returns an HPUB of header lines, without the first one, and a payload.
+// hpub returns an HPUB operation with the given header lines and payload. It adds the NATS/1.0 version line itself.
 func hpub(subject string, lines []string, payload string) string {
 	hdr := "NATS/1.0\r\n"
 	for _, l := range lines {
@@ -56,19 +56,20 @@ func hpub(subject string, lines []string, payload string) string {
 	return fmt.Sprintf("HPUB %s %d %d\r\n%s%s\r\n", subject, len(hdr), len(hdr)+len(payload), hdr, payload)
 }
 
-// lab is a server that traces: a subscriber to "foo", a collector of "tr" and
-// "acct.tr", and a publisher.
+// lab is a fixture for tracing tests. It has a server and three clients: a publisher, a subscriber to "foo", and a
+// client that collects the trace messages sent to "tr" and "acct.tr".
 type lab struct {
 	*bench
 	pub, sub, traces *wire
 	acc              *core.Account
 }
 
-// newLab makes one; the publisher has rules and says what connect adds.
+// newLab returns a new fixture. The publisher gets the permissions in rules, if any, and connect is appended to the
+// JSON fields of its CONNECT.
 func newLab(t testing.TB, set func(*client.Settings), tracing *core.Tracing, connect string, rules ...access.Rules) *lab {
 	t.Helper()
 	s := defaults()
-	s.NoEarlyPing = true // on a slow machine it would come between the lines that are expected
+	s.NoEarlyPing = true // on a slow machine the early PING would arrive among the expected lines
 	if set != nil {
 		set(s)
 	}
@@ -109,8 +110,8 @@ func (l *lab) trace() (msg, *trace.Message) {
 
 const shouldSample = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
-// Whether a message is traced and whether it arrives, row by row of the
-// decision procedure. [trace.md 2.4]
+// The headers and the account's settings decide whether a message is traced and whether it is delivered. The cases
+// follow the rows of the decision procedure. [trace.md 2.4]
 func TestTraceDecision(t *testing.T) {
 	acct := &core.Tracing{Dest: "acct.tr", Sampling: 100}
 	deny := access.Rules{PublishDeny: []string{"x.deny", "acct.tr"}}
@@ -120,8 +121,8 @@ func TestTraceDecision(t *testing.T) {
 		account *core.Tracing
 		rules   access.Rules
 		traced  string   // where the trace goes; empty for none
-		dropped bool     // does not arrive
-		arrives []string // its headers; nil for the same
+		dropped bool     // the message is not delivered
+		arrives []string // headers as delivered; nil if unchanged
 		err     string   // -ERR that the publisher gets
 		log     string
 	}{
@@ -190,8 +191,7 @@ func TestTraceDecision(t *testing.T) {
 	}
 }
 
-// A block that does not start with the version line is no reason to trace.
-// [T-3]
+// A message is not traced if its header block does not start with the NATS/1.0 version line. [T-3]
 func TestTraceNeedsVersionLine(t *testing.T) {
 	l := newLab(t, nil, nil, "")
 	for _, hdr := range []string{"NATS/1.0 503\r\nNats-Trace-Dest: tr\r\n\r\n", "Nats-Trace-Dest: tr\r\n\r\n", "NATS/1.0\nNats-Trace-Dest: tr\r\n\r\n"} {
@@ -226,8 +226,8 @@ func TestTraceSkipCountsNothing(t *testing.T) {
 	}
 }
 
-// Nothing of a trace-only message reaches clients, and no counter of a
-// subscription or connection moves; the server's own does. [T-32] [T-54]
+// A trace-only message is not delivered to clients and changes no counter of a subscription or connection. It does
+// count in the server's totals. [T-32] [T-54]
 func TestTraceOnlyDeliversNothing(t *testing.T) {
 	l := newLab(t, nil, nil, "")
 	l.sub.send("UNSUB 1 1\r\n")
@@ -257,8 +257,7 @@ func TestTraceOnlyDeliversNothing(t *testing.T) {
 	}
 }
 
-// A trace-only request that somebody would have taken has no 503, one that
-// nobody would has. [trace.md 13]
+// A trace-only request gets status 503 only if no subscriber would have received it. [trace.md 13]
 func TestTraceOnlyNoResponders(t *testing.T) {
 	l := newLab(t, nil, nil, "")
 	only := []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true"}
@@ -271,8 +270,7 @@ func TestTraceOnlyNoResponders(t *testing.T) {
 	l.pub.idle()
 }
 
-// A client's publish that is refused is traced all the same: the ingress says
-// why. [T-22] [T-31]
+// A refused publish is still traced, and the ingress event gives the reason. [T-22] [T-31]
 func TestTraceOfRefusedPublish(t *testing.T) {
 	l := newLab(t, nil, nil, "", access.Rules{PublishDeny: []string{"secret"}})
 	for _, row := range []struct{ subject, text string }{
@@ -290,8 +288,8 @@ func TestTraceOfRefusedPublish(t *testing.T) {
 	l.sub.idle()
 }
 
-// A message that is too large is traced by what has come of its header, with
-// the size that it announced; payload is never looked at. [T-22] [T-23]
+// A message that exceeds the maximum payload is traced using the part of its header that has arrived, and the size from
+// its control line. The payload is never examined. [T-22] [T-23]
 func TestTraceOfTooLargeMessage(t *testing.T) {
 	full := "NATS/1.0\r\nNats-Trace-Dest: tr\r\nA: b\r\n\r\n"
 	for name, row := range map[string]struct {
@@ -329,8 +327,7 @@ func TestTraceOfTooLargeMessage(t *testing.T) {
 	}
 }
 
-// A mapping that matched is shown, also one that keeps the subject, and one that
-// loses the message. [T-24]
+// The trace shows a mapping that matched, even if the mapping keeps the subject or discards the message. [T-24]
 func TestTraceOfMapping(t *testing.T) {
 	l := newLab(t, nil, nil, "")
 	maps, err := subject.NewMappings([]subject.Mapping{
@@ -359,8 +356,8 @@ func TestTraceOfMapping(t *testing.T) {
 	}
 }
 
-// Each plain subscription and one member of each group has an egress; those
-// that could not take it say why. [T-25] [T-31]
+// The trace has an egress event for each plain subscription and for one member of each queue group. The event of a
+// failed delivery gives the reason. [T-25] [T-31]
 func TestTraceEgresses(t *testing.T) {
 	l := newLab(t, nil, nil, `,"echo":false`)
 	l.pub.send(crlf("SUB foo q mine|SUB foo own|"))
@@ -382,7 +379,7 @@ func TestTraceEgresses(t *testing.T) {
 	member.wants("PONG")
 	for _, only := range []string{"false", "true"} {
 		failed := false
-		for i := 0; i < 100 && !failed; i++ { // until the publisher is drawn first in its group
+		for i := 0; i < 100 && !failed; i++ { // repeat until the publisher is the first queue member tried
 			l.pub.send(hpub("foo", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: " + only}, "") + "PING\r\n")
 			l.pub.wants("PONG")
 			_, tm := l.trace()
@@ -407,7 +404,7 @@ func TestTraceEgresses(t *testing.T) {
 	}
 }
 
-// The trace message is compressed as the publisher accepts it. [T-35] [T-36]
+// The trace message is compressed with an encoding that the publisher accepts. [T-35] [T-36]
 func TestTraceCompression(t *testing.T) {
 	l := newLab(t, nil, nil, "")
 	for accept, want := range map[string]string{
@@ -429,8 +426,8 @@ func TestTraceCompression(t *testing.T) {
 	}
 }
 
-// Of a sampled traceparent the account's share is traced; the rest goes on with
-// the sentinel and its traceparent as it was. [T-11]
+// Of the messages with a sampled traceparent, only the account's sampling percentage is traced. The others are
+// delivered with "Nats-Trace-Dest: trace disabled" added and their traceparent unchanged. [T-11]
 func TestTraceSampling(t *testing.T) {
 	const total = 2000
 	l := newLab(t, nil, &core.Tracing{Dest: "acct.tr", Sampling: 25}, "")
@@ -450,14 +447,14 @@ func TestTraceSampling(t *testing.T) {
 		l.trace()
 	}
 	l.traces.idle()
-	// nats-server traces one in a hundred more than it should; both will do.
+	// nats-server traces one percentage point more than configured. The test accepts either rate.
 	if share := float64(traced) / total; math.Abs(share-.255) > .06 {
 		t.Errorf("%d of %d are traced", traced, total)
 	}
 }
 
-// Traces are numbered, never traced themselves, and no mapping or permission of
-// the publisher holds them up. [T-21] [T-37]
+// Trace messages have increasing sequence numbers and are never traced themselves. The publisher's mappings and
+// permissions do not apply to them. [T-21] [T-37]
 func TestTraceMessagesAreTheAccounts(t *testing.T) {
 	l := newLab(t, nil, nil, `,"echo":false`)
 	l.pub.send("SUB x.own o\r\n")
@@ -469,7 +466,7 @@ func TestTraceMessagesAreTheAccounts(t *testing.T) {
 	last := uint64(0)
 	for range 3 {
 		l.pub.send(hpub("foo", []string{"Nats-Trace-Dest: x.own"}, ""))
-		if m := l.pub.readMsg(); m.subject != "x.own" { // echo:false is about one's own messages
+		if m := l.pub.readMsg(); m.subject != "x.own" { // echo:false applies only to the client's own messages
 			t.Errorf("got %+v", m)
 		}
 		m, tm := l.trace()
@@ -481,7 +478,7 @@ func TestTraceMessagesAreTheAccounts(t *testing.T) {
 	l.traces.idle()
 }
 
-// Without a system account there are no trace messages; trace-only holds.
+// Without a system account the server sends no trace messages, but a trace-only message is still not delivered.
 // [trace.md 8.2]
 func TestTraceWithoutSystemAccount(t *testing.T) {
 	l := newLab(t, nil, nil, "")

@@ -12,13 +12,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// q is a CONNECT that wants no +OK and no remarks.
+// q is a CONNECT with verbose and pedantic mode turned off.
 const q = `CONNECT {"verbose":false,"pedantic":false}|`
 
-// hq is the same of a client with headers.
+// hq is like q, but also enables headers and no-responders messages.
 const hq = `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}|`
 
-// Conversations with a server without authentication, "|" for CRLF.
+// Each case has the text that a client sends to a server without authentication, and the expected response. "|" stands
+// for CRLF.
 func TestTranscripts(t *testing.T) {
 	for name, row := range map[string]struct{ send, want string }{
 		// Defaults and verbose. [P-5] [client.md 12]
@@ -106,7 +107,7 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-// Conversations under other settings.
+// These cases are like those of TestTranscripts, but use server settings other than the defaults.
 func TestTranscriptsWithSettings(t *testing.T) {
 	for name, row := range map[string]struct {
 		set        func(*client.Settings)
@@ -136,8 +137,7 @@ func TestTranscriptsWithSettings(t *testing.T) {
 	}
 }
 
-// Permissions as a client hears of them; nothing of it closes the connection.
-// [P-19] [P-30]
+// A permissions violation sends an error to the client but does not close the connection. [P-19] [P-30]
 func TestTranscriptsWithPermissions(t *testing.T) {
 	for name, row := range map[string]struct {
 		rules      access.Rules
@@ -171,7 +171,7 @@ func TestTranscriptsWithPermissions(t *testing.T) {
 	}
 }
 
-// A service that may only respond: its responses pass, twice here, and nothing
+// A service with allow_responses may publish responses up to the configured maximum, two in this test, and nothing
 // else. [P-19]
 func TestAllowResponses(t *testing.T) {
 	b := newBench(t, defaults())
@@ -197,8 +197,8 @@ func TestAllowResponses(t *testing.T) {
 	asker.idle()
 }
 
-// A client without headers gets the payload alone, also of a message that is
-// nothing but a header. [P-11]
+// A client that does not support headers receives only the payload, even if the message has nothing but a header.
+// [P-11]
 func TestHeadersAreStripped(t *testing.T) {
 	b := newBench(t, defaults())
 	plain := b.dial(crlf(q + "SUB hh 1|PING|"))
@@ -208,8 +208,8 @@ func TestHeadersAreStripped(t *testing.T) {
 	plain.wants("MSG hh 1 r1 2", "hi", "MSG hh 1 0", "")
 }
 
-// No echo: in a queue group another member takes the message, and without any
-// nobody does. [P-16]
+// With echo turned off, a publisher's message goes to another member of its queue group. If there is no other member,
+// it is not delivered. [P-16]
 func TestNoEchoInQueueGroup(t *testing.T) {
 	b := newBench(t, defaults())
 	pub := b.dial(crlf(`CONNECT {"verbose":false,"echo":false,"headers":true,"no_responders":true}|SUB a q 1|SUB r 2|PUB a r 0||`))
@@ -223,8 +223,8 @@ func TestNoEchoInQueueGroup(t *testing.T) {
 	pub.idle()
 }
 
-// Mappings come before permissions, which count for the mapped subject alone; a
-// message lost by weights is acknowledged and gone. [A-15] [A-18]
+// Mappings are applied first, so permissions are checked only for the mapped subject. A message that a weighted mapping
+// discards is still acknowledged with +OK. [A-15] [A-18]
 func TestMappedPublish(t *testing.T) {
 	b := newBench(t, defaults())
 	maps, err := subject.NewMappings([]subject.Mapping{
@@ -250,8 +250,8 @@ func TestMappedPublish(t *testing.T) {
 	}
 }
 
-// The limit that counts is the smallest of user, account and server; INFO tells
-// it, and -1 means none. [A-26]
+// The smallest of the user's, the account's and the server's limits applies, and INFO reports it. A limit of -1 means
+// unlimited. [A-26]
 func TestSmallestLimit(t *testing.T) {
 	for _, row := range []struct {
 		server, account, user, want int64

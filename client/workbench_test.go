@@ -21,8 +21,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a workbench: a broker with the client protocol, on a loopback listener or, for
-// bubbles, on pipes.
+// bench is a test server: a broker with the client protocol. Clients connect through a loopback listener or, in
+// synctest bubbles, through pipes.
 type bench struct {
 	t       testing.TB
 	group   *group.Group
@@ -39,7 +39,7 @@ type bench struct {
 	closed map[uint64]protocol.CloseReason
 }
 
-// Authenticate asks the test, or lets everybody into the global account.
+// Authenticate calls the test's grant function if one is set, and otherwise admits every client to the global account.
 func (b *bench) Authenticate(_ *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	b.mu.Lock()
 	grant := b.grant
@@ -50,20 +50,20 @@ func (b *bench) Authenticate(_ *core.Conn, req *protocol.Connect) (*core.Grant, 
 	return &core.Grant{Account: b.broker.Account(core.GlobalAccount)}, nil
 }
 
-// regrant changes who gets what while there are connections.
+// regrant replaces the authentication function. It is safe to call while connections are open.
 func (b *bench) regrant(grant func(*protocol.Connect) (*core.Grant, error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.grant = grant
 }
 
-// Opened is nothing to a bench.
+// Opened does nothing.
 func (b *bench) Opened(*core.Conn) {}
 
-// LeftAccount is nothing to a bench either.
+// LeftAccount does nothing.
 func (b *bench) LeftAccount(*core.Account) {}
 
-// Closed keeps the reason.
+// Closed records why the connection was closed.
 func (b *bench) Closed(c *core.Conn, reason protocol.CloseReason) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,13 +130,13 @@ func newBench(t testing.TB, s *client.Settings) *bench {
 	return b
 }
 
-// wire is a bare client.
+// wire is a minimal client that reads and writes raw protocol lines.
 type wire struct {
 	t    testing.TB
 	b    *bench
 	nc   net.Conn
 	r    *bufio.Reader
-	info protocol.Info // the first one
+	info protocol.Info // the first INFO received
 }
 
 // connect returns a socket to the server.
@@ -156,10 +156,10 @@ func (b *bench) connect() net.Conn {
 	return nc
 }
 
-// on makes a client of a socket.
+// on wraps the socket nc in a test client.
 func (b *bench) on(nc net.Conn) *wire { return &wire{t: b.t, b: b, nc: nc, r: bufio.NewReader(nc)} }
 
-// dial connects, reads INFO and sends what comes first.
+// dial connects, reads INFO, and then sends the text in first.
 func (b *bench) dial(first string) *wire {
 	b.t.Helper()
 	w := b.on(b.connect())
@@ -189,8 +189,8 @@ func (w *wire) send(text string) {
 	}
 }
 
-// next returns the next line, false at the end. A reset is an end too: the server
-// closed with input unread.
+// next returns the next line, or false if the connection has ended. A connection reset also counts as the end, because
+// it means that the server closed the socket with input unread.
 func (w *wire) next() (string, bool) {
 	w.t.Helper()
 	w.nc.SetReadDeadline(time.Now().Add(30 * time.Second)) // fails on a pipe that the server has closed
@@ -214,7 +214,7 @@ func (w *wire) line() string {
 	return line
 }
 
-// wants reads lines and compares them.
+// wants reads one line for each argument, and fails the test if they differ.
 func (w *wire) wants(lines ...string) {
 	w.t.Helper()
 	for _, want := range lines {
@@ -224,7 +224,7 @@ func (w *wire) wants(lines ...string) {
 	}
 }
 
-// wantsEnd expects lines, then the end for a reason.
+// wantsEnd expects the given lines, and then expects the server to close the connection for the given reason.
 func (w *wire) wantsEnd(reason string, lines ...string) {
 	w.t.Helper()
 	w.wants(lines...)
@@ -236,19 +236,19 @@ func (w *wire) wantsEnd(reason string, lines ...string) {
 	}
 }
 
-// idle proves that nothing more was sent.
+// idle checks that the server has sent nothing more, by sending PING and expecting PONG as the next line.
 func (w *wire) idle() {
 	w.t.Helper()
 	w.send("PING\r\n")
 	w.wants("PONG")
 }
 
-// crlf writes lines as transcripts do: "|" ends each.
+// crlf replaces each "|" in text with CRLF.
 func crlf(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 
-// talk sends text on a new connection and expects a response; "|" stands for
-// CRLF in both. The response ends with "EOF reason" when the server closes, and
-// nothing may come behind it else. INFO is written as "INFO".
+// talk sends text on a new connection and expects the response want. In both, "|" stands for CRLF. In want, "INFO"
+// matches any INFO line, and a final "EOF reason" means that the server closes the connection for that reason. Without
+// EOF, the server must send nothing after want.
 func (b *bench) talk(text, want string) {
 	b.t.Helper()
 	w := b.dial("")

@@ -35,7 +35,7 @@ func TestServerArgs(t *testing.T) {
 	}
 }
 
-// The texts are those of Go's flag package: scripts match them. [C-11]
+// The error texts are those of Go's flag package, because scripts match on them. [C-11]
 func TestServerArgsRefused(t *testing.T) {
 	for line, want := range map[string]string{
 		"-foo":                      "flag provided but not defined: -foo",
@@ -88,8 +88,8 @@ func TestNoFlagNameTwice(t *testing.T) {
 	}
 }
 
-// A flag is stronger than its variable. Flags that ask for something else than
-// a server have none.
+// A flag overrides its environment variable. Flags that do something other than run a server, such as --version, have
+// no variable.
 func TestEnvironment(t *testing.T) {
 	env := map[string]string{"MIDGE_PORT": "4333", "MIDGE_ADDR": "::1", "MIDGE_DVV": "1", "MIDGE_VERSION": "true",
 		"MIDGE_SIGNAL": "stop=1", "MIDGE_READY_JSON": "true"}
@@ -102,8 +102,8 @@ func TestEnvironment(t *testing.T) {
 		t.Errorf("got %v, want %v", values, want)
 	}
 
-	// Kubernetes makes such a variable of every service called "midge" or
-	// "midge-http": none of them keeps a server from starting.
+	// Kubernetes sets variables such as MIDGE_PORT=tcp://... for a service called "midge" or "midge-http". Such a
+	// variable must not keep the server from starting.
 	for _, g := range serverFlags {
 		for _, f := range g.flags {
 			if f.kind != intFlag {

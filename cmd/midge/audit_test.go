@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// A sound system has no differences, over routes, gateways and leafnodes.
+// The audit finds no differences in a healthy system with routes, gateways and leafnodes.
 func TestAuditOfTheDemo(t *testing.T) {
 	s, err := startDemo(demoServers, demoClients, "")
 	if s != nil {
@@ -30,8 +30,8 @@ func TestAuditOfTheDemo(t *testing.T) {
 	}
 }
 
-// A server whose permissions keep a subject from its routes does not know of the
-// interest in it, and nothing else would tell.
+// If a server's route permissions deny exporting a subject, the server does not learn of remote interest in that
+// subject. Only the audit reveals this.
 func TestAuditFindsWhatIsNotKnown(t *testing.T) {
 	config := func(permissions string) func(map[string]*server.Server) string {
 		return func(running map[string]*server.Server) string {

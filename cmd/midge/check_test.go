@@ -26,7 +26,7 @@ func newTestProgram(env map[string]string) *testProgram {
 	return p
 }
 
-// golden compares with a file of testdata.
+// golden compares got with the named golden file in testdata.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	if *rewrite {
@@ -43,7 +43,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// Each mistake is told with its place, its line and a remedy. [C-5]
+// Each configuration error is reported with its position, its source line and a remedy. [C-5]
 func TestCheck(t *testing.T) {
 	t.Chdir("testdata")
 	files, err := filepath.Glob("check/*.conf")
@@ -57,7 +57,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// The file may be given in three ways, and must be in one.
+// The file can be named with -c, as an argument, or in MIDGE_CONFIG. It is an error to name none.
 func TestCheckFindsItsFile(t *testing.T) {
 	const file = "testdata/check/good.conf"
 	for _, args := range [][]string{{"-c", file}, {file}} {
@@ -96,7 +96,7 @@ func TestTestConfig(t *testing.T) {
 	}
 }
 
-// Before a reload -t reports whether the server could take the file. [C-17] [C-19]
+// With --test_reload, -t reports whether a running server could reload the file. [C-17] [C-19]
 func TestTestReload(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -115,7 +115,7 @@ func TestTestReload(t *testing.T) {
 		{"port: 4222, debug: true", "", 0, "can be reloaded"},
 		{"port: 4222, ping_interval: 5", "", 0, "can be reloaded"}, // with a warning in the log
 		{"port: 4223", "", 3, "midge: config reload not supported for Port: old=4222, new=4223"},
-		{"port: 4223", "-p 4224", 0, "can be reloaded"}, // the flag is stronger, before and after
+		{"port: 4223", "-p 4224", 0, "can be reloaded"}, // the flag overrides both the old and the new file
 		{"port: 4222, jetstream: true", "", 0, "can be reloaded"},
 		{"port: 4222, max_pending: 1000", "", 1, "midge: max_payload (1048576) cannot be higher than max_pending (1000)"},
 		{"prot: 4222", "", 1, `unknown field "prot"`},
@@ -128,7 +128,7 @@ func TestTestReload(t *testing.T) {
 	}
 }
 
-// The mark is below the word, whatever columns and lines a problem names.
+// For any line and column, underline returns either nothing or a line that ends with a caret.
 func FuzzMarker(f *testing.F) {
 	f.Add("\tport: 4222", 2, 2)
 	f.Add("prot: 1", 1, 0)

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// Help and version come by flag and by word, on stdout, with status 0. [C-11]
+// Help and version can be requested with a flag or a subcommand. Both print to stdout and exit with status 0. [C-11]
 func TestHelpAndVersion(t *testing.T) {
 	for _, args := range []string{"-v", "--version", "version", "VERSION", "-v extra", "-D version"} {
 		p := newTestProgram(nil)
@@ -46,8 +46,8 @@ func TestUsageText(t *testing.T) {
 	golden(t, "testdata/usage.golden", p.out.String())
 }
 
-// A wrong flag gets the usage and status 0, a wrong word status 1, as
-// scripts expect; both get a hint at what may have been meant.
+// An unknown flag prints the usage and exits with status 0, as scripts expect. An unknown command exits with status 1.
+// Both errors suggest what may have been meant.
 func TestWrongCommandLines(t *testing.T) {
 	for _, c := range []struct {
 		args   string
@@ -112,7 +112,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// An unhealthy server, and none, are status 1 with the reason.
+// If the server is unhealthy or unreachable, healthcheck prints the reason and exits with status 1.
 func TestHealthcheckFails(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/base/healthz" {
@@ -135,7 +135,7 @@ func TestHealthcheckFails(t *testing.T) {
 		}
 	}
 	p := newTestProgram(nil)
-	if status := p.run([]string{"healthcheck", "--url", s.URL}); status != 0 { // another path than /base: 200
+	if status := p.run([]string{"healthcheck", "--url", s.URL}); status != 0 { // paths outside /base return 200
 		t.Errorf("healthy: status %d, %s", status, p.errs.String())
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// savedOnWindows writes a file again in UTF-16, as PowerShell redirects output.
+// savedOnWindows re-encodes a file in UTF-16, the encoding that PowerShell uses for redirected output.
 func savedOnWindows(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -77,7 +77,7 @@ func TestConnectWithFilesFromWindows(t *testing.T) {
 	}
 }
 
-// Silence is an error, also if --timeout equals --wait.
+// It is an error if no response arrives, even if --timeout equals --wait.
 func TestGatherResponsesWithoutAny(t *testing.T) {
 	_, url := newFakeNATS(t, "2.15.2", nil)
 	nc, err := (&connectFlags{server: url}).connect("tool", 5*time.Second)
