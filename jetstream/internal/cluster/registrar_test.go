@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// Of the confirmation and the withdrawal of a forming stream only the first takes effect.
+// If a forming stream (one whose assignment is still provisional) is both confirmed and withdrawn, only the first of
+// the two requests takes effect.
 func TestFormingEndsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 1)
@@ -69,8 +70,8 @@ func startRegistrar(t *testing.T) (*Registrar, *api.StreamConfig) {
 	return r, config
 }
 
-// A lost memory stream is replaced in one change, so that no delete is lost in between, and not after its
-// deletion. [JC-59]
+// A memory stream whose data was lost is replaced in a single change, so that a concurrent delete request cannot get
+// lost. A stream that has already been deleted is not recreated. [JC-59]
 func TestRecreateDoesNotUndoADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, config := startRegistrar(t)
@@ -99,7 +100,7 @@ func TestRecreateDoesNotUndoADeletion(t *testing.T) {
 	})
 }
 
-// A server that was frozen changes nothing on the strength of what it knew before. [JC-24]
+// A change that is based on an outdated assignment, such as one from a server that was paused, is refused. [JC-24]
 func TestOutdatedChangesAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, config := startRegistrar(t)
@@ -131,7 +132,7 @@ func TestOutdatedChangesAreRefused(t *testing.T) {
 	})
 }
 
-// A server that gets a replica and leaves before it has joined the meta group is replaced. [JC-37]
+// A server that is assigned a replica, but goes offline before it has joined the meta group, is replaced. [JC-37]
 func TestUnknownServerIsReplaced(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -164,7 +165,8 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 	}
 }
 
-// A server that has not applied a deletion yet cannot bring the stream back by offering it.
+// A server that has not applied a deletion yet cannot bring the stream back by requesting the assignment of the copy on
+// its disk.
 func TestDeletedStreamIsNotOffered(t *testing.T) {
 	r := &Registrar{Streams: new(meta.Assignments), BlockedByMigration: func(meta.Key, string) bool { return true }}
 	r.Streams.Apply(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1", Deleted: time.Now()})

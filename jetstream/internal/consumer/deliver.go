@@ -213,8 +213,8 @@ func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
 	return b
 }
 
-// body returns the header block and the payload with which the loaded message is delivered. [jetstream-consumers.md
-// 7: headers_only]
+// body returns the header block and the payload to deliver for the message in c.record. [jetstream-consumers.md 7:
+// headers_only]
 func (c *Consumer) body() (header, payload []byte) {
 	h := c.record.Header
 	if !FeedsStream(c.cfg) {

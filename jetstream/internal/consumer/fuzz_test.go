@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// A parsed pull asks for at least one message, and only a JSON body can be invalid.
+// A parsed pull request always asks for at least one message, and parsePull returns an error only for a JSON body.
 func FuzzPull(f *testing.F) {
 	for _, s := range []string{"", "5", "-1", "{}", `{"batch":10,"expires":1000,"no_wait":true,"max_bytes":3}`, `{"batch":"x"}`, "{", " 7 ", "99999999999999999999", `{"batch":-9223372036854775808}`} {
 		f.Add([]byte(s))

@@ -14,8 +14,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// pullRequest is the body of a pull. Durations are nanoseconds.
-// [jetstream-consumers.md 9]
+// pullRequest is the body of a pull request. Durations are in nanoseconds. [jetstream-consumers.md 9]
 type pullRequest struct {
 	Batch         int           `json:"batch"`
 	Expires       time.Duration `json:"expires"`
