@@ -16,13 +16,14 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// run starts a server until the test ends.
+// run starts a server with the given leafnode options. The server is shut down when the test ends.
 func run(t *testing.T, name string, l conf.LeafNodeOpts) *server.Server {
 	t.Helper()
 	return harness.Run(t, &server.Options{ServerName: name, Host: "127.0.0.1", Port: -1, LeafNode: l})
 }
 
-// mode returns how a server sends on its only leafnode connection, "" without one.
+// mode returns the compression mode with which s sends on its only leafnode connection, or "" if s has no leafnode
+// connection.
 func mode(t *testing.T, s *server.Server) string {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -41,8 +42,8 @@ func mode(t *testing.T, s *server.Server) string {
 	return z.Leafs[0].Compression
 }
 
-// Hub and spoke agree on whether to compress, and each on how it sends.
-// [L-17] [leafnode.md 3]
+// Hub and spoke negotiate whether to compress. If they do, each side chooses the compression mode for the data that it
+// sends. [L-17] [leafnode.md 3]
 func TestCompressedLeafnodes(t *testing.T) {
 	for _, c := range []struct{ hub, spoke, hubSends, spokeSends string }{
 		{"", "", "s2_uncompressed", "s2_uncompressed"},
@@ -87,7 +88,8 @@ func connect(t *testing.T, s *server.Server) *nats.Conn {
 	return nc
 }
 
-// asked waits until the echo beyond the leafnode connection responds.
+// asked sends payload as a request to the echo service on the other side of the leafnode connection, and checks that
+// the same payload comes back. It retries while there are no responders.
 func asked(t *testing.T, nc *nats.Conn, payload []byte) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Versions compare by number. [L-19]
+// Versions are compared numerically, not as strings, so 2.9.10 is older than 2.10.0. [L-19]
 func TestOld(t *testing.T) {
 	for version, want := range map[string]bool{"2.9.10": true, "2.10.0": false, "v2.10.0-beta": false, "2.15.2": false, "": true, "x": true} {
 		if isOlder(version, "2.10.0") != want {
@@ -17,7 +17,8 @@ func TestOld(t *testing.T) {
 	}
 }
 
-// A negative reconnect interval selects the default. As the bound of the random jitter, it would cause a panic.
+// A negative reconnect interval is replaced by the default. The interval is also the upper bound of the random jitter,
+// and a negative bound would cause a panic.
 func TestNegativeReconnectInterval(t *testing.T) {
 	m := new(Manager)
 	m.currentSettings.Store(&Settings{ReconnectInterval: -time.Second})

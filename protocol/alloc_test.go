@@ -28,7 +28,7 @@ func TestNoAllocations(t *testing.T) {
 		{linkParser(Leaf), "LMSG a 2\r\nhi\r\n"},
 	} {
 		buf := []byte(in.input)
-		if n := testing.AllocsPerRun(100, func() { _, _, _ = in.p.Next(buf) }); n != 0 { // errors are wanted here
+		if n := testing.AllocsPerRun(100, func() { _, _, _ = in.p.Next(buf) }); n != 0 { // some inputs are invalid on purpose
 			t.Errorf("%q allocated %v times, want 0", in.input, n)
 		}
 	}

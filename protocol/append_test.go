@@ -42,7 +42,7 @@ func TestErrStaysOneLine(t *testing.T) {
 	}
 }
 
-// Every message line that is written is read back as it was meant.
+// The parser reads every message line that is written for a link back into the original arguments.
 func TestLinkMessagesRoundTrip(t *testing.T) {
 	for _, reply := range []string{"", "r.1"} {
 		for _, queues := range [][][]byte{nil, {[]byte("q1")}, {[]byte("q1"), []byte("q2")}} {
@@ -105,7 +105,8 @@ func TestLinkLines(t *testing.T) {
 	}
 }
 
-// What RS+ and RS- write agrees in the receiver's key.
+// The lines that announce and withdraw the same interest yield the same Parser.Key, which the receiver uses to match
+// them.
 func TestInterestKeysRoundTrip(t *testing.T) {
 	for _, origin := range []string{"", "SPC"} {
 		for _, queue := range []string{"", "q"} {

@@ -41,7 +41,8 @@ func BenchmarkAppendMsg(b *testing.B) {
 	}
 }
 
-// BenchmarkRepeat reads a message that continues a burst.
+// BenchmarkRepeat measures Parser.Repeat, the fast path for a message that has the same subject as the previous
+// message.
 func BenchmarkRepeat(b *testing.B) {
 	input := []byte("PUB orders.new 128\r\n" + strings.Repeat("x", 128) + "\r\n")
 	p := clientParser()
@@ -54,7 +55,7 @@ func BenchmarkRepeat(b *testing.B) {
 	}
 }
 
-// BenchmarkWellFormed is the check of each request that goes over a link.
+// BenchmarkWellFormed measures LinkMsg.WellFormed, which checks each request that is sent to another server.
 func BenchmarkWellFormed(b *testing.B) {
 	m := &LinkMsg{Account: []byte("$G"), Subject: []byte("orders.new"), Reply: []byte("_INBOX.4Gf7Yq0lmNcRt2VwXzAb9K.k3Jd82Lq")}
 	for b.Loop() {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// [P-5] What CONNECT does not say is as before it.
+// [P-5] An option that CONNECT omits or sets to null keeps its default value.
 func TestConnectDefaults(t *testing.T) {
 	for _, arg := range []string{"{}", " { } ", "null", `{"verbose":null,"pedantic":null,"echo":null}`, `{"unknown":{"verbose":false}}`} {
 		c, err := ParseConnect([]byte(arg), nil)
@@ -26,7 +26,7 @@ func TestConnectFields(t *testing.T) {
 	}
 }
 
-// [client.md 3] Keys in any case, the last one wins.
+// [client.md 3] The keys of CONNECT are case-insensitive. If a key occurs more than once, its last value is used.
 func TestConnectKeys(t *testing.T) {
 	for arg, verbose := range map[string]bool{
 		`{"VERBOSE":false}`:                   false,
@@ -69,7 +69,7 @@ func TestConnectNamesAccount(t *testing.T) {
 	}
 }
 
-// Nesting is bounded: far too deep is an error, not a crash.
+// JSON that is nested too deeply causes an error instead of a crash.
 func TestDeepJSON(t *testing.T) {
 	for _, open := range []string{`{"a":`, "["} {
 		closing := map[string]string{`{"a":`: "}", "[": "]"}[open]
@@ -91,7 +91,8 @@ func TestDeepJSON(t *testing.T) {
 	}
 }
 
-// A client's keys are its own business where only links know them.
+// In a client's CONNECT, keys that have a meaning only between servers are ignored, even if their values have the wrong
+// type.
 func TestClientMayUseLinkKeys(t *testing.T) {
 	if _, err := ParseConnect([]byte(`{"cluster":5,"gateway":[],"deny_pub":1}`), nil); err != nil {
 		t.Error(err)
