@@ -97,8 +97,8 @@ func TestNakFromBeforeReset(t *testing.T) {
 	}
 }
 
-// Acknowledgements of messages that were delivered before a reset get a response, so that the client does not
-// time out, except for ACK and TERM. [J-43] [J-105]
+// After a reset, a NAK or an in-progress acknowledgement (+WPI) for an earlier delivery gets a response, so that the
+// client does not time out. An ACK or a TERM gets none. [J-43] [J-105]
 func TestAckResponsesAfterReset(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))

@@ -9,13 +9,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// allocBurst is how many messages are measured at once: they share the cost of a turn.
+// allocBurst is how many messages are measured at once. They share the fixed cost of a turn, which is one round of the
+// stream's goroutine.
 const allocBurst = 200
 
 // counted counts the messages on a subject, and signals each complete burst.
 func (b *bench) counted(t *testing.T, subj string) chan struct{} {
 	t.Helper()
-	full, n := make(chan struct{}, 1), 0 // the last one may arrive on the goroutine that waits for it
+	full, n := make(chan struct{}, 1), 0 // buffered, because the goroutine that waits may itself deliver the last message
 	_, err := b.account.Handle(subj, "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		if n++; n == allocBurst {
 			n = 0
@@ -27,8 +28,7 @@ func (b *bench) counted(t *testing.T, subj string) chan struct{} {
 	return full
 }
 
-// A publish into memory, stored and acknowledged, allocates the memory that the
-// message is kept in and nothing else.
+// An acknowledged publish to a memory stream allocates only the memory that holds the message.
 func TestPublishAllocs(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory", "max_msgs": 1000}))

@@ -100,7 +100,7 @@ func TestAbandonedBatches(t *testing.T) {
 		reason   string
 		then     func(*testing.T, *bench) // runs after two messages were staged
 		third    []string                 // further headers of the third message
-		wantCode uint16                   // of the response to the third message
+		wantCode uint16                   // error code in the response to the third message
 	}{
 		{reason: "large", wantCode: 10199},
 		{reason: "unsupported", third: []string{"Nats-Required-Api-Level", "999"}, wantCode: 10185},

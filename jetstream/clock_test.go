@@ -16,7 +16,7 @@ import (
 func TestClockStepsBack(t *testing.T) {
 	disk := vfs.NewMem()
 	synctest.Test(t, func(t *testing.T) {
-		<-time.After(time.Hour) // each bubble begins at the same time
+		<-time.After(time.Hour) // each synctest bubble starts at the same fake time
 		b := startBench(t, disk, nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))

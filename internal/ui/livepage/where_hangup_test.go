@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// Somebody who hangs up after a wrong password is not waited for and gets no response, and the next
-// guess is not checked any sooner.
+// If a client disconnects after a wrong password, the handler returns at once without a response. The request still
+// occupies its slot for failedLoginDelay, so the client cannot guess any faster.
 func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		guesses := 0

@@ -26,7 +26,8 @@ var rewrite = flag.Bool("rewrite", false, "write the picture in docs again")
 
 var start = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 
-// message returns the trace of a server: each event comes a millisecond after the one before.
+// message returns one server's trace of a message. The first event is at start+begin, and the others follow at
+// intervals of one millisecond.
 func message(server, hop string, begin time.Duration, events ...trace.Event) *trace.Message {
 	m := &trace.Message{Server: trace.ServerInfo{Name: server, Cluster: "C"}, Events: events}
 	if hop != "" {
@@ -50,7 +51,7 @@ func forward(to, hop, failure string) trace.Event {
 	return trace.Event{Type: trace.EgressType, Kind: trace.Route, Name: to, Hop: hop, Error: failure}
 }
 
-// report makes one of trace messages.
+// report builds a Report from the given trace messages.
 func report(t *testing.T, list ...*trace.Message) *Report {
 	t.Helper()
 	var c link.Collector
@@ -62,7 +63,7 @@ func report(t *testing.T, list ...*trace.Message) *Report {
 	return &Report{Root: c.Root(), Subject: "orders.new", Size: 14, Delivered: true, Published: start, Build: "v1"}
 }
 
-// pageOf returns the page, and its text without marks.
+// pageOf returns the HTML page for r, and the text of its body with the tags removed.
 func pageOf(t *testing.T, r *Report) (page, text string) {
 	t.Helper()
 	var b bytes.Buffer
@@ -76,7 +77,7 @@ func pageOf(t *testing.T, r *Report) (page, text string) {
 	return page, strings.Join(strings.Fields(html.UnescapeString(text)), " ")
 }
 
-// The picture in the documentation is that of a recorded demo.
+// The picture in the documentation equals the SVG image that is rendered from the recorded trace in testdata/demo.json.
 func TestPictureIsCurrent(t *testing.T) {
 	const file = "../../../docs/images/trace.svg"
 	data, err := os.ReadFile("testdata/demo.json")
@@ -101,8 +102,8 @@ func TestPictureIsCurrent(t *testing.T) {
 	}
 }
 
-// A server whose clock is behind, and one whose clock is ahead of what can be, get no time
-// that is wrong: the page has the order and the round trip, and says so.
+// The page shows no impossible times for a server whose clock is far behind or far ahead. It gives the round-trip time
+// as an upper bound instead, and notes that the clocks differ.
 func TestClocksThatDiffer(t *testing.T) {
 	r := report(t,
 		message("S1", "", 0, came(trace.Client), forward("behind", "1", ""), forward("ahead", "2", ""), forward("right", "3", "")),
@@ -127,7 +128,7 @@ func TestClocksThatDiffer(t *testing.T) {
 	}
 }
 
-// What was not delivered stands where it happened, in the words of midge explain.
+// A failed delivery is shown at the step where it happened, with the same wording as in midge explain.
 func TestFaultsAreExplained(t *testing.T) {
 	refused := came(trace.Client)
 	refused.Error = trace.PublishDenied("orders.new")
@@ -160,7 +161,8 @@ func TestFaultsAreExplained(t *testing.T) {
 	}
 }
 
-// The explanation from a server or configuration names the rule and its place.
+// If the report has a result from midge explain, the page names the responsible rule and its position in the
+// configuration file.
 func TestPageHasTheExplanation(t *testing.T) {
 	r := report(t, message("S1", "", 0, came(trace.Client)))
 	because := explain.Step{Text: "nobody subscribes to <it>", At: "shop.conf:7:8"}
@@ -202,8 +204,8 @@ func checkXML(t *testing.T, picture []byte) map[string]int {
 	}
 }
 
-// Names are text, in the page and in the picture, whatever they hold, and times are never
-// negative, whatever the servers say.
+// Names from a trace are always escaped, in both the page and the SVG image. The page never shows a negative time,
+// whatever timestamps the servers report.
 func FuzzPage(f *testing.F) {
 	for _, name := range []string{`<script>alert(1)</script>`, `"><svg onload=alert(1)>`, `</style></title>`, "\x00\x1b[2J\u202e\ufffe", "{{.}}", "الطلبات", "&amp;'`"} {
 		f.Add(name, "x", int64(-5), int64(7), 1)
