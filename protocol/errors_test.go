@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// [P-30] The table of client.md 13, with the close reasons of 14.
+// [P-30] The errors have the texts listed in client.md 13 and the close reasons listed in client.md 14.
 func TestErrorTexts(t *testing.T) {
 	for _, row := range []struct {
 		err    *Error
 		text   string
-		reason string // empty: the connection stays
+		reason string // empty if the connection stays open
 	}{
 		{ErrUnknownOp, "Unknown Protocol Operation", "Protocol Violation"},
 		{ErrMaxControlLine, "maximum control line exceeded", "Maximum Control Line Exceeded"},
@@ -61,7 +61,8 @@ func TestErrorTexts(t *testing.T) {
 	}
 }
 
-// [P-29] Every text of client.md 14, in its order; the default last.
+// [P-29] The close reasons have the texts listed in client.md 14, in the same order. Any other value has the text
+// "Unknown State".
 func TestCloseReasons(t *testing.T) {
 	const all = "Client Closed|Authentication Timeout|Authentication Failure|TLS Handshake Failure|" +
 		"Slow Consumer (Pending Bytes)|Slow Consumer (Write Deadline)|Write Error|Read Error|Parse Error|Stale Connection|" +

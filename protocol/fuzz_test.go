@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// FuzzParser holds the parser to one result for every way of cutting the same
-// bytes into reads, and to sane lengths (see feed). [client.md 1]
+// FuzzParser checks that the parser gives the same result however the input is split into reads. The helper feed also
+// checks the byte counts that the parser returns. [client.md 1]
 func FuzzParser(f *testing.F) {
 	for _, input := range []string{
 		"CONNECT {\"verbose\":false}\r\nSUB a q 1\r\nPUB a r 002\r\nhi\r\nUNSUB 1 2\r\nPING\r\nPONG\r\n+OK\r\n-ERR 'x'\r\n",
@@ -30,7 +30,7 @@ func FuzzParser(f *testing.F) {
 			UnsubOrigin:    flags&32 != 0,
 		}
 		if p.Dialect != Client {
-			p.MaxControlLine = 2 // 16 times that
+			p.MaxControlLine = 2 // the limit on links is 16 times this value
 		}
 		whole := p
 		want := feed(t, &whole, input, max(1, len(input)))
@@ -43,8 +43,8 @@ func FuzzParser(f *testing.F) {
 	})
 }
 
-// The quick way of PUB, HPUB and messages of links must agree with the general one: a tab
-// behind the verb leads around it.
+// The fast paths for PUB, HPUB and messages on links must give the same result as the general parser. The test forces
+// the general parser by putting a tab instead of a space after the verb.
 func FuzzQuickPub(f *testing.F) {
 	for _, rest := range []string{"a 1\r\nx\r\n", "a r 1\r\nx\r\n", "a.b.c.d.e.f.g 002\r\nhi\r\n", "a\t1\r\nx\r\n", " a 1\r\nx\r\n", "a 1 \r\nx\r\n",
 		"a\n1\r\nx\r\n", "a\r1\r\nx\r\n", "a\x01 0\r\n\r\n", "a 0000000001\r\nx\r\n", "a -1\r\n", "a 1\nx\r\n", "1 1 1\r\nx\r\n", "a 1",

@@ -25,7 +25,8 @@ func TestHeaderValue(t *testing.T) {
 	}
 }
 
-// [trace.md 2.4] Every line of the name goes, the new one comes last.
+// [trace.md 2.4] AppendWithHeader removes every existing line with the given name, and adds the new line at the end of
+// the block.
 func TestAppendWithHeader(t *testing.T) {
 	for hdr, want := range map[string]string{
 		"NATS/1.0\r\nT: tr\r\nOrigin: B\r\n\r\n":         "NATS/1.0\r\nOrigin: B\r\nT: new\r\n\r\n",
@@ -47,8 +48,8 @@ func TestAppendWithHeader(t *testing.T) {
 	}
 }
 
-// Every line that a reader could take for the identity is replaced; the others stay.
-//
+// AppendReplacingHeader replaces only the first line with the given name. In contrast, AppendWithIdentity (see the next
+// test) replaces every line that a lenient parser could mistake for that header, and keeps the other lines.
 func TestAppendReplacingHeader(t *testing.T) {
 	for hdr, want := range map[string]string{
 		"":                         "NATS/1.0\r\nA: new\r\n\r\n",

@@ -15,7 +15,8 @@ func linkParser(d Dialect) *Parser {
 	return &Parser{Dialect: d, MaxControlLine: 4096, MaxPayload: -1, Headers: true}
 }
 
-// describe writes an operation with the fields that belong to it.
+// describe formats an operation, together with the Parser fields that the operation sets, as a string that tests can
+// compare.
 func describe(op Op, p *Parser) string {
 	body := func() string {
 		return fmt.Sprintf("%q reply=%q hdr=%d/%q size=%d/%q wire=%q",
@@ -41,9 +42,9 @@ func describe(op Op, p *Parser) string {
 	return op.String()
 }
 
-// feed returns a read loop: it gives the parser growing buffers of step bytes
-// more at a time, and returns what came out. It holds the parser to its word
-// about missing bytes.
+// feed simulates a read loop in which the input arrives step bytes at a time. It returns a description of each parsed
+// operation, and of the error if there is one. It also checks that no operation is complete with fewer bytes than the
+// parser said it needed.
 func feed(t *testing.T, p *Parser, input []byte, step int) []string {
 	t.Helper()
 	var out []string
@@ -85,7 +86,7 @@ func errorName(e *Error) string {
 	return fmt.Sprintf("error %q close=%v %v", e.Text, e.Close, e.Reason)
 }
 
-// expect feeds the input whole and byte by byte; both must give want.
+// expect parses the input twice, first all at once and then byte by byte, and checks that both results equal want.
 func expect(t *testing.T, p Parser, input string, want ...string) {
 	t.Helper()
 	for _, step := range []int{len(input), 1} {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// [P-4] The always-present keys, the order of client.md 2, one blank before CRLF.
+// [P-4] The INFO for a client contains the mandatory keys, has its keys in the order given in client.md 2, and has one
+// space before the CRLF.
 func TestClientInfo(t *testing.T) {
 	info := &Info{ServerID: "NID", ServerName: "S1", Version: "2.15.2", Proto: 1, Go: "go1.26.8", Host: "127.0.0.1", Port: 4222,
 		Headers: true, MaxPayload: 1024, ClientID: 7, ClientIP: "127.0.0.1", APILevel: 5, XKey: "XKEY"}
@@ -42,7 +43,8 @@ func TestGatewayCommandInfo(t *testing.T) {
 	}
 }
 
-// [R-5, RT-14] INFO survives the line, unknown keys and escaped subjects.
+// [R-5, RT-14] An Info is unchanged after it is marshaled and parsed, including subjects with characters that JSON
+// escapes. Unknown keys are ignored.
 func TestInfoRoundTrip(t *testing.T) {
 	info := &Info{ServerID: "N", RoutePoolSize: 3, RoutePoolIdx: 2, LeafOrigin: true, LeafURLs: []string{"h:7422"},
 		Import: &SubjectPermission{Allow: []string{"a.>"}}, GatewayCmdPayload: []byte("$SYS"), InfoOnConnect: true}

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The checks look at eight bytes at once, so each byte is tried at each place of each length.
+// tokenEnd and WellFormed examine eight bytes at a time, so this test tries every byte value at every position, in
+// arguments of many lengths.
 func TestOnlySeparatorsEndAnArgument(t *testing.T) {
 	for length := 1; length <= 25; length++ {
 		for at := range length {

@@ -70,8 +70,8 @@ func TestOriginOfLeafInterest(t *testing.T) {
 		`S- leaf=true origin="_" acc="$G" "a" queue="" weight=0 key="_ $G a"`)
 	expect(t, p, "LS- $G a\r\n", badArguments)
 
-	// An old peer leaves the origin out of LS-, perhaps with its blank left
-	// behind. The keys still agree.
+	// An older server omits the origin from LS-, and may leave an extra space in its place. LS+ and LS- must still
+	// yield the same key.
 	p.UnsubOrigin = false
 	expect(t, p, "LS+ SPC $G a q 2\r\nLS- $G a q\r\nLS+ SPC $G a\r\nLS-  $G a\r\n",
 		`S+ leaf=true origin="SPC" acc="$G" "a" queue="q" weight=2 key="$G a q"`,
@@ -130,7 +130,7 @@ func TestLeafnodeOperations(t *testing.T) {
 		`MSG leaf=false origin="" acc="A" "a" reply="" hdr=0/"" size=11/"11" wire="01234567890\r\n" queues=[]`)
 }
 
-// [route.md 11] Client verbs on a route are read, and have no effect there.
+// [route.md 11] Client verbs are parsed on a route, although they have no effect there.
 func TestRouteToleratesClientVerbs(t *testing.T) {
 	expect(t, *linkParser(Route), "PUB a 1\r\nx\r\nSUB a 1\r\nUNSUB 1\r\n-ERR 'x'\r\n",
 		pubA1x, `SUB "a" queue="" sid="1"`, `UNSUB sid="1" max=0/false`, `-ERR "x"`)
@@ -145,7 +145,7 @@ func TestLinkControlLineIsSixteenfold(t *testing.T) {
 	expect(t, p, "RS+ $G 456789012345678901234567890123\r\n", controlLine)
 }
 
-// One line with very many groups must not keep its memory.
+// After a line with very many queue groups, the parser must not keep the large Queues slice allocated.
 func TestQueueListIsNotKept(t *testing.T) {
 	line := []byte("RMSG A a | ")
 	for range 1000 {

@@ -24,7 +24,7 @@ func TestWordsInAnyCaseAndRunsOfBlanks(t *testing.T) {
 	expect(t, p, "CONNECT{}\r\nINFO{}\r\n", `CONNECT "{}"`, `INFO "{}"`)
 }
 
-// A CR inside a line separates, so that it never gets into a subject.
+// A CR in the middle of a control line separates arguments, so it never becomes part of a subject.
 func TestCarriageReturnInsideLine(t *testing.T) {
 	p := *clientParser()
 	expect(t, p, "SUB a\rb 1\r\nSUB a 123\r \r\nSUB a 1\r\r\n",
@@ -59,7 +59,7 @@ func TestFromServerOnlyOperations(t *testing.T) {
 	p := *clientParser()
 	expect(t, p, "+OK\r\nINFO {}\r\nPONG\r\n", "+OK", `INFO "{}"`, "PONG")
 	expect(t, p, "-ERR 'x'\r\nPING\r\n", errorName(ErrClientError))
-	expect(t, p, "-ERR 'x'") // only the whole line closes
+	expect(t, p, "-ERR 'x'") // no error until the line is complete
 }
 
 // [P-8]
@@ -121,8 +121,8 @@ func TestMaxPayload(t *testing.T) {
 	expect(t, p, "PUB a 999999999\r\n")
 }
 
-// The refused message may have to be traced: its headers, as far as they are
-// there, but never its payload. [trace.md 6.3]
+// A message that exceeds max_payload may still have to be traced. The parser therefore returns the header bytes that
+// have arrived so far, but never any of the payload. [trace.md 6.3]
 func TestMaxPayloadKeepsHeaderBytes(t *testing.T) {
 	for input, wire := range map[string]string{
 		"HPUB a r 12 20\r\n":                             "",
@@ -151,7 +151,7 @@ func TestHeaders(t *testing.T) {
 	expect(t, p, "HPUB a 12 12\r\n", errorName(ErrHeadersNotNegotiated))
 }
 
-// An operation sets all its fields: nothing is left of the previous one.
+// An operation sets all the Parser fields that belong to it, so none of them keeps a value from the previous operation.
 func TestFieldsDoNotLinger(t *testing.T) {
 	expect(t, *clientParser(), "HPUB a r 2 2\r\nhi\r\nPUB a 1\r\nx\r\nPUB\ta 1\r\nx\r\nSUB a q 1\r\nSUB a 2\r\nUNSUB 1 3\r\nUNSUB 1\r\n",
 		`HPUB "a" reply="r" hdr=2/"2" size=2/"2" wire="hi\r\n"`, pubA1x, pubA1x,
@@ -174,7 +174,7 @@ func TestControlLineLimit(t *testing.T) {
 	expect(t, p, "SUB    "+fits+" 1\n", `SUB "`+fits+`" queue="" sid="1"`)
 	expect(t, p, "PUB "+fits+" 0\r\n\r\n", `PUB "`+fits+`" reply="" hdr=0/"" size=0/"0" wire="\r\n"`)
 	expect(t, p, "SUB "+tooLong+" 1\r\n", controlLine)
-	expect(t, p, "SUB "+fits+" 1 \r\n", controlLine) // blanks behind count
+	expect(t, p, "SUB "+fits+" 1 \r\n", controlLine) // trailing blanks count toward the limit
 	expect(t, p, "PUB "+tooLong+" 0\r\n\r\n", controlLine)
 	expect(t, p, "CONNECT {\"verbose\":false}\r\n", controlLine)
 	expect(t, p, "SUB "+tooLong+"xx", controlLine) // no line end yet
@@ -221,7 +221,7 @@ func TestNeedsExactlyTheMissingBytes(t *testing.T) {
 	}
 }
 
-// Appending to a result must not overwrite the input behind it.
+// Appending to a slice that the parser returned must not overwrite the bytes that follow it in the input buffer.
 func TestResultsHaveNoSpareCapacity(t *testing.T) {
 	buf := []byte("PUB a r 1\r\nx\r\nPING\r\n")
 	p := clientParser()

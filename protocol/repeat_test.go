@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// A message that begins as the one before is read by Repeat as Next would read it, or left
-// to Next: which of them is worth that, the second column says.
+// For each pair of messages, Repeat must either parse the second message exactly as Next would, or decline it so that
+// the caller uses Next. The repeats field says which messages Repeat must accept when the same message arrives twice.
 func TestRepeatReadsWhatNextWould(t *testing.T) {
 	messages := map[Dialect][]struct {
-		control string // hi follows
-		repeats bool   // if it comes twice
+		control string // the control line; the payload is always "hi"
+		repeats bool   // whether Repeat parses the message when it follows an identical one
 	}{
 		Client: {
 			{"PUB a 2", true}, {"PUB a 02", true}, {"pub a 2", true}, {"PUB b 2", true}, {"PUB a r 2", false}, {"PUB a 2 2", false},
@@ -55,7 +55,7 @@ func TestRepeatReadsWhatNextWould(t *testing.T) {
 	}
 }
 
-// What Next would refuse, or has not had in full, is left to it.
+// Repeat consumes nothing if the message is incomplete, malformed or over a limit. Such input is left to Next.
 func TestRepeatTakesNothingElse(t *testing.T) {
 	p := clientParser()
 	p.MaxPayload, p.MaxControlLine = 10, 12

@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// modes returns how a server sends on its routes.
+// modes returns the set of compression modes with which s sends on its routes.
 func modes(t *testing.T, s *server.Server) map[string]bool {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -37,8 +37,8 @@ func modes(t *testing.T, s *server.Server) map[string]bool {
 	return used
 }
 
-// Two servers agree on whether to compress, and each on how it sends; all that
-// crosses is what was sent, however large.
+// Two servers negotiate whether to compress, and each has its own compression mode for sending. Messages of all sizes
+// arrive unchanged.
 func TestCompressedRoutes(t *testing.T) {
 	for _, c := range []struct{ a, b, sendsA, sendsB string }{
 		{"", "", "off", "off"},
@@ -79,8 +79,8 @@ func TestCompressedRoutes(t *testing.T) {
 	}
 }
 
-// A peer that asks for compression gets the second INFO compressed, and its
-// place from its own second one. What asks for another mode hears so.
+// When a peer requests compression, the server sends its INFO again, compressed. The server takes the connection's pool
+// slot or dedicated account from the peer's second INFO. A peer that requests an unsupported mode gets an error.
 func TestNegotiationOnTheWire(t *testing.T) {
 	a := pooled(t, "A", conf.ClusterOpts{})
 	dial := func(mode string) (net.Conn, *bufio.Reader) {

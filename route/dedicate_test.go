@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// A server whose reload gives an account connections of its own gets a response, and
-// from then on all of the account is on the one that it dials. [route.md 7.5]
+// After a reload, a peer asks to move an account to a dedicated route. The server responds to the request, and from
+// then on sends the account's messages only on the new connection that the peer dials. [route.md 7.5]
 func TestAccountIsDedicatedLater(t *testing.T) {
 	a := pooled(t, "A", conf.ClusterOpts{PoolSize: 1})
 	app := as(t, a, "APP")

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// stranger joins a cluster by hand.
+// stranger is a fake cluster member: a raw connection on which the test speaks the route protocol itself.
 type stranger struct {
 	net.Conn
 	lines *bufio.Reader
@@ -49,7 +49,7 @@ func (p *stranger) line(t *testing.T) string {
 	return line
 }
 
-// hears returns the next server that it is told of.
+// hears returns the next INFO that the fake server receives, skipping all other lines.
 func (p *stranger) hears(t *testing.T) *protocol.Info {
 	t.Helper()
 	for {
@@ -63,8 +63,8 @@ func (p *stranger) hears(t *testing.T) *protocol.Info {
 	}
 }
 
-// An accepted server is announced to the others, marked so that they do not announce it
-// again. One that asks for no gossip is not announced. [R-43] [route.md 10]
+// A server whose route is accepted is announced to the other servers, with a gossip mode that tells them not to
+// announce it again. A server that disables gossip in its INFO is not announced. [R-43] [route.md 10]
 func TestGossip(t *testing.T) {
 	s := member(t, "S")
 	first := joins(t, s, "first", `"gossip_mode":0`)
@@ -76,8 +76,8 @@ func TestGossip(t *testing.T) {
 	}
 }
 
-// Servers that dial each other keep one of two connections. What was told on the other one may be
-// lost, so the server is announced again when a connection takes the place of another.
+// Two servers that dial each other keep only one of the two connections. Gossip that was sent on the closed connection
+// may be lost, so a server is announced again when a new connection to it replaces an old one.
 func TestServerIsAnnouncedAgain(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -90,7 +90,7 @@ func TestServerIsAnnouncedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	const id = "Z" // greater than that of any server, so the connection that it has dialed stays
+	const id = "Z" // sorts after every real server ID, so the connection that the fake server dials is kept
 	other := joins(t, s, "other", `"gossip_mode":0`)
 	if _, err := fmt.Fprintf(nc, "INFO {\"server_id\":%q,\"server_name\":%[1]q,\"cluster\":\"C\",\"port\":1}\r\n", id); err != nil {
 		t.Fatal(err)
@@ -104,8 +104,8 @@ func TestServerIsAnnouncedAgain(t *testing.T) {
 	}
 }
 
-// Monitoring knows how long the way to a server takes as soon as it shows the
-// server, also one that has responded to no PING yet. [M-1]
+// /routez shows a route's round-trip time as soon as it lists the route, even if the other server has not yet responded
+// to a PING. [M-1]
 func TestRoundTripIsKnownAtOnce(t *testing.T) {
 	s := member(t, "A")
 	joins(t, s, "X", `"domain":"x"`)
