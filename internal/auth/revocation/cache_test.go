@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
-// A full cache drops the oldest responses, and revocations last or never.
+// A full cache evicts the oldest responses. It evicts revocations last, or never if preserveRevoked is set.
 func TestCacheIsBounded(t *testing.T) {
 	for _, preserve := range []bool{false, true} {
 		c := newCache(new(testutil.Log))
@@ -56,7 +56,8 @@ func TestDamagedLinesAreSkipped(t *testing.T) {
 	}
 }
 
-// A file is midge's only if it has the header, and what is read from it can be written again.
+// A file is accepted as a cache file only if it begins with the header. Every entry that is read from it can be encoded
+// and parsed again.
 func FuzzReadEntries(f *testing.F) {
 	f.Add([]byte("{}"))
 	f.Add(appendEntry([]byte(cacheHeader), fingerprint{1}, entry{raw: []byte("der"), thisUpdate: time.Unix(5, 0)}))

@@ -13,7 +13,8 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// Nothing but what the issuer has signed is accepted: here, a revocation.
+// Only responses that the issuer has signed are accepted. The issuer signs only revocations here, so any accepted
+// response with another status is a forgery.
 func FuzzVerify(f *testing.F) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -44,7 +45,8 @@ func FuzzVerify(f *testing.F) {
 	})
 }
 
-// Renewals and their retries come before a staple expires, and stay apart afterwards. [V-11]
+// A staple is renewed, and a failed renewal is retried, before the staple expires. After the expiry, the retries back
+// off to maxRetryDelay. [V-11]
 func TestRenewalSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := new(staple)

@@ -21,7 +21,7 @@ func TestGetGivesTheClass(t *testing.T) {
 func TestPutIgnoresStrangers(t *testing.T) {
 	Put(nil)
 	Put(make([]byte, 0, 100))
-	Put(Get(Small)[10:]) // the rest of a block starts elsewhere
+	Put(Get(Small)[10:]) // the tail of a block, whose capacity is not a pooled size
 	for range 10 {
 		if b := Get(1); cap(b) != Small {
 			t.Fatalf("got a block of %d bytes", cap(b))

@@ -46,8 +46,8 @@ func TestGroupCountsAbortedGoroutines(t *testing.T) {
 	}
 }
 
-// Goroutines are started while others wait, also when none is left for a moment:
-// neither a data race nor a panic, and nobody is left behind.
+// Go may be called while another goroutine is in Wait, even when the group is briefly empty. This causes no data race
+// or panic, and the final Wait waits for every goroutine.
 func TestGroupGoDuringWait(t *testing.T) {
 	var g Group
 	var ran atomic.Int32

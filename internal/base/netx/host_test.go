@@ -2,8 +2,8 @@ package netx
 
 import "testing"
 
-// A server that is known by its IP has the certificate of a name, if another is
-// known by one. [route.md 4]
+// If a server is known only by its IP address, its certificate is verified against the first DNS name among the
+// cluster's other addresses, if there is one. [route.md 4]
 func TestHostName(t *testing.T) {
 	for _, test := range []struct {
 		host   string

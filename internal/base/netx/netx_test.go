@@ -148,8 +148,8 @@ func TestNonBlockingWrite(t *testing.T) {
 	}
 }
 
-// A full socket takes a part or nothing and gives no error; what it took
-// arrives.
+// A write to a full socket writes some or none of the bytes, and returns no error. The bytes that it reports as written
+// arrive.
 func TestNonBlockingWriteToFullSocket(t *testing.T) {
 	a, b := tcpPair(t)
 	w := nonBlocking(t, a)
@@ -178,7 +178,7 @@ func TestNonBlockingWriteToFullSocket(t *testing.T) {
 	}
 }
 
-// A deadline left from a blocking write does not matter.
+// An expired deadline from an earlier blocking write does not affect a non-blocking write.
 func TestNonBlockingWriteAfterDeadline(t *testing.T) {
 	a, _ := tcpPair(t)
 	w := nonBlocking(t, a)
@@ -207,7 +207,8 @@ type peeked struct{ net.Conn }
 
 func (p peeked) WritesTo() net.Conn { return p.Conn }
 
-// A client that was listened to before it is served gets writes like others.
+// A connection whose wrapper affects only reads, as after peeking at its first byte, still supports non-blocking
+// writes.
 func TestRawSeesThroughReaders(t *testing.T) {
 	a, b := tcpPair(t)
 	rc, ok := RawConn(peeked{a})

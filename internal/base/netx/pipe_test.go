@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// One end says why it closes while the other one still writes, and is heard.
+// One end can write a last message and close while the other end is still writing. The other end can then still read
+// that message.
 func TestPipeSaysGoodbye(t *testing.T) {
 	a, b := Pipe()
 	if _, err := a.Write([]byte("hello")); err != nil {
@@ -34,7 +35,7 @@ func TestPipeSaysGoodbye(t *testing.T) {
 	}
 }
 
-// A pipe holds so much and no more, and a deadline ends the wait on either side.
+// A write blocks when the pipe's buffer is full, and a deadline ends a blocked read or write.
 func TestPipeWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := Pipe()

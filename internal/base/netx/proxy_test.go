@@ -16,7 +16,8 @@ const (
 	v2Header    = proxyV2Prefix + "\x21\x11\x00\x0c" + v2Addresses
 )
 
-// proxyHeaders have the source address that they give: "" for none, "error" if they are refused.
+// proxyHeaders maps each test header to the source address that it should yield: "" for none, or "error" if the header
+// must be refused.
 var proxyHeaders = map[string]string{
 	"PROXY TCP4 192.0.2.1 127.0.0.1 5000 4222\r\n":          "192.0.2.1:5000",
 	"PROXY TCP6 2001:db8::1 ::1 65535 4222\r\n":             "[2001:db8::1]:65535",
@@ -108,7 +109,8 @@ func proxyPair(t *testing.T, trusted ...netip.Prefix) (*ProxyConn, net.Conn) {
 	return NewProxyConn(near, trusted), far
 }
 
-// A header that is late is an error, and a later read goes on with it. [V-21]
+// ReadHeader fails if the header is still incomplete at the timeout, but a later read resumes parsing the header.
+// [V-21]
 func TestProxyConnResumes(t *testing.T) {
 	p, far := proxyPair(t)
 	if _, err := io.WriteString(far, v2Header[:20]); err != nil {
@@ -117,7 +119,7 @@ func TestProxyConnResumes(t *testing.T) {
 	if err := p.ReadHeader(20 * time.Millisecond); !errors.As(err, new(ProxyError)) || !errors.Is(err, os.ErrDeadlineExceeded) || p.HeaderDone() {
 		t.Fatalf("half a header: %v", err)
 	}
-	const rest = "PROXY UNKNOWN\r\n" // only the first header is one
+	const rest = "PROXY UNKNOWN\r\n" // a second header is ordinary data
 	if _, err := io.WriteString(far, v2Header[20:]+rest); err != nil {
 		t.Fatal(err)
 	}
