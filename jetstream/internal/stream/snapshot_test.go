@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A replica is killed, or loses power, at any point while it installs the first part of a snapshot. If
-// its consumers are gone by then, it reports applied index 0, so that it receives them again.
+// A replica is killed, or loses power, at any point while it installs the first part of a snapshot. If the installation
+// has already removed its consumers, the replica must report applied index 0, so that it receives them again.
 func TestInstallIsInterrupted(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	lacking := 0

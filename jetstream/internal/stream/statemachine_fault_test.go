@@ -82,7 +82,8 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 	})
 }
 
-// A replica that lacks the descriptors to open a consumer gives up, and does not lead without it. [J-70]
+// A replica that runs out of file descriptors while it opens a consumer fails, rather than leading without that
+// consumer. [J-70]
 func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
@@ -104,7 +105,7 @@ func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 	})
 }
 
-// send publishes the clients' message n to a leader.
+// send publishes test message number n to m, which must be the leader, and runs one turn of its stream.
 func (m *member) send(n int) {
 	all := m.all
 	for len(all.sent) <= n {
@@ -127,8 +128,8 @@ func (l *failingLog) Commit(last uint64, changed bool, notes []metadataChange) (
 	return l.entryLog.Commit(last, changed, notes)
 }
 
-// A leader that could not propose a turn acknowledges nothing of it, although its stream keeps running
-// until the group learns of the failure. [JC-80]
+// A leader that fails to propose a batch of changes (a turn) acknowledges none of its messages, although the stream
+// keeps running until the Raft group learns of the failure. [JC-80]
 func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
@@ -136,7 +137,7 @@ func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 		s := leader.bench.stream
 		leader.faulty, s.log = true, &failingLog{entryLog: s.log}
 		leader.send(0)
-		stuck := s.mustDelayTurn() // as the stream's goroutine asks next
+		stuck := s.mustDelayTurn() // the check that the stream's goroutine would make next
 		s.publisher.EndBatch()
 		if len(all.stored) > 0 || !stuck {
 			t.Errorf("acknowledged are %v, which no other replica has; the stream is stuck: %v", all.stored, stuck)
@@ -144,8 +145,8 @@ func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 	})
 }
 
-// A follower that could not apply an entry applies none of the next ones, which are on their way already.
-// It has all of them after it is reopened. [JC-97]
+// A follower that fails to apply an entry does not apply the later entries that are already in flight. After it is
+// reopened, it has all of the entries. [JC-97]
 func TestFollowerSkipsNoEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
@@ -169,8 +170,8 @@ func TestFollowerSkipsNoEntry(t *testing.T) {
 	})
 }
 
-// A replica that is killed right after it has installed a snapshot knows the ids of messages that are
-// gone. [J-23]
+// A replica that is killed right after it has installed a snapshot still knows the ids of purged messages when it
+// restarts. [J-23]
 func TestInstalledIDsSurviveAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)

@@ -25,21 +25,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// members is a stream with three replicas, each on a server of its own, and clients that follow
-// its leader. Everything happens in one goroutine, determined by a seed.
+// members simulates a stream with three replicas, each on its own server, and clients that send their requests to the
+// leader. The simulation runs on one goroutine, and a seed determines all its choices.
 type members struct {
 	t       *testing.T
 	rng     *rand.Rand
 	servers [3]*member
-	links   [3][3][][]byte // frames on their way, from and to
+	links   [3][3][][]byte // Raft frames in flight, indexed by sender and receiver
 	cut     [3][3]bool
 	calm    bool
-	err     error // found by a replica
+	err     error // an unexpected error or violated invariant, which fails the run
 
-	sent      []string          // texts of messages, by number
-	stored    map[string]uint64 // sequences that were acknowledged, by text
-	delivered map[uint64]string // where messages are acknowledged, by sequence
-	done      map[uint64]bool   // acknowledgements that were confirmed
+	sent      []string          // payloads of the published messages, by message number
+	stored    map[string]uint64 // sequences from the publish acknowledgements, by payload
+	delivered map[uint64]string // ack subjects of the delivered messages, by sequence
+	done      map[uint64]bool   // sequences whose consumer acknowledgement was confirmed
 
 	installed, leaders, stops int
 }
@@ -54,8 +54,8 @@ type member struct {
 	host  *raft.Host
 	batch *raft.Batch
 
-	faulty bool // a call to its disk has failed since it was started
-	broken bool // it has had an error since, and is stopped soon
+	faulty bool // an injected disk error has occurred since the server started
+	broken bool // the replica has failed after such a disk error, and is stopped soon
 }
 
 const groupName = "S"
@@ -92,7 +92,8 @@ type machine struct {
 
 func (m machine) problem(err error) { m.member.problem(err) }
 
-// problem notes an error, which only a failing disk excuses.
+// problem records err, if it is not nil. After an injected disk error it marks the replica as broken. Otherwise the
+// error is unexpected, and fails the run.
 func (m *member) problem(err error) {
 	if err != nil && m.faulty {
 		m.broken = true
@@ -122,7 +123,8 @@ func (m machine) Lead(uint64) {
 func (m machine) Follow(string) { m.problem(m.StateMachine.Follow()) }
 func (m machine) End(err error) { m.problem(err) }
 
-// Apply and Committed hide their errors from the group, which in a server learns of them only later.
+// Apply and Committed do not return their errors to the Raft group, because in a real server the group learns of them
+// only later.
 func (m machine) Apply(index uint64, text []byte) error {
 	m.problem(m.StateMachine.Apply(index, text))
 	return nil
@@ -159,7 +161,7 @@ func (m *member) ReadIndex() uint64 {
 	return math.MaxUint64
 }
 
-// start starts a server on what is on its disk.
+// start starts the server, recovering its state from its disk.
 func (m *member) start() error {
 	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3}
 	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
@@ -188,7 +190,7 @@ func (m *member) start() error {
 	return err
 }
 
-// stop is kill -9, or a loss of power.
+// stop simulates a power loss if power is true, and kill -9 otherwise.
 func (m *member) stop(power bool) {
 	m.all.stops++
 	if power {
@@ -219,7 +221,7 @@ func (m *member) hear(x *core.Msg) {
 		return
 	}
 	if _, err := fmt.Sscanf(what[1:], "%d", &n); err != nil {
-		return // a status
+		return // a status message for a pull request
 	}
 	if what[0] == 'a' {
 		all.done[uint64(n)] = true
@@ -273,12 +275,12 @@ func (m *member) work() {
 	b.stream.publisher.EndBatch()
 }
 
-// publish sends message n of the clients, with its number as id.
+// publish publishes test message number n, with n as its Nats-Msg-Id.
 func (all *members) publish(b *bench, n int) {
 	b.publish(fmt.Sprint("s.", n%5), fmt.Sprint("_INBOX.p", n), fmt.Sprintf("%s\r\nNats-Msg-Id: %d\r\n\r\n", api.HeaderVersion, n), all.sent[n])
 }
 
-// addConsumer makes the consumer of the clients, if there is none.
+// addConsumer creates the consumer EACH that the clients pull from, unless it exists.
 func (m *member) addConsumer() error {
 	s := m.bench.stream
 	cfg := &api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, AckWait: 200 * time.Millisecond, MaxDeliver: -1}
@@ -406,7 +408,8 @@ func (m *member) contents() (list []string) {
 	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.rows()), s.dedupe.lastID))
 }
 
-// run runs one history: trouble begins when there are three replicas.
+// run runs one simulation. Once the group has three replicas, it injects faults until the given number of steps has
+// passed. It then lets the replicas catch up, and verifies them.
 func (all *members) run(steps int) error {
 	for i := range all.servers {
 		all.servers[i] = &member{all: all, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
@@ -473,9 +476,9 @@ func (all *members) verify() error {
 	return nil
 }
 
-// Three servers with a replicated stream suffer kills, power loss, disk errors and partitions.
-// What its clients were told stays true: messages are stored once and under their sequences, and those
-// whose acknowledgement was confirmed are not redelivered. All replicas are the same in the end.
+// Three servers with a replicated stream suffer kills, power loss, disk errors and partitions. Every response to a
+// client remains true: each acknowledged message is stored once, under the sequence in its acknowledgement, and a
+// message whose consumer acknowledgement was confirmed is not redelivered. All replicas are identical in the end.
 // [JC-44] [JC-80] [JC-97]
 func TestReplicatedStream(t *testing.T) {
 	from, to := testutil.Seeds(10)

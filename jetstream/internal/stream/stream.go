@@ -392,7 +392,7 @@ func (s *Stream) Wake(c *consumer.Consumer) {
 	}
 }
 
-// shrink frees the memory left over from a burst.
+// shrink frees the memory left over from a period of heavy traffic.
 func (s *Stream) shrink() {
 	if !s.busy.TryLock() {
 		return
