@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A restored or migrated counter can have any text in its header.
+// UpdateCounterSource rejects a malformed Nats-Counter-Sources header. A restored or migrated counter can have any text
+// there.
 func TestMalformedCounterSources(t *testing.T) {
 	for _, text := range []string{"null", "[]", "{", `{"S":1}`} {
 		if next, grown := UpdateCounterSource(text, "S", "a", big.NewInt(1)); next != "" || grown != nil {

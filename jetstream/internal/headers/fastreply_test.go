@@ -2,7 +2,7 @@ package headers
 
 import "testing"
 
-// The reply subject of a fast batch has numbers within bounds, or is refused.
+// ParseFastReply either refuses a reply subject or returns numbers that are within their valid ranges.
 func FuzzFastReply(f *testing.F) {
 	for _, s := range []string{"_INBOX.x.id.10.fail.1.0.$FI", "_INBOX.x.id.10.ok.2.1.$FI", "a.$FI", ".....$FI", "x.id.4294967296.ok.1.0.$FI"} {
 		f.Add([]byte(s))

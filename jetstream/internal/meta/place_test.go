@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// twoClusters returns two clusters of three servers: disks differ, and a is the fullest in each.
+// twoClusters returns the servers of two clusters, three in each. The servers differ in disk type and free space. In
+// each cluster, server "a" has the most streams and the least free disk space.
 func twoClusters() []Server {
 	var list []Server
 	for _, cluster := range []string{"EAST", "WEST"} {
@@ -29,7 +30,7 @@ func TestPlace(t *testing.T) {
 		has    []string
 		change func(s *Server)
 		want   []string
-		err    string // after "no suitable peers for placement"
+		err    string // the error text that follows "no suitable peers for placement"
 	}{
 		{name: "the cluster of the client, where there are fewest", want: []string{"WEST-c"}},
 		{name: "three replicas", config: api.StreamConfig{Replicas: 3}, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
@@ -82,7 +83,7 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-// A stream that is to grow beyond max_ha_assets gets another error than a new one. [JC-31]
+// If max_ha_assets prevents scaling up a stream, the error differs from the one for a new stream. [JC-31]
 func TestGrowingOntoFullServers(t *testing.T) {
 	servers := twoClusters()
 	for i := range servers {

@@ -47,7 +47,7 @@ func (s *server) ids() map[Key]string {
 	return all
 }
 
-// system is the replicas of a meta group, and their committed log.
+// system holds the replicas of a meta group and their committed log.
 type system struct {
 	t       *testing.T
 	servers []*server
@@ -96,8 +96,8 @@ func (y *system) catchUp(s *server) {
 	}
 }
 
-// Streams are created and deleted under changing leaders, which may lose uncommitted changes. All servers end
-// with the same state, and each has reported all of it.
+// Streams are created and deleted under changing leaders, which may lose uncommitted changes. All servers end with the
+// same state, and each has reported that whole state through OnCommitted.
 func TestMetaReplicasConverge(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	for seed := from; seed < to; seed++ {
@@ -114,11 +114,11 @@ func TestMetaReplicasConverge(t *testing.T) {
 				y.must(leader.Delete(k))
 			case r < 18:
 				y.commit(leader)
-			case r == 18: // another one leads
+			case r == 18: // change the leader
 				leader.Follow("")
 				leader = y.servers[rng.IntN(3)]
 				leader.Lead(uint64(n))
-			default: // one is restarted, and may have lost what was not synced
+			default: // crash and restart a follower, which may lose unsynced data
 				s := y.servers[rng.IntN(3)]
 				if s != leader {
 					s.disk = s.disk.Crash(rng)
@@ -137,8 +137,8 @@ func TestMetaReplicasConverge(t *testing.T) {
 	}
 }
 
-// A server that was offline for long gets a snapshot. It learns by ID what was deleted: a later stream of the
-// same name is a different one. [JC-97]
+// A server that was offline for a long time gets a snapshot. It recognizes deleted streams by their IDs, so it does not
+// mistake a later stream of the same name for the deleted one. [JC-97]
 func TestSnapshotForOfflineServer(t *testing.T) {
 	y := newSystem(t, 2)
 	leader, offline := y.servers[0], y.servers[1]
@@ -174,7 +174,7 @@ func TestSnapshotForOfflineServer(t *testing.T) {
 	}
 }
 
-// The meta group forgets a deleted stream after a month, when another one is deleted.
+// A tombstone that is more than a month old is removed when the next stream is deleted.
 func TestDeletedStreamsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		y := newSystem(t, 2)
@@ -212,7 +212,7 @@ func TestFollowerRefusesBadChanges(t *testing.T) {
 	for i := range entry {
 		for _, bad := range [][]byte{entry[:i], slices.Concat(entry[:i], []byte{entry[i] ^ 0x55}, entry[i+1:])} {
 			s := newSystem(t, 1).servers[0]
-			_ = s.Apply(1, bad) // an error or a different state, but no crash
+			_ = s.Apply(1, bad) // may fail or change the state, but must not panic
 		}
 	}
 }
