@@ -20,7 +20,7 @@ func startMetaLeader(t *testing.T, disk vfs.FS) *bench {
 	return b
 }
 
-// A server that is rejoining the meta group has no assignments, so it cannot give a stream other replicas.
+// A server that is rejoining the meta group has no assignments yet, so it refuses requests to scale or move a stream.
 func TestScalingNeedsTheAssignment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startMetaLeader(t, vfs.NewMem())
@@ -41,7 +41,8 @@ func TestScalingNeedsTheAssignment(t *testing.T) {
 	})
 }
 
-// A crash may interrupt a deletion just before its directory is removed. Other empty directories stay. [J-73]
+// A crash during the deletion of a stream may leave an empty directory, which the next start removes. Other empty
+// directories stay. [J-73]
 func TestEmptyDirectoryOfDeletedStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dir = "data/jetstream/APP/"
@@ -60,7 +61,8 @@ func TestEmptyDirectoryOfDeletedStream(t *testing.T) {
 	})
 }
 
-// A crash interrupts the deletion of a stream, and its account is purged and never loaded again. [J-73] [JC-63]
+// If a crash interrupts the deletion of a stream, purging its account removes the leftover directory, even though the
+// account is never loaded again. [J-73] [JC-63]
 func TestHalfDeletedStreamOfAPurgedAccount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dir = "data/jetstream/GONE/"

@@ -123,8 +123,9 @@ func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, ge
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
-		// The found position comes from the stream's leader if the meta leader had to be asked, or if it is lower than
-		// the get requires. No replica is ahead of the leader, so require only the leader's position.
+		// The position in found is the stream leader's in two cases: if the meta leader had to be asked, or if that
+		// position is lower than the one this get requires. No replica is ahead of the leader, so require only the
+		// leader's position.
 		if found != nil && (k.needsMetaLeader || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}

@@ -27,7 +27,8 @@ func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 	})
 }
 
-// Held gets count against the limit until they have ended, and a queue has one goroutine.
+// Direct gets that wait for an up-to-date replica count against maxHeldReads until they are finished. Only the first
+// get in a queue tells the caller to start a goroutine.
 func TestHeldReadsAreBounded(t *testing.T) {
 	t.Parallel()
 	var h heldReads
