@@ -9,14 +9,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 )
 
-// batchHeader returns the header of a message in a batch; more are further lines.
+// batchHeader returns the header block of the message at the given position in a batch. The more argument holds
+// additional header lines.
 func batchHeader(id string, place int, more string) string {
 	return fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: %s\r\nNats-Batch-Sequence: %d\r\n%s\r\n", id, place, more)
 }
 
-// halfBatch returns a stream of a server that died when it had stored two of five messages of
-// a committed batch: one adds to a counter, one replaces what was on its subject. Another
-// batch was never committed.
+// halfBatch returns the files of a stream whose server crashed after storing two of the five messages of a committed
+// batch. Of the remaining messages, one increments a counter and one is a rollup of its subject. The files also contain
+// a second batch, which was never committed. The last argument holds additional header lines for the last stored
+// message.
 func halfBatch(last string) fstest.MapFS {
 	const commit, config = "Nats-Batch-Commit: 1\r\n", `{"name":"S","subjects":["s.>"],"storage":"file"}`
 	more := []string{"", "", "Nats-Incr: +5\r\n", "Nats-Rollup: sub\r\n", ""}
@@ -47,8 +49,8 @@ func halfBatch(last string) fstest.MapFS {
 	return root
 }
 
-// A committed batch that the server had partly stored is completed, as if the server had survived, wherever
-// reading resumes after a stop. If no part was stored, the batch is ignored.
+// A committed batch that the server had stored only in part is completed, as if the server had not crashed. This holds
+// wherever an interrupted read resumes. If no part was stored, the batch is ignored.
 func TestBatchIsWholeOrNotThere(t *testing.T) {
 	s, err := OpenStream(halfBatch(""), Ref{"A", "S"}, nil)
 	if err != nil {
@@ -84,8 +86,8 @@ func TestBatchIsWholeOrNotThere(t *testing.T) {
 	}
 }
 
-// The positions of sources that 2.15 has written are read; damage in them is noted and
-// affects nothing else.
+// The source positions that nats-server 2.15 saves in sources.db are read. Damage to that file is reported in
+// Stream.Notes, and affects nothing else.
 func TestSourcesAreRead(t *testing.T) {
 	noted := "\x01\x02\x00\x00\x00\x00\x00\x00\x00\x08\x00\x00\x00\x00\x00\x00\x00" +
 		"\x07SRC > >\x03\x08mpFkn91p" + "\x14SRC2 t.b\ft.c x.b\fx.c\x04\x08QQ7cmXth"

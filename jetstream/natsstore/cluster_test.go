@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The entries of a stream's Raft log that follow its newest message are found, without those that the stream
-// already has, and without duplicates from a publisher's retry. The meta group shows which streams were
-// deleted.
+// ReadLog returns the entries of a stream's Raft log that follow its newest stored message. It leaves out messages that
+// the stream already has, and duplicates from a publisher's retry. OpenCluster leaves out streams that the meta group
+// has deleted.
 func TestClusterIsRead(t *testing.T) {
 	root := fstest.MapFS{}
 	samples.AddStream(root, "A", "S", `{"name":"S"}`, samples.AppendRecord(samples.AppendRecord(nil, "S-1", 1, 11, "s", "", "one"), "S-1", 2, 12, "s", "", "two"))
@@ -43,7 +43,8 @@ func TestClusterIsRead(t *testing.T) {
 	}
 }
 
-// A consumer's state file lags behind its Raft log, which has what clients were told.
+// A consumer's state file can lag behind its Raft log. Advance replays the log, so that the state matches what clients
+// were told.
 func TestConsumersAdvance(t *testing.T) {
 	deliver := func(consumer, stream, count byte) string {
 		return string([]byte{deliverMessage, consumer, stream, count, 2})
@@ -87,7 +88,8 @@ func TestConsumersAdvance(t *testing.T) {
 	}
 }
 
-// Reading any entries of a stream's log ends without a crash, and yields no more than they hold.
+// Reading arbitrary entries of a stream's Raft log never panics, and yields no more changes than the entries can
+// account for.
 func FuzzStreamLog(f *testing.F) {
 	message := samples.MessageEntry(1, 12, "s", "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n", "two")
 	f.Add([]byte("*\x01\x01\x20\x01\x01\x00\x00"), []byte(message), []byte(samples.BatchMessageEntry(1, true, message)))

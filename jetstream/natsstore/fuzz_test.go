@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// compress compresses a block as servers do when it is finished.
+// compress compresses a block in the format that nats-server uses for finished blocks.
 func compress(t testing.TB, block []byte) []byte {
 	var packed bytes.Buffer
 	w := s2.NewWriter(&packed, s2.WriterBlockSize(4<<10))

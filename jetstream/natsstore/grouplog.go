@@ -56,7 +56,7 @@ func openGroup(dir fs.FS, group string, keys Keys) (*groupLog, error) {
 func (g *groupLog) readSnapshot(dir fs.FS) error {
 	files, err := fs.ReadDir(dir, snapsDir)
 	if err != nil {
-		return nil //nolint:nilerr // there is none yet
+		return nil //nolint:nilerr // the group has no snapshot yet
 	}
 	for _, f := range files {
 		if !strings.HasPrefix(f.Name(), snapPrefix) {

@@ -51,7 +51,7 @@ func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
 		AckPolicy string `json:"ack_policy"`
 	}
 	if err := json.Unmarshal(x.Config, &cfg); err != nil {
-		return nil //nolint:nilerr // whoever uses the configuration reports it
+		return nil //nolint:nilerr // the code that later uses the configuration reports the error
 	}
 	p := consumerReplay{ConsumerState: new(store.ConsumerState), noAck: cfg.AckPolicy == "none" || cfg.AckPolicy == "", ackAll: cfg.AckPolicy == "all"}
 	if x.State != nil {

@@ -56,7 +56,7 @@ func eachStore(t *testing.T, test func(t *testing.T, sample samples.Sample, want
 	}, samples.Store)
 }
 
-// message is one that was read.
+// message is a message that was read from a sample stream.
 type message struct {
 	subject, header, payload string
 	time                     int64

@@ -16,7 +16,7 @@ const (
 	publishBytes = 128 << 10
 )
 
-// fakeInbox is a stream that takes rate bytes a second.
+// fakeInbox simulates the inbox of a stream that processes a fixed number of bytes per second.
 type fakeInbox struct {
 	mu      sync.Mutex
 	backlog Backlog
@@ -56,7 +56,7 @@ func (in *fakeInbox) publish(t *Throttle, size int) time.Duration {
 	return time.Since(began)
 }
 
-// settle lets the goroutines of the throttles end.
+// settle waits long enough for the throttles' polling goroutines to exit.
 func settle() { <-time.After(time.Minute) }
 
 func TestServersShareASlowStream(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Whatever happens to a traced message, the stream releases its trace: else the trace
-// would never be published. [trace.md 8.5]
+// Whatever happens to a traced message, the stream releases its reference to the trace. Otherwise the trace would never
+// be published. [trace.md 8.5]
 func TestEveryTraceIsFinished(t *testing.T) {
 	b := newBench(t, &api.StreamConfig{
 		Name: "S", Subjects: []string{"a"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1, MaxMsgSize: -1, AllowBatchPublish: true,
@@ -43,8 +43,8 @@ func TestEveryTraceIsFinished(t *testing.T) {
 	}
 }
 
-// finishesTrace sends the stream a traced message and reports whether nobody but the
-// sender holds the trace when the stream has worked on it.
+// finishesTrace sends the stream a traced message and lets the stream process it. It reports whether the stream has
+// released its reference to the trace.
 func (b *bench) finishesTrace(reply, header string) bool {
 	r := trace.NewRecorder(trace.Headers{Dest: "traces"}, trace.Ingress{Kind: trace.Client}, len(header), time.Now())
 	b.turn(action{do: func(b *bench) {
