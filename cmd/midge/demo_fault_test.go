@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// decisive returns the lines of a demo that say why a message did not arrive, without what
-// differs from run to run.
+// decisive extracts from the demo's output the lines that explain why a message did not arrive. It removes or
+// normalizes the parts that vary between runs, such as times and client ids.
 func decisive(out string) string {
 	var b strings.Builder
 	_, out, _ = strings.Cut(out, "\nMessage on ")
@@ -27,7 +27,7 @@ func decisive(out string) string {
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")
 }
 
-// Each fault of docs/tutorial/faults.md shows what is written there, and its page says why as well.
+// Each fault in docs/tutorial/faults.md produces the output shown there, and its HTML page also gives the reason.
 func TestFaultsDocument(t *testing.T) {
 	const doc = "../../docs/tutorial/faults.md"
 	text, err := os.ReadFile(doc)

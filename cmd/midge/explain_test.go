@@ -17,8 +17,8 @@ import (
 // documentedServer is how docs/how-to/explain.md names the running server.
 const documentedServer = "nats://127.0.0.1:4222"
 
-// shop starts a server with a configuration, and the subscribers that
-// docs/how-to/explain.md speaks of. It returns the server's url.
+// shop starts a server with the given configuration, connects the subscribers described in docs/how-to/explain.md, and
+// returns the server's URL.
 func shop(t *testing.T, config string) string {
 	t.Helper()
 	o, _, err := conf.Load(config)
@@ -43,7 +43,7 @@ func shop(t *testing.T, config string) string {
 	return s.ClientURL()
 }
 
-// Every question of docs/how-to/explain.md is answered as it says there.
+// Every example in docs/how-to/explain.md produces the output shown there.
 func TestExplainDocument(t *testing.T) {
 	doc, err := filepath.Abs("../../docs/how-to/explain.md")
 	if err != nil {
@@ -73,7 +73,7 @@ func TestExplainDocument(t *testing.T) {
 	golden(t, doc, strings.Join(blocks, "```"))
 }
 
-// The exit status is for scripts, and the result is available as JSON.
+// Scripts can get the result from the exit status or as JSON.
 func TestExplainForScripts(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const config = "accounts { A { users: [ {user: a, password: p, permissions: {publish: x} } ] } }\n"

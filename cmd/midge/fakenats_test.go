@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// fakeNATS is just enough of a NATS server for a client that publishes with
-// headers and subscribes once: what it sends back is a script.
+// fakeNATS is a minimal NATS server for a client that subscribes once and publishes with headers. Its respond function
+// determines what it sends back.
 type fakeNATS struct {
 	// Immutable after construction.
 	version string

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// Without options a health check finds out how to ask, whatever the mounted
-// configuration opens, and without a user of it.
+// Without flags, the health check finds a way to reach the server, whichever ports the server's configuration opens. It
+// needs no credentials.
 func TestHealthcheckFinds(t *testing.T) {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
@@ -43,7 +43,7 @@ func TestHealthcheckFinds(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// The file as it would be with ports that are known.
+			// Rewrite the file with the ports that the server chose, so that the health check can read them from it.
 			config = strings.ReplaceAll(config, "# http: 1", "\nhttp: \"127.0.0.1:1\"")
 			if monitor, err := url.Parse(p.ready.Monitor); err == nil && monitor.Host != "" {
 				config = strings.Replace(config, "127.0.0.1:-1", monitor.Host, 1)
@@ -67,7 +67,7 @@ func TestHealthcheckFinds(t *testing.T) {
 			if log, err := io.ReadAll(p.log); err != nil || bytes.Contains(log, []byte("[ERR]")) {
 				t.Errorf("the check left errors in the log: %v\n%s", err, log)
 			}
-			_ = p.Wait() // how it ends is not this test's business
+			_ = p.Wait() // the exit status does not matter here
 			if out, err := check(); err == nil {
 				t.Errorf("a server that is gone: %q", out)
 			}

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// In the image a mounted configuration is used whatever the command, unless that names another.
+// In the container image, a mounted configuration file is used with any command line, unless the command line names
+// another file.
 func TestImageConfiguration(t *testing.T) {
 	const own = "authorization { token: t }"
 	for _, c := range []struct {
@@ -50,7 +51,8 @@ func TestImageConfiguration(t *testing.T) {
 	}
 }
 
-// The image's own files are those that the program knows as not mounted.
+// The configuration files in the image have the content imageDefaultConfig, by which the program recognizes that
+// nothing is mounted over them.
 func TestImageDefaults(t *testing.T) {
 	f, err := os.Open("../../deploy/image/root.tar")
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// A page asks as a user where messages would go: it may no more than the user, learns which rule
-// decides, and has nothing done.
+// The live page traces a message with the permissions of the given user, and shows which rule decides the outcome. It
+// never delivers the message or causes a request to be executed.
 func TestPageTracesAsUser(t *testing.T) {
 	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
 	t.Cleanup(s.stop)

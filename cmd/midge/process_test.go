@@ -30,11 +30,11 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// beMidge in the environment makes the test binary the command itself, so that
-// signals and exit statuses are tested on a process.
+// beMidge names the environment variable that makes the test binary act as the midge command. This lets tests check
+// signals and exit statuses on a real process.
 const beMidge = "BE_MIDGE"
 
-// processLimit ends a server that a test waits for in vain.
+// processLimit is the time after which a server process is killed, so that a test does not wait forever.
 const processLimit = 30 * time.Second
 
 func TestMain(m *testing.M) {
@@ -52,7 +52,7 @@ type serverProcess struct {
 	log   *bufio.Reader
 }
 
-// startProcess runs a server with --ready-json and waits for its line.
+// startProcess starts a server with --ready-json and waits for the JSON line.
 func startProcess(t *testing.T, env []string, args ...string) *serverProcess {
 	t.Helper()
 	exe, err := os.Executable()
@@ -77,7 +77,7 @@ func startProcess(t *testing.T, env []string, args ...string) *serverProcess {
 	p.log = bufio.NewReader(errs)
 	line, err := bufio.NewReader(out).ReadBytes('\n')
 	if err != nil {
-		rest, _ := io.ReadAll(p.log) // shown beside the error that matters
+		rest, _ := io.ReadAll(p.log) // a read error is ignored, because the test fails anyway
 		t.Fatalf("no ready line: %v\n%s", err, rest)
 	}
 	if err := json.Unmarshal(line, &p.ready); err != nil {
@@ -86,7 +86,7 @@ func startProcess(t *testing.T, env []string, args ...string) *serverProcess {
 	return p
 }
 
-// waitLog reads the log until a line has text.
+// waitLog reads the server's log until a line contains text.
 func (p *serverProcess) waitLog(t *testing.T, text string) {
 	t.Helper()
 	for {
@@ -113,8 +113,8 @@ func (p *serverProcess) end(t *testing.T, sig os.Signal) int {
 	return p.ProcessState.ExitCode()
 }
 
-// A server says where it is, serves clients, monitoring and metrics there, and
-// exits with 0 on TERM. [C-15] [C-21]
+// A server prints its addresses, serves clients, monitoring and metrics on them, and exits with status 0 on SIGTERM.
+// [C-15] [C-21]
 func TestServe(t *testing.T) {
 	p := startProcess(t, []string{"MIDGE_HTTP_PORT=-1", "MIDGE_NAME=fromenv"}, "-a", "127.0.0.1", "-p", "-1", "-n", "one", "-T=false")
 	if p.ready.ServerName != "one" || p.ready.Pid != p.Process.Pid || !p.ready.Ready {
@@ -155,7 +155,7 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// Programs that read logs are served with an object per line. [C-14]
+// In JSON format, the log has one object per line. [C-14]
 func TestLogJSON(t *testing.T) {
 	p := startProcess(t, nil, "-a", "127.0.0.1", "-p", "-1", "--log-json")
 	line, err := p.log.ReadBytes('\n')
@@ -171,8 +171,8 @@ func TestLogJSON(t *testing.T) {
 	}
 }
 
-// A flag is stronger than the file at start and at every reload; the rest of
-// the file counts. [C-10] [C-18]
+// A flag overrides the configuration file at startup and at every reload. The file's other options still take effect.
+// [C-10] [C-18]
 func TestFlagsSurviveReload(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.conf")
 	write := func(text string) {
@@ -197,15 +197,14 @@ func TestFlagsSurviveReload(t *testing.T) {
 		t.Errorf("max payload %d", nc.MaxPayload())
 	}
 	nc.Close()
-	p.waitLog(t, "[DBG]") // about the client that went: -D still counts
+	p.waitLog(t, "[DBG]") // the disconnect is logged, so -D still applies
 	if status := p.end(t, os.Interrupt); status != 0 {
 		t.Errorf("exit status %d, want 0", status)
 	}
 }
 
-// The certificate of a flag is read again at a reload. One that cannot be read
-// refuses the reload, with the reason in the log, and the server goes on with
-// what it has. [C-17]
+// A certificate named by a flag is read again at each reload. If it cannot be read, the reload fails, the reason is
+// logged, and the server keeps its current configuration. [C-17]
 func TestReloadRefusedForFlags(t *testing.T) {
 	dir := t.TempDir()
 	file, cert, key := filepath.Join(dir, "x.conf"), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
@@ -238,7 +237,7 @@ func TestReloadRefusedForFlags(t *testing.T) {
 	}
 }
 
-// writeCertificate makes a certificate for this machine, signed by itself.
+// writeCertificate writes a self-signed certificate for this machine, and its key.
 func writeCertificate(t *testing.T, certFile, keyFile string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -48,13 +48,14 @@ func TestEnvironmentReference(t *testing.T) {
 	}
 }
 
-// computedNames are the arguments of the calls that compute a variable's name, by file. The test above runs
-// that code, except for the $NAME of a configuration file.
+// computedNames maps each source file that computes the name of an environment variable to the expression that it
+// passes as the name. TestEnvironmentReference finds those names by running the code, except for $NAME references in a
+// configuration file.
 var computedNames = map[string]string{
 	"flags.go": "f.envName(", "connect.go": "variable", "image.go": "imageConfigsEnvVar", "environment.go": "name", "value.go": "name",
 }
 
-// readByLibrary has the variables that functions of the standard library read.
+// readByLibrary maps standard library functions to the environment variables that they read.
 var readByLibrary = map[string][]string{
 	"http.ProxyFromEnvironment": {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"},
 	"os.TempDir(":               {"TMPDIR"},

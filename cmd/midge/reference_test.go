@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The command reference, and the lines between which it is generated.
+// The path of the command reference, and the marker lines that enclose its generated part.
 const (
 	referencePage  = "../../docs/reference/commands.md"
 	regenerate     = "go test ./cmd/midge -run TestCommandReference -rewrite"
@@ -19,7 +19,7 @@ const (
 	generatedEnd   = "<!-- End of the generated part. -->\n"
 )
 
-// The reference page shows the commands and flags as they are.
+// The reference page matches the current commands and flags.
 func TestCommandReference(t *testing.T) {
 	page, err := os.ReadFile(referencePage)
 	if err != nil {
@@ -66,7 +66,8 @@ func commandReference(root *cobra.Command) string {
 	return b.String() + "\n"
 }
 
-// documented returns the commands below c. The subcommands of completion are cobra's, one for each shell.
+// documented returns the subcommands of c that the reference describes. It omits those of "completion", which cobra
+// provides, one for each shell.
 func documented(c *cobra.Command) (list []*cobra.Command) {
 	for _, sub := range c.Commands() {
 		if list = append(list, sub); sub.Name() != "completion" {
@@ -104,7 +105,7 @@ func writeCommand(b *strings.Builder, c *cobra.Command, shared *pflag.FlagSet) {
 	}
 }
 
-// isShared reports whether f, which may be nil, is one of the shared flags, which may be nil too.
+// isShared reports whether f is one of the shared flags. Either argument may be nil.
 func isShared(f *pflag.Flag, shared *pflag.FlagSet) bool {
 	if f == nil || shared == nil {
 		return false
@@ -115,7 +116,7 @@ func isShared(f *pflag.Flag, shared *pflag.FlagSet) bool {
 
 const flagTableHead = "| Flag | Variable | Default | Description |\n|---|---|---|---|\n"
 
-// What a flag's help says in parentheses.
+// These patterns match the environment variable and the default value that a flag's help text gives in parentheses.
 var (
 	helpVariable = regexp.MustCompile(` \(\$(\w+)\)`)
 	helpDefault  = regexp.MustCompile(` \(default ([^)]*)\)`)
@@ -164,7 +165,7 @@ var markdownEscapes = strings.NewReplacer("<", `\<`, "*", `\*`, "|", `\|`, "$", 
 
 func cell(text string) string { return markdownEscapes.Replace(oneLine(text)) }
 
-// prose converts a help text. A paragraph with indented lines is a listing, and keeps its layout.
+// prose converts a help text to Markdown. A paragraph with indented lines is treated as a listing and keeps its layout.
 func prose(text string) string {
 	paragraphs := strings.Split(text, "\n\n")
 	for i, p := range paragraphs {

@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// --account takes the name in an account's JWT, if only one account has it. Every server lists the account.
+// --account accepts the name from an account's JWT, provided that only one account has that name. The same account may
+// be listed several times, once by each server.
 func TestRescueFindsAccount(t *testing.T) {
 	accounts := []*api.AccountDetail{{Name: "app", ID: "A1"}, {Name: "app", ID: "A1"}, {Name: "twin", ID: "A2"}, {Name: "twin", ID: "A3"}}
 	for name, want := range map[string]string{"app": "A1", "A2": "A2", "twin": "", "none": ""} {

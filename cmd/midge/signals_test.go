@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// fakeServer notes what signals make of it, and what is logged in between.
+// fakeServer records the calls that the signal handler makes, and the handler's log output.
 type fakeServer struct {
 	testutil.Log
 	calls     chan string
@@ -35,10 +35,10 @@ func (f *fakeServer) LameDuckShutdown() { f.calls <- "lame duck" }
 func (f *fakeServer) ReopenLogFile()    { f.calls <- "reopen" }
 func (f *fakeServer) Reload() error     { f.calls <- "reload"; return f.reloadErr }
 
-// Varz has nothing to show.
+// Varz returns an empty result.
 func (f *fakeServer) Varz(*server.VarzOptions) (*server.Varz, error) { return new(server.Varz), nil }
 
-// Each signal is logged with Go's name for it and does its work. [C-15]
+// Each signal is logged under Go's name for it and triggers the corresponding action. [C-15]
 func TestSignals(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -63,7 +63,7 @@ func TestSignals(t *testing.T) {
 			h := &signalHandler{server: f, log: f, group: g}
 			for _, sig := range c.signals {
 				h.handleSignal(sig)
-				g.Wait() // so that the order of calls is that of signals
+				g.Wait() // so that the calls are in the same order as the signals
 			}
 			close(f.calls)
 			if got := strings.Join(slices.Collect(drain(f.calls)), "; "); got != c.want {
@@ -83,7 +83,7 @@ func drain(calls <-chan string) func(func(string) bool) {
 	}
 }
 
-// systemd hears of a reload, with the time it began, and that it is over.
+// systemd is notified when a reload begins, with its start time, and again when it ends.
 func TestReloadNotifiesServiceManager(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "notify")
 	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
@@ -109,7 +109,7 @@ func TestReloadNotifiesServiceManager(t *testing.T) {
 	}
 }
 
-// A server goes on when the service manager does not listen, or there is none.
+// The server keeps running if the service manager is not listening, or if there is none.
 func TestNotifyWithoutManager(t *testing.T) {
 	if err := notify("", notifyReady); err != nil {
 		t.Errorf("no socket: %v", err)

@@ -28,7 +28,8 @@ func readSlack(t *testing.T, pid int) string {
 	return strings.TrimSpace(string(text))
 }
 
-// staticBinary returns a midge that is built without cgo: the one of make test, or a new one.
+// staticBinary returns the path of a midge binary built without cgo. It uses the binary from make test if there is one,
+// and builds one otherwise.
 func staticBinary(t *testing.T) string {
 	t.Helper()
 	binary := os.Getenv("MIDGE_TEST_BIN")
@@ -45,8 +46,8 @@ func staticBinary(t *testing.T) string {
 	return binary
 }
 
-// The binary of make build widens its timer slack if it has streams, and only then. The test
-// binary cannot show that: the race detector links it with cgo.
+// The binary that make build produces widens its timer slack only if JetStream is enabled. The test binary cannot be
+// used to check this, because the race detector links it with cgo.
 func TestStreamsWidenTheTimerSlack(t *testing.T) {
 	const usual, wide = "50000", "500000"
 	if slack := readSlack(t, os.Getpid()); slack != usual {

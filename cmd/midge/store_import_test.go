@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 )
 
-// A nats-server's directory is listed, migrated once, and checked; a stream whose configuration is lost takes
-// it from a file.
+// A nats-server store directory can be listed, migrated (only once) and checked. If a stream's configuration is lost,
+// --config supplies it from a file.
 func TestStoreImport(t *testing.T) {
 	files := fstest.MapFS{}
 	block := func(stream string) []byte {

@@ -52,7 +52,7 @@ func fillStore(t *testing.T) string {
 	return dir
 }
 
-// A flipped bit is found, named by its sequence, and repaired without the other
+// The check finds a flipped bit and reports the sequence number of the damaged message. The repair keeps the other
 // messages.
 func TestStoreCheckAndRepair(t *testing.T) {
 	dir := fillStore(t)
@@ -86,8 +86,8 @@ func TestStoreCheckAndRepair(t *testing.T) {
 	}
 }
 
-// Repair leaves replicas and the journal alone. Repaired offline, they would pass for intact, and a replica that then
-// became the leader would hide messages that the others still have. [J-66]
+// Repair does not touch replicas or the journal. After an offline repair they would look intact, and a replica that
+// then became the leader would hide messages that the other replicas still have. [J-66]
 func TestRepairLeavesReplicatedStoresAlone(t *testing.T) {
 	for _, what := range []string{"replica", "journal"} {
 		t.Run(what, func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestRepairLeavesReplicatedStoresAlone(t *testing.T) {
 	}
 }
 
-// Neither command takes a damaged configuration for repaired, or advises a repair for it. [J-68]
+// Neither check nor repair reports a damaged configuration as repaired, or advises running repair for it. [J-68]
 func TestDamagedConfigurationIsReported(t *testing.T) {
 	for _, name := range []string{"stream.meta", filepath.Join("consumers", "C.meta")} {
 		dir := fillStore(t)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Behind the trace comes what became of the message in streams; what a server sends
-// before the trace is shown too.
+// With --follow, the message's stream events are printed after the trace, including events that arrived before the
+// trace.
 func TestTraceFollows(t *testing.T) {
 	_, url := newFakeNATS(t, "2.15.2", func(p published) []string {
 		if p.header.Get("Nats-Trace-Only") != "" {

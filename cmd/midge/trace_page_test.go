@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// A trace leaves a page and a picture behind, and names them.
+// With --html and --svg, the command writes both files and prints their names.
 func TestTraceAsFiles(t *testing.T) {
 	_, url := newFakeNATS(t, "2.15.2", bothTraces)
 	page, picture := filepath.Join(t.TempDir(), "trace.html"), filepath.Join(t.TempDir(), "trace.svg")
-	for range 2 { // what midge has written it may replace
+	for range 2 { // the second run overwrites the files of the first
 		status, out, errs := runTrace(t, url, "foo", "--html", page, "--svg", picture)
 		if status != 0 || !strings.Contains(out, page) || !strings.Contains(out, picture) {
 			t.Fatalf("status %d, stderr %s, stdout %s", status, errs, out)
@@ -24,7 +24,7 @@ func TestTraceAsFiles(t *testing.T) {
 	}
 }
 
-// A file that is something else stays as it is, and nothing is published for it.
+// An existing file that is not a trace is not overwritten, and the message is then not published.
 func TestTraceReplacesNoOtherFile(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
 	mine := filepath.Join(t.TempDir(), "index.html")
@@ -43,8 +43,8 @@ func TestTraceReplacesNoOtherFile(t *testing.T) {
 	}
 }
 
-// A configuration says why, in the text and on the page. Where it cannot, the page is there
-// all the same.
+// With --explain, the reason from the configuration file appears in the text output and on the HTML page. If the
+// configuration cannot be read, the page is still written.
 func TestTraceWithExplanation(t *testing.T) {
 	nobody := func(published) []string {
 		return []string{`{"server":{"name":"A"},"events":[{"type":"in","ts":"2026-01-01T00:00:00Z","kind":0,"cid":1,"acc":"SHOP","subj":"foo"}]}`}
