@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Files that a service may not read itself are read where systemd has put them.
+// If the server cannot read a file itself, it reads the copy that systemd has put in $CREDENTIALS_DIRECTORY.
 func TestCredentials(t *testing.T) {
 	dir, credentials := t.TempDir(), t.TempDir()
 	for name, text := range map[string]string{

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A recorded path is compared with the one of today: who gets the message counts, not when.
+// midge trace expect compares a recorded path with the current one. It compares who receives the message, and ignores
+// the times.
 func TestTraceExpect(t *testing.T) {
 	_, url := newFakeNATS(t, "2.15.2", bothTraces)
 	status, recorded, errs := runTrace(t, url, "foo", "--json")
@@ -52,8 +53,8 @@ func TestTraceExpect(t *testing.T) {
 	}
 }
 
-// What many messages have in common: who is lost now and then, who never responds, and how a
-// queue group shares its work.
+// midge trace route aggregates many traces. It shows servers whose traces are sometimes or always missing, and how a
+// queue group's messages are distributed.
 func TestTraceRoute(t *testing.T) {
 	first := strings.Replace(traceOfA, `"hop":"1"}`, `"hop":"1"},{"type":"eg","ts":"2026-01-01T00:00:00Z","kind":2,"name":"SILENT","hop":"2"}`, 1)
 	_, url := newFakeNATS(t, "2.15.2", func(p published) []string {
@@ -103,7 +104,7 @@ func TestTraceRoute(t *testing.T) {
 	}
 }
 
-// The names of commands are subjects too.
+// After "--", the name of a subcommand is taken as a subject.
 func TestTraceOfSubjectsCalledLikeCommands(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
 	for i, subject := range []string{"route", "expect", "export"} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Two servers: A, which the client is connected to, forwards to B.
+// The trace messages of two servers. The client is connected to A, which forwards the message to B.
 const (
 	traceOfA = `{"server":{"name":"A","ver":"2.15.2"},"request":{"msgsize":5},"hops":1,"events":[
 		{"type":"in","ts":"2026-01-01T00:00:00Z","kind":0,"cid":1,"acc":"$G","subj":"foo"},
@@ -19,7 +19,7 @@ const (
 
 func bothTraces(published) []string { return []string{traceOfA, traceOfB} }
 
-// runTrace runs midge trace against a fake and returns what it printed.
+// runTrace runs midge trace against the fake server at url, and returns the exit status and the output.
 func runTrace(t *testing.T, url string, args ...string) (status int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -28,8 +28,8 @@ func runTrace(t *testing.T, url string, args ...string) (status int, stdout, std
 	return status, out.String(), errs.String()
 }
 
-// One probe that all servers respond to is the result; nothing is delivered and
-// nobody waits.
+// If all servers respond to the first probe (a trace-only copy of the message), that probe is the result. The command
+// delivers nothing and sends no further message.
 func TestTraceOnlyIsOneMessage(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
 	status, out, errs := runTrace(t, url, "foo", "hello", "--header", "K: v")
@@ -51,7 +51,7 @@ func TestTraceOnlyIsOneMessage(t *testing.T) {
 	}
 }
 
-// The same path as a diagram, for a page.
+// --mermaid prints the path as a Mermaid diagram.
 func TestTraceAsDiagram(t *testing.T) {
 	_, url := newFakeNATS(t, "2.15.2", bothTraces)
 	status, out, errs := runTrace(t, url, "foo", "--mermaid")
@@ -66,8 +66,8 @@ func TestTraceAsDiagram(t *testing.T) {
 	}
 }
 
-// B hears of the inbox late: it does not respond to the first probe but to the second,
-// and only then the message is published for delivery.
+// Server B learns of the inbox subscription late, so it responds only to the second probe. The real message is
+// published only after that.
 func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", func(p published) []string {
 		if p.n == 1 {
@@ -99,7 +99,7 @@ func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 	}
 }
 
-// A server that never responds does not hold the message up.
+// A server that never sends a trace does not keep the real message from being published.
 func TestTraceDeliversPastSilentServer(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", func(published) []string { return []string{traceOfA} })
 	status, out, errs := runTrace(t, url, "foo", "--deliver", "--timeout", "1s")
@@ -112,7 +112,8 @@ func TestTraceDeliversPastSilentServer(t *testing.T) {
 	}
 }
 
-// Probing a service inside the server would send it the request again and again.
+// A request to one of the server's own services is sent once, without probes, because the service would execute each
+// probe.
 func TestTraceOfServerServiceIsSentOnce(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
 	if status, _, errs := runTrace(t, url, "$JS.API.INFO"); status != 0 {
@@ -142,7 +143,7 @@ func TestTraceJSON(t *testing.T) {
 	}
 }
 
-// Every failure says what to do.
+// Every error message includes advice on how to fix the problem.
 func TestTraceFailures(t *testing.T) {
 	silent := func(published) []string { return nil }
 	for _, c := range []struct {

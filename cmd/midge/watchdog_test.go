@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A service manager with a watchdog hears that the server is ready, again and
-// again that it lives, and that it stops.
+// With the watchdog enabled, the service manager receives READY, then repeated keep-alive notifications, and finally
+// STOPPING.
 func TestWatchdog(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "notify")
 	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})

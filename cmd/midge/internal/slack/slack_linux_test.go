@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// All threads get the wide slack, later ones too, unless the operator has chosen another. That is seen in
-// a program without cgo, which the race detector would link.
+// Widen applies to all threads, including those started later, unless the administrator has set a non-default slack.
+// The test runs a separate program built without cgo, because the race detector links the test binary with cgo.
 func TestWiden(t *testing.T) {
 	for before, want := range map[string]string{"50000": "[500000]", "1000": "[1000]"} {
 		run := exec.CommandContext(t.Context(), "go", "run", "./testdata/threads", before)

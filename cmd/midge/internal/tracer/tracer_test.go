@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// inBubble runs a test with a tracer for the request, and a subscription to the request's subject.
+// inBubble runs test in a synctest bubble, with a tracer for the request and a subscription to the request's subject.
 func inBubble(t *testing.T, r Request, test func(*testing.T, *Tracer, *nats.Subscription)) {
 	synctest.Test(t, func(t *testing.T) {
 		srv, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
