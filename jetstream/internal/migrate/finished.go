@@ -45,7 +45,7 @@ func (si *streamImport) loadConsumerProgress() (list []consumerProgress, last ui
 		}
 		cfg, err := parseConsumerConfig(from.Config, from.Name)
 		if err != nil {
-			return nil, 0, nil //nolint:nilerr // the import has skipped it and reported that
+			return nil, 0, nil //nolint:nilerr // the migration has already skipped and reported this consumer
 		}
 		position, err := si.store.Consumer(from.Name)
 		if err != nil {
@@ -69,7 +69,7 @@ func (si *streamImport) eachFullyAcked(fn func(seq uint64) error) error {
 	needs := func(r consumerProgress) bool { return r.matchesFilter(&rec) && !r.hasAcked(&rec) }
 	for seq := uint64(1); seq <= last; seq++ {
 		if seq, err = si.store.Next(nil, seq, &rec); err != nil || seq > last {
-			return nil //nolint:nilerr // no more messages: the comparison has read them all
+			return nil //nolint:nilerr // no more messages; the comparison has shown that all are readable
 		}
 		if slices.ContainsFunc(readers, wants) && !slices.ContainsFunc(readers, needs) {
 			if err := fn(seq); err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// In a crash, nats-server 2.9 forgets which messages it had deleted, but not the positions of its consumers.
-// Messages that all consumers have acknowledged are removed from an interest stream, as when that server
-// restarts; a work queue keeps them. Both cases get a note. Messages that are pending, ran out of deliveries,
-// or wait for another consumer are always kept.
+// In a crash, nats-server 2.9 forgets which messages it had deleted, but not the positions of its consumers. The
+// migration removes the messages that all consumers have acknowledged from an interest stream, as nats-server does when
+// it restarts; a work queue keeps them. Both cases add a warning to Result.Notes. Messages that are pending, have
+// reached max_deliver, or are needed by another consumer are always kept.
 func TestAcknowledgedMessagesAreBackAfterACrash(t *testing.T) {
 	const pending3GaveUp4 = "\x16\x02\x02\x02\x05\x05" + "\x01\x00\x01\x01\x00" + "\x01\x02\x02"
 	const nothing = "\x16\x02\x00\x00\x00\x00\x00\x00"

@@ -195,7 +195,7 @@ func (d diskDir) Stat(name string) (fs.FileInfo, error) {
 }
 
 func (d diskDir) withFullPath(err error) error {
-	if e, ok := err.(*fs.PathError); ok { //nolint:errorlint // as os.DirFS returns it
+	if e, ok := err.(*fs.PathError); ok { //nolint:errorlint // os.DirFS returns the PathError unwrapped
 		e.Path = path.Join(d.dir, e.Path)
 	}
 	return err

@@ -24,7 +24,8 @@ import (
 
 const ordersConfig = `{"name":"ORDERS","subjects":["orders"],"retention":"limits","discard":"old","storage":"file","num_replicas":3,"Created":"2024-01-02T03:04:05Z"}`
 
-// original returns a stream of 600 messages in 20 blocks. Each block deletes a message of the previous one.
+// original returns the nats-server files of a stream with 600 messages in 20 blocks. Each block deletes a message of
+// the previous block.
 func original() fstest.MapFS {
 	var blocks [][]byte
 	for n := range uint64(20) {
@@ -46,7 +47,8 @@ func original() fstest.MapFS {
 
 const ordersDir = "/data/jetstream/A/ORDERS"
 
-// importFrom migrates what is in root.
+// importFrom migrates the nats-server files in root to disk, and returns the result. root must contain exactly one
+// stream.
 func importFrom(t *testing.T, disk vfs.FS, root fs.FS, o Options) Result {
 	t.Helper()
 	if err := disk.MkdirAll("/data"); err != nil {
@@ -63,7 +65,8 @@ func importFrom(t *testing.T, disk vfs.FS, root fs.FS, o Options) Result {
 	return list[0]
 }
 
-// The disk operations for a stream do not grow with the number of streams: servers have thousands.
+// The number of disk operations per stream does not grow with the number of streams, because a server may have
+// thousands of streams.
 func TestImportOfManyStreams(t *testing.T) {
 	calls := func(streams int) int {
 		root, disk := fstest.MapFS{}, &vfs.Faults{FS: vfs.NewMem()}
@@ -160,7 +163,7 @@ func TestImportSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// powerCut makes every disk operation fail, starting with the given one.
+// powerCut returns a vfs.Faults hook that makes every disk operation fail, starting with operation number from.
 func powerCut(from int) func(int, vfs.Op, string) error {
 	return func(n int, _ vfs.Op, _ string) error {
 		if n >= from {
@@ -196,7 +199,7 @@ func TestImportResumesAfterAStop(t *testing.T) {
 		stop := make(chan struct{})
 		root := &countingFS{FS: original()}
 		base := int64(0)
-		root.hook = func(n int64) { // the fingerprint and the size look at each block first
+		root.hook = func(n int64) { // each block is first opened to compute the fingerprint and the size
 			if base == 0 {
 				base = n
 			}
@@ -220,7 +223,7 @@ func TestImportResumesAfterAStop(t *testing.T) {
 	}
 }
 
-// A stream is migrated only once, even if it is deleted here afterwards.
+// A stream is migrated only once, even if it is deleted in midge afterwards.
 func TestImportHappensOnce(t *testing.T) {
 	disk, root := vfs.NewMem(), original()
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || r.Before || r.Messages != 581 || len(r.Notes) != 1 {
@@ -242,14 +245,14 @@ func TestImportHappensOnce(t *testing.T) {
 	}
 }
 
-// Files that are not midge's in the destination of the copy are kept. Empty directories that a crash has left
-// do not block the migration.
+// The migration keeps files that midge did not create, even if they are in the directory for the copy. Empty
+// directories that a crash has left do not block the migration.
 func TestImportRemovesOnlyItsOwn(t *testing.T) {
 	const half, target = ".importing-ORDERS", "ORDERS"
 	for _, c := range []struct {
 		files map[string]string // before the import, in the account's directory
 		dirs  []string
-		begun bool // an import of an earlier state of the original was begun
+		begun bool // a migration of an earlier state of the original has left a checkpoint
 		taken bool
 	}{
 		{files: map[string]string{half: "a list"}},
@@ -282,8 +285,9 @@ func TestImportRemovesOnlyItsOwn(t *testing.T) {
 	}
 }
 
-// A consumer whose position is lost starts over, as on nats-server: leaving it out would lose what an interest
-// stream keeps for it. A server that dies while it writes the state file leaves an empty one.
+// A consumer whose position is lost starts over, as on nats-server. Skipping the consumer would lose the messages that
+// an interest stream keeps for it. A position is lost, for example, if nats-server dies while it writes the state file
+// and leaves the file empty.
 func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 	root := original()
 	for name, c := range map[string]struct{ config, state string }{
@@ -316,8 +320,8 @@ func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 	}
 }
 
-// The disk has space for one of two streams. A dry run has the same result as the migration, and nothing is
-// left of the other stream.
+// The disk has space for only one of two streams. A dry run has the same result as the migration, and the stream that
+// does not fit leaves no partial copy behind.
 func TestImportNeedsSpaceForAllStreams(t *testing.T) {
 	root := original()
 	samples.AddStream(root, "A", "SECOND", `{"name":"SECOND","subjects":["second"],"storage":"file"}`,

@@ -101,7 +101,7 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 func (si *streamImport) repeatLastRollup() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
-		return nil //nolint:nilerr // it is gone: the comparison has read all that are there
+		return nil //nolint:nilerr // the message was removed; the comparison has shown that all others are readable
 	}
 	return si.purgeRolledUp(&m)
 }

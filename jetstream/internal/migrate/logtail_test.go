@@ -17,19 +17,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// history is what a server of a cluster has written of the stream ORDERS: its Raft log, and its block.
+// history builds the files that a clustered nats-server has written for the stream ORDERS: its Raft log and its message
+// block.
 type history struct {
-	flags    string // after each logged message: none before 2.11
+	flags    string // appended to each message entry in the log; empty before nats-server 2.11
 	settings string
 	snapshot string
 	log      []string
 	block    []byte
-	number   uint64 // of the last logged message
+	number   uint64 // counts the messages in the log, including refused ones
 	seq      uint64
 	time     int64
 }
 
-// logMessage returns the entry of the next message and its header block, which has one line or none.
+// logMessage returns the log entry and the header block of the next message. line holds the message's header lines, or
+// is "" if it has none.
 func (h *history) logMessage(subject, line, payload string) (entry, header string) {
 	if line != "" {
 		header = "NATS/1.0\r\n" + line + "\r\n\r\n"
@@ -56,7 +58,8 @@ func (h *history) refuse(subject, line string) {
 	h.log = append(h.log, entry)
 }
 
-// storeBatch logs the same message several times as an atomic batch, which is stored if it is committed.
+// storeBatch logs the same message count times as an atomic batch. If committed is true, it also writes the messages to
+// the block.
 func (h *history) storeBatch(count byte, committed bool, payload string) {
 	h.time++
 	for place := byte(1); place <= count; place++ {
@@ -68,7 +71,7 @@ func (h *history) storeBatch(count byte, committed bool, payload string) {
 	}
 }
 
-// remove logs an entry, if there is one, and writes tombstones.
+// remove appends entry to the log, unless it is empty, and writes a tombstone to the block for each of seqs.
 func (h *history) remove(entry string, seqs ...uint64) {
 	if entry != "" {
 		h.log = append(h.log, entry)
@@ -91,7 +94,8 @@ func (h *history) skip(count uint64) {
 	h.block = samples.AppendRecord(h.block, "ORDERS-1", h.seq|samples.Erased, 0, "", "", "")
 }
 
-// originals returns the server's directory with a block in place of the whole one.
+// originals returns the nats-server's files. It uses the given block instead of h.block, so that tests can truncate or
+// damage the block.
 func (h *history) originals(block []byte) fstest.MapFS {
 	root := fstest.MapFS{}
 	samples.AddStream(root, "A", "ORDERS", `{"name":"ORDERS","storage":"file","num_replicas":3,"duplicate_window":120000000000`+h.settings+`}`, block)
@@ -155,7 +159,7 @@ var histories = []struct {
 	{"removals", since211, `,"allow_rollup_hdrs":true`, func(h *history) {
 		h.store("a", "", "purged")
 		h.remove("\x05"+`{"last_seq":1}`, 1)
-		h.remove("\x06" + `{"seq":4}`) // there is none yet
+		h.remove("\x06" + `{"seq":4}`) // message 4 does not exist yet
 		h.store("a", "", "deleted")
 		h.store("b", "", "purged")
 		h.store("b", "", "kept")
@@ -203,8 +207,8 @@ func playMirror(h *history) {
 	h.skip(1)
 }
 
-// Wherever the block of a killed server ends, the stream's Raft log makes up for it, and each message has the
-// sequence that was acknowledged to its publisher.
+// No matter where the message block of a killed server ends, the missing messages are restored from the stream's Raft
+// log. Each message has the sequence that was acknowledged to its publisher.
 func TestLogMakesUpForTheBlock(t *testing.T) {
 	for _, c := range histories {
 		t.Run(c.name, func(t *testing.T) {
@@ -270,8 +274,8 @@ func TestMissingMessagesAreCounted(t *testing.T) {
 	}
 }
 
-// Refused messages make the numbers in a log higher than the sequences. Purged messages still do not come
-// back, although only a tombstone shows where the stream ended.
+// Refused messages are logged but get no sequence, so the message numbers in the log run ahead of the sequences. Purged
+// messages still do not come back, even if only a tombstone shows the stream's last sequence.
 func TestPurgedMessagesStayAway(t *testing.T) {
 	h := new(history)
 	h.refuse("a", "Nats-Expected-Last-Sequence: 7")

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A migrated replica gets the newer consumer states of other servers: consumers continue from there, and a
-// deleted one is removed.
+// SetConsumers gives a migrated replica the newer consumer states from other servers. The consumers continue from those
+// states, and a deleted consumer is removed.
 func TestConsumersOfOthers(t *testing.T) {
 	root, disk := original(), vfs.NewMem()
 	position := func(n byte) []byte { return []byte{22, 2, n, n, n, n, 0, 0} }

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Two of a stream's three replicas are enough, and the one with the newest log is chosen: a longer replica may
-// have uncommitted entries.
+// Two of a stream's three replicas are enough to choose one. The replica with the newest log is chosen, rather than the
+// longest, which may have uncommitted entries.
 func TestNewestLogIsChosen(t *testing.T) {
 	replicaOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
 		return MigratedReplica{Account: "A", Stream: id, ID: id, Migrated: layout.Migrated{Replicas: replicas, Term: term, Index: index, Last: last}}
@@ -29,7 +29,8 @@ func TestNewestLogIsChosen(t *testing.T) {
 	}
 }
 
-// The newest meta state is trusted only once a majority of the nats-server cluster has offered one.
+// The newest meta state is trusted only once a majority of the nats-server cluster's servers has reported its meta
+// state.
 func TestNewestMetaNeedsAMajority(t *testing.T) {
 	states := []replicaOffer{{Server: "N1", Term: 2, Index: 50, MetaGroupSize: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, MetaGroupSize: 5}}
 	if server, missing := newestMeta(states); server != "N3" || missing != 1 {
@@ -66,7 +67,8 @@ func TestNewestConsumersCount(t *testing.T) {
 	}
 }
 
-// A replica whose files have lost messages loses to one with more messages, but not to one that is far behind.
+// If the newest replica has lost messages to damage, a replica with more intact messages is chosen instead. A replica
+// that is far behind is not.
 func TestDamagedReplicaIsPassedOver(t *testing.T) {
 	on := func(server string, index, last, missing uint64) replicaOffer {
 		return replicaOffer{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
