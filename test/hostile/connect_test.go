@@ -39,7 +39,7 @@ func TestDeepJSON(t *testing.T) {
 	})
 }
 
-// With the usual limit such a line is not even JSON.
+// With the default max_control_line, a line of deeply nested JSON is refused before it is parsed.
 func TestDeepJSONUnderTheUsualLimit(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
@@ -84,7 +84,7 @@ func TestConnectThatCannotBe(t *testing.T) {
 	})
 }
 
-// Credentials made to confuse are just wrong.
+// Credentials that are designed to confuse the server are refused like any other wrong credentials.
 func TestHostileCredentials(t *testing.T) {
 	const config = `authorization { users: [{user: a, password: "pw"}, {nkey: UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4}] }`
 	documents := []string{

@@ -41,7 +41,7 @@ func TestExtremeRequests(t *testing.T) {
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprintf("seed %d, %d servers", seed, size), func(t *testing.T) {
 				x := &extremes{t: t, rand: rand.New(rand.NewPCG(seed, 0)), servers: startStreamServers(t, size)}
-				harness.Connect(t, x.servers[0], nats.UserInfo("a", "a")) // whom KICK finds under id 1
+				harness.Connect(t, x.servers[0], nats.UserInfo("a", "a")) // a client for KICK to disconnect as id 1
 				x.app, x.sys = newAsker(t, x.servers[0], "a"), newAsker(t, x.servers[0], "sys")
 				routes := linkIDs(t, x.servers[0])
 				for _, part := range []func(){x.streamConfigs, x.consumerConfigs, x.pullsAndAcks, x.publishHeaders, x.apiRequests, x.systemRequests, x.pages} {
@@ -79,7 +79,8 @@ func (x *extremes) try(subject string, body any, f func()) {
 	}
 }
 
-// skips reports whether to leave a case out: a cluster, where each takes longer, gets a random part.
+// skips reports whether to skip a case. Cases take longer in a cluster, so a cluster runs only a random quarter of
+// them.
 func (x *extremes) skips() bool { return len(x.servers) > 1 && x.rand.IntN(4) > 0 }
 
 // costly returns the variants of a request that creates something. A cluster gets few of them.
@@ -137,7 +138,7 @@ func (x *extremes) streamConfigs() {
 	}
 }
 
-// consumerConfigs creates pull and push consumers, and has those deliver that are accepted.
+// consumerConfigs creates pull and push consumers, and makes each consumer that is accepted deliver messages.
 func (x *extremes) consumerConfigs() {
 	pull := object{"stream_name": "S", "config": object{"name": "X", "ack_policy": "explicit"}}
 	push := with(pull, []string{"config", "deliver_subject"}, x.app.inbox+"push").(object)
@@ -279,7 +280,7 @@ func (x *extremes) systemRequests() {
 			continue
 		}
 		name := tokens[len(tokens)-1]
-		if tried[tokens[2]+name] { // PING, this server and the others have the same services
+		if tried[tokens[2]+name] { // a service is the same under PING and under each server id
 			continue
 		}
 		tried[tokens[2]+name] = true

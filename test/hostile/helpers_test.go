@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// hello completes a valid handshake, under a name that can be looked up in /connz.
+// hello returns a valid CONNECT line with a connection name that can be looked up in /connz.
 func hello(name string) string {
 	return fmt.Sprintf(`CONNECT {"verbose":false,"pedantic":false,"headers":true,"name":%q}`+"\r\n", name)
 }
@@ -32,8 +32,8 @@ func ends(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason str
 	closedFor(t, srv, w, reason)
 }
 
-// endsUnread is ends where more was sent than the server read: a close then
-// resets the connection, and the reset may overtake the -ERR.
+// endsUnread is like ends, for a client that sent more than the server has read. Closing then resets the connection, so
+// the client may miss the -ERR.
 func endsUnread(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
 	t.Helper()
 	want := "-ERR '" + errText + "'"
@@ -64,7 +64,7 @@ func newWitness(t *testing.T, srv harness.Server) *witness {
 	return w
 }
 
-// testify sends a message from one to the other.
+// testify checks that a message still gets from one witness client to the other.
 func (w *witness) testify(t *testing.T) {
 	t.Helper()
 	w.n++
@@ -76,9 +76,8 @@ func (w *witness) testify(t *testing.T) {
 // megabyte is the unit of memory limits here.
 const megabyte = 1 << 20
 
-// bounded checks that the server's memory grew by no more than this while work
-// ran. The embedded server shares it with the test, so only the binary's is
-// measured.
+// bounded checks that the server's memory grows by at most the given number of bytes while work runs. An embedded
+// server shares its memory with the test, so only the binary is measured.
 func bounded(t *testing.T, srv harness.Server, most int64, work func()) {
 	t.Helper()
 	if srv.Embedded() {

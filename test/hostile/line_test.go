@@ -24,7 +24,8 @@ func TestLineWithoutEnd(t *testing.T) {
 	})
 }
 
-// The limit holds, too, for many arguments, and just above it. [P-2]
+// A control line just over the limit is refused, whether it has one long argument or many short ones. A line exactly at
+// the limit is accepted. [P-2]
 func TestLineJustTooLong(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		for _, arg := range []string{strings.Repeat("a", 4097), strings.Repeat("a ", 2049), "a" + strings.Repeat(" ", 4096)} {
@@ -68,7 +69,7 @@ func TestNoOperation(t *testing.T) {
 	})
 }
 
-// An -ERR of a client ends it without a response.
+// If a client sends -ERR, the server closes the connection without a response.
 func TestErrFromClient(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
@@ -88,7 +89,7 @@ func TestArgumentCounts(t *testing.T) {
 	})
 }
 
-// Headers that nobody negotiated, however the client pretends.
+// HPUB from a client that did not enable headers in CONNECT is a protocol violation.
 func TestHeadersNotNegotiated(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)

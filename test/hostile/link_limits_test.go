@@ -20,7 +20,7 @@ type linked struct {
 	links     []int
 }
 
-var linkKinds = []string{"route", "gateway", "hub", "spoke"} // the last two say what near is
+var linkKinds = []string{"route", "gateway", "hub", "spoke"} // "hub" and "spoke" are the role of the near server
 
 // startLinked starts two servers, each with more configuration, and waits until messages pass.
 func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, farConf string) *linked {
@@ -52,7 +52,8 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 	return l
 }
 
-// holds checks that messages pass both ways, behind all that was sent before, over the first link.
+// holds checks that messages pass in both directions, and that the link has never reconnected. When it returns,
+// everything that was sent earlier has crossed the link too.
 func (l *linked) holds(t *testing.T) {
 	t.Helper()
 	harness.AwaitDelivery(t, l.here, l.there, nats.NewInbox())
@@ -83,7 +84,8 @@ func eachLink(t *testing.T, kinds []string, scenario func(t *testing.T, kind str
 	}
 }
 
-// A client of a server with a large max_control_line names what the other server would refuse.
+// A client of a server with a large max_control_line uses subjects and queue names that are too long for the linked
+// server. They are not forwarded, and the link stays up.
 func TestLongLinesAreLeftOut(t *testing.T) {
 	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
 		l, long := startLinked(t, kind, startFar, "max_control_line: 200000", ""), strings.Repeat("x", 70_000)
@@ -99,7 +101,7 @@ func TestLongLinesAreLeftOut(t *testing.T) {
 	})
 }
 
-// Servers of midge tell each other a larger limit, and use it.
+// Two midge servers tell each other their larger max_control_line, so longer lines cross their link.
 func TestLongLinesPassWhereBothAllowThem(t *testing.T) {
 	t.Parallel()
 	for _, kind := range linkKinds {
@@ -176,7 +178,8 @@ func TestLeafnodeWithSmallerPayload(t *testing.T) {
 	})
 }
 
-// [T-59]
+// A trace message with events for very many subscribers is truncated so that it can cross a leafnode link. It counts
+// the omitted events. [T-59]
 func TestTraceOfManySubscribersIsCut(t *testing.T) {
 	const subscribers = 20_000
 	eachLink(t, []string{"hub", "spoke"}, func(t *testing.T, kind string, startFar harness.Starter) {
@@ -222,7 +225,8 @@ func TestSubjectsThatGrow(t *testing.T) {
 	l.holds(t)
 }
 
-// A user can read the other server's loop subject in the monitoring of the account. Subscribing to it is no loop.
+// A user can read the other server's loop detection subject in the account's monitoring. Subscribing to that subject
+// does not make the servers detect a loop.
 func TestUserCannotFakeLoop(t *testing.T) {
 	eachLink(t, []string{"hub", "spoke"}, func(t *testing.T, kind string, startFar harness.Starter) {
 		l := startLinked(t, kind, startFar, "", "")
@@ -241,7 +245,8 @@ func TestUserCannotFakeLoop(t *testing.T) {
 	})
 }
 
-// A leafnode's cluster name goes into the control lines of routes.
+// A leafnode's cluster name must not contain whitespace or line ends, because it is written into the control lines of
+// routes.
 func TestLeafnodeClusterNameWithLineEnd(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, `leafnodes { listen: "127.0.0.1:-1" }`)

@@ -16,15 +16,15 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// hub is a server with a listener for every protocol of links, and a client
-// that has to be served whatever comes by them.
+// hub is a server with route, gateway and leafnode listeners. Its witness client must be served whatever input arrives
+// on those listeners.
 type hub struct {
 	srv     *server.Server
 	addrs   map[string]string // of the listeners, by protocol
 	witness *nats.Conn
 	sub     *nats.Subscription
 	n       int
-	quiet   uint32 // subscriptions when no stranger is there
+	quiet   uint32 // number of subscriptions while no hostile peer is connected
 }
 
 const linkTimeout = 20 * time.Second
@@ -46,7 +46,7 @@ func newHub(t testing.TB) *hub {
 	h.addrs = map[string]string{"route": srv.ClusterAddr().String(), "gateway": srv.GatewayAddr().String(), "leafnode": leaf}
 	h.witness = harness.ConnectTo(t, srv.ClientURL())
 	h.sub = harness.Subscribe(t, h.witness, "witness")
-	h.quiet = srv.NumSubscriptions() + 2 // an account's first link adds two for good
+	h.quiet = srv.NumSubscriptions() + 2 // an account's first link adds two permanent subscriptions
 	return h
 }
 
@@ -78,7 +78,7 @@ var wrong = []string{
 // openings are valid handshakes.
 var openings = map[string][]string{"route": {wrong[12], wrong[0]}, "gateway": {wrong[13], wrong[1]}, "leafnode": {wrong[14]}}
 
-// forged is a message that claims to have come a long way, and to be traced.
+// forged is a header block that claims that its message is traced and has already made many hops.
 const forged = "NATS/1.0\r\nNats-Trace-Dest: t\r\nNats-Trace-Hop: 1.2.3.4.5.6.7.8.9\r\nNats-Trace-Origin-Account: A\r\nTraceparent: 00-1-1-01\r\n\r\n"
 
 // speech fills in the placeholders of a line.
@@ -87,8 +87,8 @@ func speech(line, id string) string {
 	return strings.NewReplacer("%ID", id, "%HOP", hop).Replace(line)
 }
 
-// hear sends a stranger's input to a port, and checks that the server keeps nothing of it and serves others meanwhile
-// and afterwards.
+// hear sends hostile input to a link's port. It checks that the server keeps no state from that input, and serves the
+// witness client meanwhile and afterwards.
 func (h *hub) hear(t *testing.T, addr string, said []byte) {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
@@ -210,7 +210,7 @@ func TestLinkThatStopsReading(t *testing.T) {
 	})
 }
 
-// FuzzLinks has a stranger say anything on the ports of links.
+// FuzzLinks sends arbitrary input to the route, gateway and leafnode ports.
 func FuzzLinks(f *testing.F) {
 	for _, line := range wrong {
 		f.Add([]byte(speech(line, "NX")))

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// No control line limits a subject in JSON or in a header. It has the same limit all the same.
+// A subject in a JSON body or a header is not bounded by the control line, but the same length limit applies to it.
 func TestLongSubjectsAreRefused(t *testing.T) {
 	t.Parallel()
 	servers := startStreamServers(t, 2)

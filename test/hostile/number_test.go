@@ -31,7 +31,7 @@ func TestAbsurdSizes(t *testing.T) {
 	})
 }
 
-// Nine digits are a number, and far too much. [P-9]
+// A size of nine digits is a valid number, but far above max_payload. [P-9]
 func TestHugeSizes(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
@@ -67,7 +67,7 @@ func TestAbsurdUnsubscribe(t *testing.T) {
 				t.Errorf("UNSUB 1 %s: then %q", max, got)
 			}
 		}
-		// A large one is a number.
+		// A large but valid count does not unsubscribe at once.
 		w := harness.OpenWire(t, srv)
 		w.Send(t, hello("large")+"SUB a 1|UNSUB 1 999999999|PUB a 1|x|")
 		w.Want(t, "MSG a 1 1", "x")

@@ -18,7 +18,7 @@ func TestSilence(t *testing.T) {
 		for range 100 {
 			silent = append(silent, harness.OpenWire(t, srv))
 		}
-		// One that talks meanwhile is served.
+		// A client that is not silent is served meanwhile.
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"user":"a","pass":"pw"}|PING|`)
 		w.Want(t, "PONG")
@@ -167,8 +167,7 @@ func TestWriterThatNeverReads(t *testing.T) {
 	})
 }
 
-// Many subscriptions of one client are limited where that is configured, and go
-// with it. [P-30]
+// max_subscriptions limits the subscriptions of one client. They are all removed when the client disconnects. [P-30]
 func TestSubscriptionFlood(t *testing.T) {
 	harness.Everywhere(t, "max_subscriptions: 1000", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)

@@ -37,7 +37,7 @@ func startStreamServers(t *testing.T, size int) (servers []harness.Server) {
 	for _, srv := range servers {
 		harness.Until(t, "healthy servers", func() bool {
 			code, _ := harness.Get(t, srv, "/healthz")
-			return code == http.StatusOK && len(linkIDs(t, srv)) >= 4*(size-1) // a pool of three, and the system account's
+			return code == http.StatusOK && len(linkIDs(t, srv)) >= 4*(size-1) // per server: three pooled routes and one for the system account
 		})
 	}
 	a := newAsker(t, servers[0], "a")
@@ -45,7 +45,8 @@ func startStreamServers(t *testing.T, size int) (servers []harness.Server) {
 	return servers
 }
 
-// linkIDs returns the ids of a server's routes, gateways and leafnodes. One that reconnects gets another.
+// linkIDs returns the connection ids of a server's routes, gateways and leafnodes. A link that reconnects gets a new
+// id.
 func linkIDs(t *testing.T, srv harness.Server) (ids []int) {
 	t.Helper()
 	type gateway struct{ Connection struct{ CID int } }
@@ -73,8 +74,8 @@ func linkIDs(t *testing.T, srv harness.Server) (ids []int) {
 	return ids
 }
 
-// asker sends requests with replies in one inbox, so that the API serves them in order. It discards
-// all that nobody waits for.
+// asker sends requests whose reply subjects are all in one inbox, so that the API serves them in order. It discards
+// responses that nobody waits for.
 type asker struct {
 	t         *testing.T
 	nc        *nats.Conn

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Names, subjects and queues appear in -ERR, in monitoring and in logs. Whatever they contain, they break no line,
-// JSON or log.
+// nasty holds hostile strings for names, subjects and queue groups. These appear in -ERR, in monitoring and in logs,
+// and must not corrupt a protocol line, a JSON document or a log line.
 var nasty = []string{
 	"a\x00b", "a\x01b", "a\x7fb", "a\x1b[31mb", "a\"b", `a\b`, "a'b", "a</script>b", "a\xff\xfeb", "a\u2028b", "a\u202eb", "a\u0085b", "a%sb%d", "a\vb\fb",
 }
@@ -40,8 +40,8 @@ func TestNastySubjects(t *testing.T) {
 	})
 }
 
-// sameText compares an -ERR with nats-server's, which quotes the subject unchanged. A server may replace what cannot
-// be printed, but the text stays one line and its printable part.
+// sameText compares an -ERR with that of nats-server, which quotes the subject unchanged. A server may replace
+// unprintable characters, but the text must stay on one line and keep its printable part.
 func sameText(got, want string) bool {
 	clean := func(s string) string {
 		return strings.Map(func(r rune) rune {
@@ -62,7 +62,7 @@ func TestLineEndsInSubjects(t *testing.T) {
 		w.Send(t, hello("lines"))
 		w.SendBytes(t, []byte("SUB a 1\nPUB a 1\r\nx\r\n"))
 		w.Want(t, "MSG a 1 1", "x")
-		// In a name JSON keeps them apart.
+		// In a connection name, control characters are JSON escapes, so they do not end the line.
 		for _, name := range []string{`a\r\n-ERR 'x'\r\n`, `a\nb`, `a\u0000b`, `\u001b[2J`, `\ud800`, `\"`, `\\`} {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, `CONNECT {"verbose":false,"name":"`+name+`"}`+"|")

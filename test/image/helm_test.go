@@ -40,7 +40,7 @@ func TestHelmChart(t *testing.T) {
 	run := func(i int, volumes ...string) *container {
 		name := fmt.Sprintf("nats-%d", i)
 		return start(t, nil, append(volumes, "--network", network, "--network-alias", name+".nats-headless", "-p", "127.0.0.1::8222",
-			"-e", "SERVER_NAME="+name, "-e", "MIDGE_HTTP_PORT=tcp://10.0.0.1:8222", // a service called midge-http makes that one
+			"-e", "SERVER_NAME="+name, "-e", "MIDGE_HTTP_PORT=tcp://10.0.0.1:8222", // Kubernetes sets this variable for a service named midge-http
 			"--tmpfs", "/var/run/nats:mode=1777", "--", "--config", "/etc/nats-config/nats.conf")...)
 	}
 	var pods []*container

@@ -1,6 +1,5 @@
-// Package image tests the container image as people use it who ran another NATS
-// image before. It needs a Docker engine and the name of the image in
-// MIDGE_TEST_IMAGE; "make docker" gives both.
+// Package image tests the container image in the ways in which people use other NATS images. It needs a Docker engine,
+// and the name of the image in MIDGE_TEST_IMAGE; "make docker" provides both.
 package image
 
 import (
@@ -19,11 +18,11 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// container is one that ends with the test.
+// container is a Docker container that ends with the test.
 type container struct{ id string }
 
-// start runs the image: options of docker come first, then "--", then what the
-// server gets. Files are copied into it, by path.
+// start runs the image. args holds the options for docker, then "--", then the server's arguments. files, which maps
+// paths to contents, are copied into the container.
 func start(t *testing.T, files map[string]string, args ...string) *container {
 	t.Helper()
 	image := os.Getenv("MIDGE_TEST_IMAGE")
@@ -109,8 +108,8 @@ func (c *container) becomesHealthy(t *testing.T) {
 	})
 }
 
-// A stream is kept by a server that was only told -js: as the image's user, as
-// another one, and on a volume, where a new container finds it again.
+// A server that is started with only -js can store a stream, whether it runs as the image's user or as another user. If
+// the stream is on a volume, a new container finds it again.
 func TestStreams(t *testing.T) {
 	for name, args := range map[string][]string{
 		"plain":        {"--", "-js"},
@@ -161,9 +160,9 @@ func streams(t *testing.T, nc *nats.Conn) jetstream.JetStream {
 	return js
 }
 
-// As the official Helm chart starts and stops it: a mounted configuration, here
-// without monitoring, and lame duck mode by the name of nats-server, which the
-// signal that follows does not cut short.
+// The container is started and stopped as the official Helm chart does it. It gets a mounted configuration, here
+// without monitoring, and is put into lame duck mode with the command nats-server. The stop signal that follows does
+// not cut lame duck mode short.
 func TestMountedConfiguration(t *testing.T) {
 	t.Parallel()
 	c := start(t, map[string]string{"/nats.conf": `

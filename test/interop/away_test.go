@@ -16,8 +16,8 @@ func hubOf(t *testing.T, release string) (p *pair) {
 	return p
 }
 
-// A mirror or source that was away until a marker had expired reports what the marker has purged, and keeps those
-// messages. [J-94] [J-97]
+// A mirror or source is offline until a purge marker in its origin has expired. It then logs the subjects that the
+// marker purged, and keeps their messages. [J-94] [J-97]
 func TestPurgedWhileHubWasAway(t *testing.T) {
 	t.Parallel()
 	p := hubOf(t, harness.CurrentNATS)

@@ -1,6 +1,6 @@
-// Package interop connects midge with nats-server, an old and the current
-// release, which is what its users run already: in one cluster, as two clusters with gateways, as hub and
-// leafnode, each side once in each place.
+// Package interop connects midge to nats-server, which midge's users already run. It uses an old and the current
+// release, in three layouts: one cluster, two clusters with gateways, and hub and leafnode. Each of the two servers
+// takes each role once.
 package interop
 
 import (
@@ -110,11 +110,12 @@ func exchange(t *testing.T, a, b *side, when string) {
 	}
 }
 
-// known waits until the far side knows what to has subscribed to so far: a later
-// subscription is not known before an earlier one.
+// known waits until the server of the client "from" knows all current subscriptions of the client "to". It subscribes
+// to a probe subject and waits for a message on it; interest propagates in order, so earlier subscriptions are known by
+// then.
 //
-// nats-server 2.9 sometimes never announces a subscription made at the moment its
-// leafnode connects, so a client of it subscribes to another probe now and then.
+// nats-server 2.9 sometimes never announces a subscription that is made just as its leafnode connects, so a client of
+// that release switches to a new probe subject from time to time.
 func known(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	const maxProbes = 100 // publications
@@ -144,14 +145,15 @@ func unsubscribe(t *testing.T, subs ...*nats.Subscription) {
 	}
 }
 
-// arrived waits until to has what from has published so far.
+// arrived waits until the client "to" has received everything that the client "from" has published so far.
 func arrived(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	known(t, from, to)
 	harness.Flush(t, to)
 }
 
-// messages cross once, in order, with their headers; others do not.
+// messages checks that subscribed messages cross the link once, in order and with their headers, and that no others are
+// delivered.
 func messages(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	wild, plain := harness.Subscribe(t, to, "news.>"), harness.Subscribe(t, to, "news.a")
@@ -179,7 +181,7 @@ func messages(t *testing.T, from, to *nats.Conn) {
 	unsubscribe(t, wild, plain)
 }
 
-// queueGroup has each message delivered to one member, of each group.
+// queueGroup checks that each message is delivered to one member of each queue group.
 func queueGroup(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	var subs []*nats.Subscription
@@ -208,8 +210,8 @@ func queueGroup(t *testing.T, from, to *nats.Conn) {
 	unsubscribe(t, subs...)
 }
 
-// requests get responses, from a member of a group and from a plain subscriber, over
-// an inbox that the far side has not heard of before.
+// requests checks that requests get responses from a queue group member and from a plain subscriber. The reply inbox is
+// new to the responder's server.
 func requests(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	respond := func(m *nats.Msg) {

@@ -105,7 +105,7 @@ func (s stream) publish(n int) {
 	}
 }
 
-// holds waits until a stream has so many messages.
+// holds waits until a stream has n messages.
 func (s stream) holds(name string, n int) {
 	s.t.Helper()
 	s.until(fmt.Sprintf("%s has %d messages", name, n), func() bool { return s.ask("INFO."+name, "") == n })

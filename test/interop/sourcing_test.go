@@ -110,8 +110,8 @@ func (p *pair) start() {
 	})
 }
 
-// streams returns the configuration for them. What a nats-server acknowledges is only safe from
-// a kill if it syncs.
+// streams returns the server's JetStream configuration. The current nats-server gets "sync_interval: always", because
+// otherwise a kill can lose messages that it has acknowledged.
 func (n *node) streams(domain string) string {
 	sync := ""
 	if n.release == harness.CurrentNATS {
@@ -163,7 +163,8 @@ func (n *node) ask(operation, body string) (i streamInfo) {
 	return i
 }
 
-// step is one thing that happens.
+// step performs one random action: it publishes, breaks the link, restarts a server, or waits for the sourcing to
+// progress.
 func (p *pair) step() {
 	p.t.Helper()
 	switch n := p.rng.IntN(10); {

@@ -94,8 +94,9 @@ func TestPlaceholderDoesNotStandIn(t *testing.T) {
 	s.awaitFilled(s.clients[left], "S")
 }
 
-// A server that responds in place of another may only be cut off from it, so its refusal leaves time for the true
-// response. That also holds when the stream has had no leader for longer than an election takes. [JC-21]
+// A server that refuses a request on behalf of a missing leader may merely be partitioned from it. It therefore delays
+// its refusal, so that the leader's response can arrive first. It does so even if the stream has had no leader for
+// longer than an election takes. [JC-21]
 func TestRefusalsLeaveTimeForTheLeader(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

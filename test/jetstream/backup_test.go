@@ -48,7 +48,8 @@ type archived struct {
 	State  json.RawMessage `json:"state"`
 }
 
-// backup subscribes before it requests: a server waits only briefly for a subscriber, and then sends to nobody.
+// backup backs up a stream. It subscribes to the chunks before it sends the request, because a server waits only
+// briefly for a subscriber and then sends the chunks anyway.
 func backup(t *testing.T, nc *nats.Conn, stream string) (about archived, chunks [][]byte) {
 	t.Helper()
 	sub := harness.Subscribe(t, nc, nc.NewRespInbox())

@@ -17,19 +17,20 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// cabled is a cluster with a cable between each two servers. The system account has its own route
-// connections, so a replica can be kept behind while clients' messages still reach it.
+// cabled is a cluster in which the routes between each pair of servers pass through a harness.Cable, a TCP proxy that
+// can stall traffic. The system account has its own route connections, so replication can be stalled while clients'
+// messages still get through.
 type cabled struct {
 	t       *testing.T
 	servers []harness.Server
-	cables  map[[2]int]*harness.Cable // by the higher number and the lower
+	cables  map[[2]int]*harness.Cable // by pair of server indexes, the higher one first
 	admin   jetstream.JetStream       // on the outsider
 }
 
 // The servers of a cabled cluster. The first three have the replicas.
 const (
-	outsider  = 3 // has JetStream
-	coreOnly  = 4 // has none
+	outsider  = 3 // has JetStream, but no replicas
+	coreOnly  = 4 // has no JetStream
 	numCabled = 5
 )
 
@@ -231,8 +232,8 @@ func (c *cabled) hold(server int, others ...int) {
 	}
 }
 
-// lag keeps a follower from its leader. It does not get the outsider's API requests either, which it would
-// soon refuse for lack of a leader.
+// lag makes a follower fall behind by stalling its traffic with the leader. It also stalls the API requests from the
+// outsider server, which the follower would soon refuse for lack of a leader.
 func (c *cabled) lag(follower, leader int) { c.hold(follower, leader, outsider) }
 
 func (c *cabled) release() {
@@ -241,7 +242,8 @@ func (c *cabled) release() {
 	}
 }
 
-// numGets is how many gets make sure that each of three or four servers gets one.
+// numGets is the number of direct gets to send so that each of three or four servers almost certainly receives at least
+// one.
 const numGets = 60
 
 // gets are direct gets that were sent at once.

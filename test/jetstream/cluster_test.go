@@ -26,7 +26,7 @@ type jsCluster struct {
 	more    string // added to each configuration
 	alone   bool   // servers without cluster
 	far     int    // how many of the servers are in another cluster
-	gateway string // address of the first server's
+	gateway string // gateway address of the first server
 }
 
 func (s *jsCluster) config(i int) string {

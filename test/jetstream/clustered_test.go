@@ -224,8 +224,8 @@ func TestClusteredStreamsInMemory(t *testing.T) {
 	}
 }
 
-// A mirror on another server than its origin does not serve its direct gets: it may lack what is there, or
-// have what was purged. [J-94]
+// A mirror that is on a different server than its origin does not serve the origin's direct gets. It may lack messages
+// that the origin has, or still have messages that the origin has purged. [J-94]
 func TestMirrorElsewhereLeavesReadsToItsOrigin(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 2, 0)
@@ -339,7 +339,7 @@ func TestStandbyPairBecomesACluster(t *testing.T) {
 	t.Parallel()
 	s := &jsCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2)}
 	ctx := t.Context()
-	// Each was alone once and has a stream S.
+	// Each server first runs standalone, and gets its own stream S.
 	for i := range 2 {
 		s.alone = true
 		s.start(i)
@@ -354,7 +354,8 @@ func TestStandbyPairBecomesACluster(t *testing.T) {
 		s.servers[i].Stop(t)
 		s.servers[i] = nil
 	}
-	// Then the first one served for both: earlier versions have left a note of that.
+	// Simulate that N1 was then the active server and N2 its standby: earlier versions recorded that in the standby's
+	// "leader" file.
 	s.alone = false
 	if err := metafile.Write(vfs.OS{}, s.dirs[1], "leader", []byte(`{"leader":"N1"}`)); err != nil {
 		t.Fatal(err)
@@ -554,10 +555,10 @@ func TestDeleteGetsOneResponse(t *testing.T) {
 	}
 	audits := harness.Subscribe(t, nc, "$JS.EVENT.ADVISORY.API")
 	for _, other := range s.conns {
-		harness.AwaitDelivery(t, other, nc, "ready") // and so knows of the subscription before
+		harness.AwaitDelivery(t, other, nc, "ready") // so each server also knows the earlier subscription
 	}
 	for i := range 3 {
-		for range 200 { // which only the leader has to work on
+		for range 200 { // these requests delay only the meta leader
 			check(t, nc.PublishRequest("$JS.API.STREAM.LIST", "nobody", nil))
 		}
 		if m := harness.Request(t, nc, fmt.Sprint("$JS.API.STREAM.DELETE.S", i), ""); !strings.Contains(string(m.Data), `"success":true`) {

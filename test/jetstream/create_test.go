@@ -140,7 +140,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 			c := startCabled(t, nil)
 			c.leadMeta(outsider)
 			for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
-				c.cables[[2]int{other, 0}].Hold(`"body":null`, `"strike"`) // the empty response, and the withdrawal until it is expected
+				c.cables[[2]int{other, 0}].Hold(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
 			}
 			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Placement: onReplicas}
 			response := c.sendCreate(config)
@@ -169,8 +169,9 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 	}
 }
 
-// Of two restores of one stream the second is refused for the name, which clients take as a sign of their own
-// earlier attempt, and not for the limit that the first has reached. [J-121]
+// A stream is created while a restore of the same name is in progress, and reaches the account's max_streams. The
+// restore is refused because of the name, not because of the limit: clients take the name error as a sign that an
+// earlier attempt of theirs succeeded. [J-121]
 func TestRestoreIsOvertakenAtTheLimit(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 2, 0)
@@ -182,15 +183,16 @@ func TestRestoreIsOvertakenAtTheLimit(t *testing.T) {
 	about, chunks := backup(t, nc, "S")
 	check(t, js.DeleteStream(t.Context(), "S"))
 	to := upload(t, nc, about, chunks)
-	// Other needs have the stream placed afresh, on the server without the restore.
+	// A different storage type gives the stream a new placement, on the server that is not restoring.
 	s.create(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}, 0)
 	if m := must[*nats.Msg](t)(nc.Request(to, nil, timeout)); !strings.Contains(string(m.Data), "10130") {
 		t.Errorf("the restore ends with %s", m.Data)
 	}
 }
 
-// An update is in the meta group, and its leader fails before the stream's group commits it. A replica that
-// restarts keeps the group's configuration, or the replicas would differ. [J-12]
+// The meta group has committed an update, but the stream's leader fails before the stream's own group commits it. A
+// replica that restarts keeps the configuration that the stream's group committed, because otherwise the replicas would
+// differ. [J-12]
 func TestRestartKeepsTheCommittedConfiguration(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 2, 0)
@@ -256,8 +258,9 @@ func TestRepeatedCreateIsOvertakenByADeletion(t *testing.T) {
 	}
 }
 
-// A server returns under a new name, so its stream is offline at first. That was deleted meanwhile, and a create
-// of its name waits for the removal. [JC-37] [JC-49]
+// A stream is deleted while its server is down. The server returns under a new name, so the stream is offline there at
+// first. A create with the stream's name is refused as temporarily unavailable until the old files are removed. [JC-37]
+// [JC-49]
 func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

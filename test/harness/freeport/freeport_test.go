@@ -2,7 +2,7 @@ package freeport
 
 import "testing"
 
-// A port on which nobody listens yet stays its caller's, however many others are handed out.
+// A port stays reserved for its caller even while nobody listens on it, however many other ports are handed out.
 func TestPortIsNotReturnedTwice(t *testing.T) {
 	kept, err := Next()
 	if err != nil {
