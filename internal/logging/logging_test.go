@@ -199,7 +199,7 @@ func TestFileRotates(t *testing.T) { // [C-14]
 	}
 }
 
-// A rotation that does not work costs no line, and is not tried at each line.
+// A failed rotation loses no log lines, and is not retried for every line.
 func TestFileGoesOnWhenRotationFails(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "logs")
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -21,8 +21,8 @@ func TestSyslogRemote(t *testing.T) {
 	defer s.Close()
 	all(s)
 	buf := make([]byte, 1<<10)
-	// Facility daemon is 3<<3; the severities of notice, warning, critical,
-	// error and debug twice.
+	// The number in angle brackets is the daemon facility (3<<3) plus the severity: notice, warning, critical, error,
+	// and debug for both debug and trace lines.
 	for _, want := range []string{"<29>|n", "<28>|w", "<26>|f", "<27>|e", "<31>|d", "<31>|t"} {
 		n, _, err := pc.ReadFrom(buf)
 		if err != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Whatever the order of calls, values come out as from a plain list, and a
-// queue that never runs empty does not grow.
+// For any sequence of calls, a Deque returns the same values as a plain slice would. Its memory stays bounded even if
+// it never becomes empty.
 func TestDeque(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))

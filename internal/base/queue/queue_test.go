@@ -51,8 +51,8 @@ func TestReadySignalsOncePerBatch(t *testing.T) {
 	}
 }
 
-// Whoever leaves values takes them without waking the consumer, unless that one has been told
-// of them already, or is told because somebody else could not take them.
+// A producer that uses PushQuietly can take the values back with PopUnlessSignalled, without waking the consumer. Once
+// the consumer has been signalled, PopUnlessSignalled leaves the values to the consumer.
 func TestLeftValuesAreTakenWithoutASignal(t *testing.T) {
 	q := New[int](10)
 	signalled := func() bool {
@@ -111,8 +111,7 @@ func TestCloseKeepsWhatWaits(t *testing.T) {
 	}
 }
 
-// Every value arrives once, those of one producer in order, and the consumer
-// ends.
+// Every value arrives exactly once, the values of each producer arrive in order, and the consumer's loop ends.
 func TestManyProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const producers, each = 4, 1000

@@ -54,7 +54,7 @@ func TestReadLimit(t *testing.T) {
 	}
 }
 
-// A certificate that Windows saved is read, and one whose comments are in Latin-1.
+// ReadKeyMaterial reads PEM files in the encodings of Windows, with bare CR line endings, and with comments in Latin-1.
 func TestReadArmored(t *testing.T) {
 	const pem = "-----BEGIN X-----\nAAAA\n-----END X-----\n"
 	utf16 := "\xFF\xFE"

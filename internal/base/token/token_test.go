@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Tokens have their length in any table, and are read as what was written.
+// For every table size, a token has Len digits, keeps its index, and parses back to the same value.
 func TestToken(t *testing.T) {
 	for size := 1; size <= 1<<22; size *= 2 {
 		for range 100 {

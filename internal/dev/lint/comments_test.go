@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Every package says what it is, in one of its files.
+// Every package has a package comment in one of its files.
 func TestPackagesHaveComments(t *testing.T) {
 	has := map[string]bool{}
 	for _, s := range sources(t) {
@@ -73,8 +73,7 @@ func checkGroup(t *testing.T, s source, d *ast.GenDecl) {
 	}
 }
 
-// exportedReceiver reports whether a function is no method, or one of an exported
-// type.
+// exportedReceiver reports whether d is a plain function, or a method of an exported type.
 func exportedReceiver(d *ast.FuncDecl) bool {
 	if d.Recv == nil || len(d.Recv.List) == 0 {
 		return true
@@ -96,7 +95,7 @@ func exportedReceiver(d *ast.FuncDecl) bool {
 	}
 }
 
-// begins checks that a comment is there and starts with the name.
+// begins checks that the doc comment exists and starts with the declared name.
 func begins(t *testing.T, s source, n ast.Node, name string, doc *ast.CommentGroup) {
 	t.Helper()
 	text := doc.Text()

@@ -34,42 +34,43 @@ const (
 	raft       = "go.etcd.io/raft/v3"
 )
 
-// helpers know nothing of messaging; everything from core up may use them.
+// helpers lists the utility packages that have nothing to do with messaging. Package core and all packages above it may
+// import them.
 var helpers = []string{"internal/base/...", "internal/logging"}
 
-// A layer says what a package may import: packages of this module by their
-// path within it, other modules by their whole path. "x/..." is x and
-// everything below it. The standard library is allowed but for never.
+// A layer says what a set of packages may import. Packages of this module are named by their path within the module,
+// and other modules by their full path. "x/..." matches x and everything below it. The standard library is always
+// allowed, except for the packages in the never field.
 type layer struct {
 	packages []string
 	may      []string
 	never    []string
 }
 
-// graph is the package graph of docs/design/architecture.md, from the bottom up. A
-// package that is not in it fails the test: give it its place. So does what is
-// allowed and not made use of.
+// graph is the package graph of docs/design/architecture.md, from the bottom up. The test fails for a package that is
+// missing from the graph, so add new packages here. It also fails for an allowed import that no package uses.
 var graph = []layer{
-	// Floor 1.
+	// Layer 1: utility packages.
 	{packages: helpers, may: []string{"internal/base/redact", xsync}},
 
-	// Floor 2: subjects, the wire, the configuration and traces.
+	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol", "internal/pubsub/subject"}},
 	{packages: []string{"internal/pubsub/..."}, may: []string{"internal/pubsub/...", "protocol", "trace"}},
 	{packages: []string{"conf/..."}, may: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", jwt)},
 	{packages: []string{"internal/process"}, may: []string{"conf"}},
-	{packages: []string{"trace/..."}, may: []string{"trace/...", compress}}, // they serve any server's trace messages
+	{packages: []string{"trace/..."}, may: []string{"trace/...", compress}}, // they work with trace messages from any server
 
-	// Floor 3: Core NATS, which knows no configuration, no JSON, no HTTP and no protocol package.
+	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway
+	// and leafnode.
 	{packages: []string{"core"}, may: join(helpers, "protocol", "trace", "internal/pubsub/..."), never: []string{"net/http", "encoding/json"}},
 	{packages: []string{"internal/transport/websocket"}, may: join(helpers, "protocol", gobwas, compress)},
 	{packages: []string{"internal/transport/link"}, may: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
 
-	// Floor 4. The protocols see core and never each other.
+	// Layer 4. The packages for the kinds of connection import core, but never each other.
 	{packages: []string{"client"}, may: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
 	{packages: []string{"route", "gateway", "leafnode"}, may: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
-	// A store knows records, not connections.
+	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, may: []string{"internal/pubsub/subject"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, may: []string{"jetstream/store", compress, xcrypto}},
@@ -85,7 +86,8 @@ var graph = []layer{
 	{packages: js("rpc"), may: join(helpers, "core", "protocol", "jetstream/api")},
 	{packages: js("cluster"), may: slices.Concat(helpers, js("meta", "raft/...", "rpc"), stored, []string{"core"})},
 
-	// Consumers and sources know their stream as an interface, and a stream knows its account as one.
+	// Consumers and sources access their stream through an interface, and a stream accesses its account through an
+	// interface.
 	{packages: js("events"), may: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), may: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("backup"), may: []string{"core", "jetstream/api", "jetstream/store", "jetstream/natsstore", nuid, compress}},
@@ -119,11 +121,11 @@ var graph = []layer{
 		may:      join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
-	// Spans and pages know nothing of the server.
+	// The OpenTelemetry exporter and the web UI do not depend on package server.
 	{packages: []string{"internal/otel/..."}, may: join(helpers, "conf", "trace", "internal/otel/...", compress, slimotlp, protobuf)},
 	{packages: []string{"internal/ui/..."}, may: join(helpers, "trace/...", "internal/ui/...", "internal/monitor/explain", "internal/pubsub/drops")},
 
-	// Floor 5: the embedding API, which stays light (TestServerStaysLight).
+	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
 	{packages: []string{"server/otel"}, may: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp")},
 	{
 		packages: []string{"server"},
@@ -135,7 +137,7 @@ var graph = []layer{
 	{packages: []string{"test/conformance"}, may: []string{"test/harness", compress, nkeys}},
 	{packages: []string{"test/..."}, may: []string{"...", natsgo}, never: []string{module + "/cmd"}},
 
-	// Floor 6: the command joins everything.
+	// Layer 6: the command, which wires everything together.
 	{
 		packages: []string{"cmd/..."},
 		may: slices.Concat(helpers, stored, []string{
@@ -144,7 +146,7 @@ var graph = []layer{
 		}),
 	},
 
-	// In no binary.
+	// Development tools, which are not linked into any released binary.
 	{packages: []string{"internal/dev/..."}},
 }
 
@@ -159,7 +161,7 @@ func js(names ...string) (paths []string) {
 	return paths
 }
 
-// join returns a new list of helpers and more.
+// join returns a new slice with the elements of list followed by the remaining arguments.
 func join(list []string, more ...string) []string {
 	return append(slices.Clone(list), more...)
 }

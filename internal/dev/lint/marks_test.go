@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// References in comments are in brackets: [T-12] is a requirement, [client.md 9] a
-// section of a document, [trace.md 8.5] one within a section.
+// References in comments are in brackets: [T-12] is a requirement, [client.md 9] is a section of a document, and
+// [trace.md 8.5] is a subsection or a numbered item of a section.
 var (
 	bracket     = regexp.MustCompile(`\[[^\[\]]*\]`)
 	mark        = regexp.MustCompile(`\b[A-Z]{1,2}-[0-9]+\b`)
@@ -17,7 +17,7 @@ var (
 	abbreviated = regexp.MustCompile(`^\[(?:[A-Z]|[a-z]+) [0-9]`)
 )
 
-// How docs/spec defines them.
+// The patterns of the lines in docs/spec that define a requirement, or a numbered section or item.
 var (
 	requirement = regexp.MustCompile(`^- (?:\*\*)?([A-Z]{1,2}-[0-9]+)\b`)
 	numbered    = regexp.MustCompile(`^(#* ?)([0-9]+(?:\.[0-9]+)*)\.? `)
@@ -27,7 +27,8 @@ var (
 // by their name, and sections as "client.md 9".
 type citable map[string]bool
 
-// read adds a document and, if it is one of the specification, what is in it.
+// read adds a document's name to the set. For a document in docs/spec, it also adds the requirements and numbered
+// sections that the document defines.
 func (c citable) read(f textFile) {
 	name := path.Base(f.path)
 	c[name] = true
@@ -47,13 +48,13 @@ func (c citable) read(f textFile) {
 			c[name+" "+heading] = true
 		case strings.Contains(m[2], "."): // a numbered paragraph
 			c[name+" "+m[2]] = true
-		default: // a point of a list
+		default: // an item of a numbered list
 			c[name+" "+heading+"."+m[2]] = true
 		}
 	}
 }
 
-// unknown lists what a text cites and nothing defines.
+// unknown returns the references in a text that are not defined anywhere.
 func (c citable) unknown(text string) (list []string) {
 	for _, b := range bracket.FindAllString(text, -1) {
 		cited := append(mark.FindAllString(b, -1), document.FindAllString(b, -1)...)
@@ -70,7 +71,7 @@ func (c citable) unknown(text string) (list []string) {
 	return list
 }
 
-// References in comments and documents lead somewhere.
+// Every reference in a comment or document names an existing requirement, document or section.
 func TestMarksResolve(t *testing.T) {
 	known := make(citable)
 	for _, f := range textFiles(t) {

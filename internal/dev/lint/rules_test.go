@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// A difference between kinds of connections is a row of a table in these files,
-// or lives in a protocol package; it is not a test strewn over the code.
+// kindFiles are the only files that may compare connection kinds. Behavior that depends on the kind belongs in a table
+// in these files, or in the package for that kind of connection, not in conditions scattered over the code.
 var kindFiles = []string{"core/kind.go", "core/audience.go"}
 
 func TestKindsAreComparedInOnePlace(t *testing.T) {
@@ -87,7 +87,7 @@ func calls(s source, pkg string, visit func(call ast.Node, name string)) {
 	})
 }
 
-// A library does not print. A command may, and an example must.
+// Library packages must not print. Commands may print, and examples have to.
 func TestOnlyCommandsPrint(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.command() || strings.HasSuffix(s.path, "example_test.go") {
@@ -101,7 +101,8 @@ func TestOnlyCommandsPrint(t *testing.T) {
 	}
 }
 
-// A goroutine has a documented end and somebody who waits for it.
+// Code outside tests must start goroutines through internal/base/group, not with a go statement, so that something
+// waits for each goroutine to end.
 func TestGoroutinesStartInGroups(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test() || strings.HasPrefix(s.path, "internal/base/group/") {
@@ -116,7 +117,8 @@ func TestGoroutinesStartInGroups(t *testing.T) {
 	}
 }
 
-// Unfinished work belongs in an issue. The words are put together here, so that this file does not contain them.
+// Unfinished work belongs in an issue, not in a comment. The marker words are concatenated from pieces here, so that
+// this file does not match its own pattern.
 func TestNoUnfinishedWork(t *testing.T) {
 	todo := regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X)\b[:( ]`)
 	for _, f := range textFiles(t) {

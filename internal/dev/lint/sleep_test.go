@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// needRealTime are the functions that may sleep outside a bubble, as "directory name".
+// needRealTime lists the functions that may sleep outside a synctest bubble. Each key is a directory and a function
+// name, separated by a space.
 var needRealTime = map[string]bool{
 	"test/conformance sleepMillis": true, // scenarios let a timeout pass in a server that is another process
 	"test/operations world.sign":   true, // JWTs are ordered by their time of issue, in whole seconds
@@ -48,12 +49,12 @@ func TestRealSleepsAreFound(t *testing.T) {
 	}
 }
 
-// declaration has the facts about one function, method or type.
+// declaration records which names a function, method or type uses, and where it sleeps.
 type declaration struct {
 	name     string   // ".name" for a method
 	receiver string   // a method's type
 	uses     []string // names that it mentions
-	sleeps   []string // positions
+	sleeps   []string // source positions of its sleeps
 	bubble   bool     // it calls synctest.Test
 }
 
@@ -110,8 +111,8 @@ func declarations(s source) (decls []*declaration) {
 	return decls
 }
 
-// reach returns the sleeps that a test leads to, and whether it leads to a bubble. A method is reached
-// if both its name and its type are.
+// reach returns the sleeps that are reachable from a test, and reports whether a call of synctest.Test is reachable. A
+// method counts as reachable if both its name and its receiver type are.
 func reach(decls []*declaration, test string) (sleeps []string, bubble bool) {
 	used, seen := map[string]bool{test: true, "": true}, map[*declaration]bool{}
 	for before := -1; before < len(seen); {
@@ -130,9 +131,9 @@ func reach(decls []*declaration, test string) (sleeps []string, bubble bool) {
 	return sleeps, bubble
 }
 
-// scan adds the facts of a declaration. The timeout case of a select is not a sleep, and neither
-// is the pause of a polling loop: the post statement of a for loop, or a statement of one whose
-// condition calls a function.
+// scan records in d the names that decl uses, its sleeps, and whether it calls synctest.Test. The timeout case of a
+// select does not count as a sleep, and neither does the pause in a polling loop. Such a pause is either the post
+// statement of a for loop, or a statement in the body of a for loop whose condition calls a function.
 func (d *declaration) scan(s source, decl ast.Node) {
 	allowed := map[ast.Stmt]bool{}
 	ast.Inspect(decl, func(n ast.Node) bool {

@@ -27,7 +27,7 @@ func (s source) test() bool {
 // command reports whether the file belongs to a program, which may print.
 func (s source) command() bool { return s.ast.Name.Name == "main" }
 
-// at returns the place of a node for a message.
+// at returns the source position of a node, for use in an error message.
 func (s source) at(n ast.Node) string {
 	return strings.TrimPrefix(s.fset.Position(n.Pos()).String(), "/")
 }
@@ -48,8 +48,7 @@ type textFile struct {
 	data []byte
 }
 
-// textFiles reads the whole repository. What a build leaves behind is binary
-// and so not part of it.
+// textFiles reads all text files of the repository. It skips binary files, and therefore build outputs.
 func textFiles(t *testing.T) []textFile {
 	t.Helper()
 	dir := root(t)

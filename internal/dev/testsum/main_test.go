@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// events of two packages: one with a test that passes, one that fails with a
-// subtest, one that is skipped, and one that fails without a test of its own.
+// events is sample output of go test -json. Package p has a test that passes, a test with a failing subtest, and a
+// skipped test. Package q fails to build, and a third package has no tests.
 const events = `{"Action":"run","Package":"p","Test":"TestGood"}
 {"Action":"output","Package":"p","Test":"TestGood","Output":"=== RUN   TestGood\n"}
 {"Action":"pass","Package":"p","Test":"TestGood"}
@@ -36,8 +36,8 @@ func read(t *testing.T, brief bool, input string) (*summary, string) {
 	return s, out.String()
 }
 
-// A package counts as failed only where no test of it was told, so that every
-// failure counts once; a package without tests is not a skipped test.
+// A failed package is counted only if none of its tests was reported as failed, so that every failure counts once. A
+// package without tests does not count as a skipped test.
 func TestSum(t *testing.T) {
 	got, ok := counts(t, false, events)
 	if want := "FAILED p TestBad\nFAILED p TestBad/sub\nFAILED q \n1 passed, 3 failed, 1 skipped\n"; got != want || ok {
@@ -108,7 +108,7 @@ func TestBriefReportsFailures(t *testing.T) {
 	}
 }
 
-// A line that is too long, or no JSON, is no reason to lose what comes after.
+// A very long line does not prevent the events after it from being read.
 func TestLongLines(t *testing.T) {
 	long := `{"Action":"output","Package":"p","Test":"TestBad","Output":"` + strings.Repeat("x", 3<<20) + `"}` + "\n"
 	s, _ := read(t, false, long+`{"Action":"fail","Package":"p","Test":"TestBad"}`+"\n")
@@ -117,7 +117,7 @@ func TestLongLines(t *testing.T) {
 	}
 }
 
-// Who reads only the end of a long failure finds the test's error there.
+// The test's own error message is repeated at the end of a long failure output, where it is easy to find.
 func TestErrorsFollowLongLogs(t *testing.T) {
 	const test = `{"Package":"p","Test":"TestBad",`
 	input := test + `"Action":"output","Output":"    p_test.go:9: got 1, want 2\n"}` + "\n" +
