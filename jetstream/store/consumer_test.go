@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestConsumerStateReplays: the encoded changes, replayed, give the same state,
-// and so does its whole encoding. [J-71]
+// Replaying the encoded changes reproduces a consumer's state, and so does decoding the encoding of the whole state.
+// [J-71]
 func TestConsumerStateReplays(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -64,7 +64,8 @@ func checkInvariant(t *testing.T, s *ConsumerState) {
 	}
 }
 
-// TestAckFloor follows the definition of the floor. [J-44]
+// The ack floor stays just below the lowest pending message, and moves to the last delivery once nothing is pending.
+// [J-44]
 func TestAckFloor(t *testing.T) {
 	var s ConsumerState
 	for i := range uint64(5) {
@@ -86,7 +87,7 @@ func TestAckFloor(t *testing.T) {
 	}
 }
 
-// TestAckAllocs: a consumer that keeps up allocates nothing.
+// Deliveries and acknowledgements allocate nothing while the client keeps up with acknowledging.
 func TestAckAllocs(t *testing.T) {
 	var s ConsumerState
 	log := make([]byte, 0, 1024)
@@ -107,8 +108,7 @@ func TestAckAllocs(t *testing.T) {
 	}
 }
 
-// FuzzConsumerState: hostile bytes are refused or decode to a state that encodes
-// to the same.
+// Arbitrary bytes are either rejected, or decode to a state that survives another round trip through the encoding.
 func FuzzConsumerState(f *testing.F) {
 	var s ConsumerState
 	s.Deliver(Delivery{ConsumerSeq: 1, StreamSeq: 1, Count: 2}, false)
@@ -124,8 +124,8 @@ func FuzzConsumerState(f *testing.F) {
 	})
 }
 
-// After an ack of everything up to a message the floor is that message; otherwise it is just below the
-// lowest pending one. [J-44]
+// With gaps between the delivered sequences, an AckAll acknowledgement sets the ack floor to the acknowledged message.
+// A single acknowledgement sets it just below the lowest pending message. [J-44]
 func TestFloorBesideGaps(t *testing.T) {
 	for _, all := range []bool{false, true} {
 		var s ConsumerState

@@ -54,7 +54,7 @@ func TestAppendAllocs(t *testing.T) {
 		for range 600 {
 			stage(t, s, recs) // warm up
 		}
-		// The positions of the active segment grow, now and then: amortised.
+		// The active segment's list of message positions grows occasionally, so allow for that amortized cost.
 		n := testing.AllocsPerRun(400, func() { stage(t, s, recs) })
 		if n > 0.5 {
 			t.Errorf("%s: a batch of 16 allocates %v times, want 0", name, n)
@@ -65,8 +65,8 @@ func TestAppendAllocs(t *testing.T) {
 	}
 }
 
-// On the way to the steady state the newest part of the log is not copied again and again: a stream
-// that becomes busy allocates less than three times what it keeps in memory.
+// The in-memory tail of the log is not copied repeatedly while it grows to its full size. A stream that becomes busy
+// allocates less than three times what it keeps in memory.
 func TestFirstAppendsAlloc(t *testing.T) {
 	s := openBench(t, Options{Sync: SyncInterval})
 	defer closeBench(t, s)
@@ -82,8 +82,8 @@ func TestFirstAppendsAlloc(t *testing.T) {
 	}
 }
 
-// TestReadAllocs: reading a message into a record that has space allocates
-// nothing, from memory, from disk and through a filter.
+// Reading a message into a record whose buffer is large enough allocates nothing, whether the read is from memory, from
+// disk or through a filter.
 func TestReadAllocs(t *testing.T) {
 	s := openBench(t, Options{Sync: SyncInterval, TailBytes: 4096})
 	defer closeBench(t, s)
@@ -121,7 +121,7 @@ func closeBench(tb testing.TB, s *Store) {
 	}
 }
 
-// BenchmarkAppend: messages of 128 B; per operation is per message.
+// BenchmarkAppend appends messages of 128 bytes. One operation is one message.
 func BenchmarkAppend(b *testing.B) {
 	for _, level := range []struct {
 		name string
@@ -146,7 +146,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendLimited: like a key-value bucket, each message replaces one.
+// BenchmarkAppendLimited appends messages that each replace an older one, as in a key-value bucket.
 func BenchmarkAppendLimited(b *testing.B) {
 	s := openBench(b, Options{Sync: SyncInterval, Limits: store.Limits{MaxMsgsPerSubject: 1}})
 	recs := benchBatch(256, 256, 128)
@@ -161,8 +161,8 @@ func BenchmarkAppendLimited(b *testing.B) {
 	closeBench(b, s)
 }
 
-// BenchmarkReplay reads a stream of a million messages on a thousand subjects:
-// all of it, and one subject. Per operation is per message delivered.
+// BenchmarkReplay reads a stream of a million messages on a thousand subjects, both in full and filtered by one
+// subject. One operation is one message read.
 func BenchmarkReplay(b *testing.B) {
 	s := openBench(b, Options{Sync: SyncInterval})
 	recs := benchBatch(1000, 1000, 128)

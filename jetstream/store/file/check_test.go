@@ -15,9 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestCheckAndRepair: check finds a flipped bit in any segment and says so
-// without touching anything; repair leaves a store that checks as healthy, with
-// the lost sequences on record and the damaged file beside it. [J-66]
+// Check reports a flipped bit anywhere in a segment, and changes no file. Repair then leaves a store that Check finds
+// healthy. It records the lost sequences, and keeps the damaged file. [J-66]
 func TestCheckAndRepair(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		cryptotest.SetGlobalRandom(t, 2)
@@ -39,7 +38,7 @@ func TestCheckAndRepair(t *testing.T) {
 				t.Fatalf("byte %d: %+v, %v, %d steps", at, report, err, steps)
 			}
 			if report.Healthy() {
-				continue // in the last batch: a torn tail
+				continue // damage in the last batch looks like a torn write
 			}
 			repairs++
 			repaired, err := Repair(opt, nil)
@@ -133,8 +132,8 @@ func TestCheckNamesTheFile(t *testing.T) {
 	}
 }
 
-// Open, Check and Repair refuse a stream that is in use, that has another key, or that a later release has written.
-// They do not take it for damaged, and leave its files as they are. [J-127]
+// Open, Check and Repair refuse a stream that is in use, is encrypted with another key, or was written by a later
+// release. They do not treat it as damaged, and leave its files unchanged. [J-127]
 func TestRefusedStreamIsUnchanged(t *testing.T) {
 	healthy, _ := smallStore(t, variants["aes"], true)
 	for name, prepare := range map[string]func(t *testing.T, disk *vfs.Mem, opt *Options) (want error){
@@ -303,8 +302,8 @@ func TestRepairOfEmptiedStream(t *testing.T) {
 	}
 }
 
-// If only the checkpoint is left, it decides whether the key is right. Without the key, Repair must not delete it,
-// because it is the only record of the stream's sequences. [J-67]
+// If only the checkpoint is left, the encryption key is verified against the checkpoint. Without the right key, Repair
+// must not delete the checkpoint, because it is the only record of the stream's sequences. [J-67]
 func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
 	disk, m := smallStore(t, variants["aes"], true)
 	for _, name := range disk.Files() {
@@ -333,7 +332,8 @@ func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
 	}
 }
 
-// Repair does not encrypt a stream with a key that none of its files has, since the server may not have that key.
+// Repair does not encrypt a stream with a key that none of the stream's files is encrypted with, because the server may
+// not have that key.
 func TestRepairUsesNoUnverifiedKey(t *testing.T) {
 	disk, _ := smallStore(t, Options{}, true)
 	disk.Cut("x/"+format.SegmentName(2), format.DataStart+100)
@@ -346,7 +346,7 @@ func TestRepairUsesNoUnverifiedKey(t *testing.T) {
 	}
 }
 
-// A replica quarantines a segment without a header that no checkpoint covers, so that its store passes the check
+// A replica quarantines a segment that has no header and is not covered by a checkpoint, so that its store passes Check
 // afterwards.
 func TestReplicaQuarantinesHeaderlessSegment(t *testing.T) {
 	healthy, _ := smallStore(t, Options{}, true)
