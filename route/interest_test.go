@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// newRoutedManager returns a manager with a route to a server that the test plays. That server
-// responds to each PING after it has received from the channel.
+// newRoutedManager returns a Manager with a route to a fake server. The fake server waits for a value on the respond
+// channel before it answers each PING.
 func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 	t.Helper()
 	goroutines := new(group.Group)
@@ -47,8 +47,8 @@ func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 	return m
 }
 
-// A server that does not respond costs one wait, not one for each new stream or consumer. When it
-// has caught up it is waited for again.
+// AwaitInterest times out only once on an unresponsive server. Later calls, such as those for each new stream or
+// consumer, do not wait for that server until it has caught up.
 func TestSlowServerIsAwaitedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		respond := make(chan struct{})

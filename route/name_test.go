@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// named starts a server of a cluster with a name, or one that makes up its own.
+// named starts a server with the given cluster name and routes. If cluster is empty, the server generates a cluster
+// name.
 func named(t *testing.T, cluster string, routes ...*server.Server) *server.Server {
 	t.Helper()
 	opts := &server.Options{Host: "127.0.0.1", Port: -1, Cluster: conf.ClusterOpts{Name: cluster, Host: "127.0.0.1", Port: -1}}
@@ -29,8 +30,8 @@ func named(t *testing.T, cluster string, routes ...*server.Server) *server.Serve
 	return s
 }
 
-// A server without a cluster name adopts that of the server it connects to: a configured one, or else the
-// greater.
+// When two servers connect, a configured cluster name takes precedence over a generated one. If both names are
+// generated, both servers use the name that sorts later.
 func TestClusterNamesAgree(t *testing.T) {
 	for _, test := range []struct{ about, first, second string }{
 		{"a nameless one dials", "C", ""}, {"a nameless one is dialed", "", "C"}, {"both are nameless", "", ""},
@@ -52,7 +53,7 @@ func TestClusterNamesAgree(t *testing.T) {
 	}
 }
 
-// Servers with names that differ never join.
+// Servers with different configured cluster names never form a cluster, and keep their names.
 func TestConfiguredNamesStay(t *testing.T) {
 	a := named(t, "A")
 	b, c := named(t, "B", a), named(t, "A", a)

@@ -18,8 +18,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// pooled starts a server of the cluster C with four accounts and what else opts
-// says; its name is that of the user and account.
+// pooled starts a server of cluster C with the given name, cluster options and routes. The server has four accounts.
+// Each account has one user, whose name is the account's name.
 func pooled(t *testing.T, name string, cluster conf.ClusterOpts, routes ...string) *server.Server {
 	t.Helper()
 	cluster.Name, cluster.Host = "C", "127.0.0.1"
@@ -38,7 +38,8 @@ func pooled(t *testing.T, name string, cluster conf.ClusterOpts, routes ...strin
 	return harness.Run(t, opts)
 }
 
-// routes lists what the connections of a server to others are dedicated to.
+// routes returns a sorted list with one element for each route connection of s: the account that the connection is
+// dedicated to, or "" for a pool connection.
 func routes(t *testing.T, s *server.Server) (accounts []string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -58,7 +59,8 @@ func routes(t *testing.T, s *server.Server) (accounts []string) {
 	return accounts
 }
 
-// become waits for connections that are dedicated to these accounts.
+// become waits until s has exactly one route connection for each element of want. An element is the name of a dedicated
+// account, or "" for a pool connection.
 func become(t *testing.T, s *server.Server, want ...string) {
 	t.Helper()
 	slices.Sort(want)
@@ -85,7 +87,7 @@ func as(t *testing.T, s *server.Server, user string) *nats.Conn {
 	return nc
 }
 
-// everywhere checks that each account crosses, both ways.
+// everywhere checks that, in each account, messages are delivered in both directions between the servers a and b.
 func everywhere(t *testing.T, a, b *server.Server) {
 	t.Helper()
 	for _, acc := range []string{"APP", "BPP", "ACC1", "PIN"} {
@@ -95,8 +97,8 @@ func everywhere(t *testing.T, a, b *server.Server) {
 	}
 }
 
-// Two servers have a pool of connections and dedicated ones, which come back
-// when the other server does.
+// Two servers are connected by a pool of connections plus dedicated connections. All of them are reestablished after
+// one server restarts.
 func TestPool(t *testing.T) {
 	pinned := conf.ClusterOpts{PinnedAccounts: []string{"PIN"}}
 	a := pooled(t, "A", pinned)
@@ -114,8 +116,8 @@ func TestPool(t *testing.T) {
 	everywhere(t, a, b)
 }
 
-// Servers that dial each other, and one that hears of both, end with one pool
-// for each pair.
+// Two servers dial each other, and a third dials one of them and learns of the other by gossip. Each pair of servers
+// ends up with exactly one pool.
 func TestPoolsOfServersThatDialEachOther(t *testing.T) {
 	port := harness.FreePort(t)
 	a := pooled(t, "A", conf.ClusterOpts{}, fmt.Sprintf("127.0.0.1:%d", port))
@@ -128,8 +130,8 @@ func TestPoolsOfServersThatDialEachOther(t *testing.T) {
 	everywhere(t, b, c)
 }
 
-// The greater of two pools counts, and without one on one side there is one
-// connection for all.
+// Two servers with different pool sizes use the larger size. If either server has pooling turned off, a single
+// connection carries all accounts.
 func TestPoolsOfDifferentSize(t *testing.T) {
 	for _, size := range []struct {
 		a, b int
@@ -151,8 +153,8 @@ func TestPoolsOfDifferentSize(t *testing.T) {
 	}
 }
 
-// A place in the pool that does not exist, or an account that has no connection of its own, is refused in
-// nats-server's words.
+// A route is refused if it asks for a pool slot that does not exist, or for an account that cannot have a dedicated
+// connection. The error texts are the same as in nats-server.
 func TestPlacesThatDoNotExist(t *testing.T) {
 	a := pooled(t, "A", conf.ClusterOpts{PinnedAccounts: []string{"GHOST"}})
 	for says, want := range map[string]string{

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// member starts a server of the cluster C that dials the given ones.
+// member starts a server of cluster C that has routes to the given servers.
 func member(t *testing.T, name string, routes ...*server.Server) *server.Server {
 	t.Helper()
 	opts := &server.Options{
@@ -26,8 +26,8 @@ func member(t *testing.T, name string, routes ...*server.Server) *server.Server 
 	return harness.Run(t, opts)
 }
 
-// A server that is told of one member finds all, messages and requests cross in
-// one hop, and each message comes once.
+// A server with a route to one cluster member discovers all the others. Messages and requests reach other servers in
+// one hop, and each message is delivered once.
 func TestThreeServersFindEachOther(t *testing.T) {
 	a := member(t, "A")
 	b, c := member(t, "B", a), member(t, "C", a)
@@ -44,7 +44,7 @@ func TestThreeServersFindEachOther(t *testing.T) {
 	if _, err := nc.SubscribeSync("news.a"); err != nil {
 		t.Fatal(err)
 	}
-	harness.AwaitDelivery(t, nb, nc, "probe.3") // what was subscribed before it is known there too
+	harness.AwaitDelivery(t, nb, nc, "probe.3") // once the probe arrives, B also knows the earlier subscriptions
 	for i := range 50 {
 		if err := nb.Publish("news.a", fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
@@ -68,8 +68,8 @@ func TestThreeServersFindEachOther(t *testing.T) {
 	}
 }
 
-// Members of a queue group share messages wherever they are: one of four here,
-// three there. [P-18]
+// The members of a queue group get equal shares of the messages, whichever server they are on. With one member on the
+// publisher's server and three on another server, the local member gets about a quarter. [P-18]
 func TestQueueGroupOverServers(t *testing.T) {
 	a := member(t, "A")
 	b := member(t, "B", a)
@@ -106,7 +106,7 @@ func TestQueueGroupOverServers(t *testing.T) {
 	}
 }
 
-// A lost route is dialed again, and interest comes back with it.
+// A lost route is dialed again, and the servers exchange their interest again on the new connection.
 func TestRouteComesBack(t *testing.T) {
 	a := member(t, "A")
 	b := member(t, "B", a)
@@ -129,8 +129,8 @@ func TestRouteComesBack(t *testing.T) {
 	}
 }
 
-// A stranger at the cluster port hears why it is refused, or nothing, and the
-// cluster goes on.
+// A connection that sends invalid input to the cluster port is refused, either with an -ERR that gives the reason or
+// without a response. The server still accepts routes afterwards.
 func TestStrangersAtTheClusterPort(t *testing.T) {
 	a := member(t, "A")
 	for hello, want := range map[string]string{

@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// volumes has the volume of each store directory that is to have one.
+// volumes maps a store directory to the *volume that simulates its disk. Directories without an entry use the real disk
+// directly.
 var volumes sync.Map
 
 func init() {
@@ -21,7 +22,8 @@ func init() {
 	}
 }
 
-// volume is a directory of the machine with a capacity. It counts whole pages, and syncs nothing.
+// volume simulates a disk of limited capacity on top of the real file system. It counts used space in whole pages, and
+// skips all syncs.
 type volume struct {
 	vfs.OS
 
@@ -47,7 +49,7 @@ func (v *volume) free() int64 {
 	return max(v.capacity-v.used, 0)
 }
 
-// fill is another program that takes all free space.
+// fill simulates another program using up all the free space.
 func (v *volume) fill() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -108,7 +110,7 @@ func (v *volume) Rename(from, to string) error {
 type volumeFile struct {
 	vfs.File
 	volume *volume
-	size   *int64 // in whole pages
+	size   *int64 // bytes allocated to the file; a multiple of pageBytes
 }
 
 func (f *volumeFile) Sync() error { return nil }
@@ -128,7 +130,7 @@ func (f *volumeFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Truncate takes no space for a longer file, as most file systems do.
+// Truncate frees space if the file shrinks. As on most file systems, extending a file with Truncate allocates no space.
 func (f *volumeFile) Truncate(size int64) error {
 	v := f.volume
 	v.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A program written for nats-server's package builds with another import, and its users, permissions and
-// accounts count.
+// A program written for nats-server's server package compiles after only its import path is changed, and the users,
+// permissions and accounts in its options take effect.
 func TestOptionsByTheNamesPeopleKnow(t *testing.T) {
 	shop := server.NewAccount("SHOP")
 	s := harness.Run(t, &server.Options{
@@ -54,7 +54,7 @@ func TestOptionsByTheNamesPeopleKnow(t *testing.T) {
 	}
 }
 
-// A configuration file gives the options of an embedded server too.
+// An embedded server can also take its options from a configuration file.
 func TestProcessConfigFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "server.conf")
 	if err := os.WriteFile(file, []byte("port: -1\nserver_name: fromfile"), 0o600); err != nil {

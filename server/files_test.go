@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Pid and ports files take the place of those that an earlier process has left, and of
-// nothing else. A server that ends leaves the ports file of another one, which has the
-// same number in a container of its own. [C-13]
+// A server overwrites the pid and ports files that an earlier process left behind, but never an unrelated file with the
+// same name. At shutdown it does not remove a ports file that another server has written; a server in another container
+// may have the same process id. [C-13]
 func TestOthersFilesAreNotReplaced(t *testing.T) {
 	dir := t.TempDir()
 	ports := filepath.Join(dir, fmt.Sprintf("%s_%d.ports", filepath.Base(os.Args[0]), os.Getpid()))

@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 )
 
-// onVolumes is a cluster, or a single server, whose disks can be full.
+// onVolumes is a test cluster, or a single server, that runs on simulated disks which the test can fill; see volume.
 type onVolumes struct {
 	t       *testing.T
 	dirs    []string
@@ -30,11 +30,11 @@ type onVolumes struct {
 	servers []*Server
 	logs    []*testutil.Log
 	client  js.JetStream
-	acked   map[string]uint64 // the last sequence, by stream
+	acked   map[string]uint64 // the last acknowledged sequence, by stream name
 }
 
-// startOnVolumes starts servers whose max_file_store is the size of their volumes, with the streams BIG
-// and KEPT on all of them.
+// startOnVolumes starts size servers, each on a volume of the given capacity and with max_file_store set to that
+// capacity. It creates two streams, BIG and KEPT, with a replica on every server.
 func startOnVolumes(t *testing.T, size int, capacity int64) *onVolumes {
 	t.Helper()
 	c := &onVolumes{t: t, servers: make([]*Server, size), routes: make([]string, size), acked: make(map[string]uint64)}
@@ -140,7 +140,7 @@ func (c *onVolumes) publish(ctx context.Context, stream string, size int) error 
 	return err
 }
 
-// store publishes messages of 64 KB, and repeats those that fail.
+// store publishes the given number of 64 KB messages to a stream, retrying each publish until it succeeds.
 func (c *onVolumes) store(stream string, messages int) {
 	c.t.Helper()
 	for range messages {
@@ -153,7 +153,7 @@ func isRefusal(err error) bool {
 	return errors.As(err, &refused) && refused.ErrorCode == 10023
 }
 
-// awaitRefusal publishes until that is refused for lack of space.
+// awaitRefusal publishes to the stream KEPT until a publish is refused for lack of space.
 func (c *onVolumes) awaitRefusal() {
 	c.t.Helper()
 	c.await("a refusal", func(ctx context.Context) error {
@@ -173,13 +173,14 @@ func (c *onVolumes) purge(ctx context.Context) error {
 }
 
 func (c *onVolumes) delete(ctx context.Context) error {
-	if err := c.client.DeleteStream(ctx, "BIG"); !errors.Is(err, js.ErrStreamNotFound) { // an earlier request may have done it
+	if err := c.client.DeleteStream(ctx, "BIG"); !errors.Is(err, js.ErrStreamNotFound) { // an earlier attempt may have deleted the stream
 		return err
 	}
 	return nil
 }
 
-// awaitHealth waits until a server's /healthz has a status, and a text in its details.
+// awaitHealth waits until /healthz of server i responds with the given HTTP status and with details that contain text.
+// If text is empty, the response must contain no notices.
 func (c *onVolumes) awaitHealth(i, status int, text string) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("the health of N%d", i), func(context.Context) error {
@@ -203,7 +204,7 @@ func (c *onVolumes) awaitHealthy() {
 	}
 }
 
-// awaitRecovery checks that all servers work again, and have all that was acknowledged of KEPT.
+// awaitRecovery checks that all servers work again, and that each has every acknowledged message of the stream KEPT.
 func (c *onVolumes) awaitRecovery() {
 	c.t.Helper()
 	before := c.acked["KEPT"]
@@ -225,8 +226,8 @@ func (c *onVolumes) awaitRecovery() {
 	}
 }
 
-// When something else has filled disks, a stream can be purged or deleted, also after a restart. Then all
-// servers work again. [J-70]
+// After another program has filled the disks, a stream can still be purged or deleted, even after a restart. All
+// servers then recover. [J-70]
 func TestDisksFilledByOthers(t *testing.T) {
 	for _, x := range []struct {
 		servers, full int
@@ -270,7 +271,8 @@ func TestDisksFilledByOthers(t *testing.T) {
 	}
 }
 
-// keepFull also takes the space that the journals of the first n servers give back.
+// keepFull keeps filling the disks of the first n servers until their Raft journals have shrunk, so that the space
+// which the journals release is used up too.
 func (c *onVolumes) keepFull(n int) {
 	c.t.Helper()
 	for i, v := range c.volumes[:n] {
@@ -285,15 +287,15 @@ func (c *onVolumes) keepFull(n int) {
 	}
 }
 
-// With one full disk of three a stream goes on, even if that is its leader's. The replica falls behind
-// and says so, and catches up after a purge. [J-70]
+// A stream with three replicas stays available if one disk is full, even if that disk is the leader's. The replica on
+// the full disk falls behind, reports the problem in /healthz, and catches up after a purge. [J-70]
 func TestOneDiskOfThreeIsFull(t *testing.T) {
 	t.Parallel()
 	c := startOnVolumes(t, 3, 1<<30)
 	c.store("BIG", 200)
 	full := c.findLeader()
 	c.volumes[full].fill()
-	c.store("BIG", 800) // about 400 may still fit, in preallocated space and in what the journal gives back
+	c.store("BIG", 800) // about 400 may still fit in preallocated space and in space that the journal releases
 	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
 	c.await("purge", c.purge)
 	c.awaitRecovery()
@@ -305,8 +307,8 @@ func (c *onVolumes) findLeader() int {
 	return int(s.CachedInfo().Cluster.Leader[1] - '0')
 }
 
-// A leader has accepted a message before it heard that its followers have no space for it. That message
-// does not keep the stream from being purged. [J-70]
+// A leader may accept a message before it learns that its followers have no space for the message. Such a message must
+// not block a later purge of the stream. [J-70]
 func TestPurgeBehindAMessageThatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	c := startOnVolumes(t, 3, 1<<30)
@@ -325,7 +327,7 @@ func TestPurgeBehindAMessageThatDoesNotFit(t *testing.T) {
 	c.awaitRecovery()
 }
 
-// All disks are filled while large messages are under way. [J-70]
+// The servers recover after all disks fill up while large messages are in flight. [J-70]
 func TestDisksFilledUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := startOnVolumes(t, 3, 1<<30)
@@ -351,8 +353,8 @@ func TestDisksFilledUnderLoad(t *testing.T) {
 	c.awaitRecovery()
 }
 
-// Where max_file_store is the size of the volume, publishes that would fill it are refused, none goes
-// without a response, and the meta group keeps working. [J-70]
+// If max_file_store equals the size of the volume, publishes that would fill the volume are refused. Every publish gets
+// a response, and the meta group keeps working. [J-70]
 func TestLimitIsTheWholeVolume(t *testing.T) {
 	t.Parallel()
 	const capacity, size = 64 << 20, 256 << 10
@@ -396,7 +398,7 @@ func TestLimitIsTheWholeVolume(t *testing.T) {
 
 func sumFiles(dir string) (bytes int64) {
 	_ = filepath.Walk(dir, func(_ string, info os.FileInfo, err error) error {
-		if err == nil { // files come and go
+		if err == nil { // a file may be removed during the walk
 			bytes += info.Size()
 		}
 		return nil
