@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// A server is known by a public key. Where somebody may ask it for signatures,
-// it is the key that signs.
+// A server's id has the form of a public nkey. With an auth callout or in operator mode, the id is the public half of
+// the key that signs authorization requests.
 func TestIdentity(t *testing.T) {
 	for name, opts := range map[string]*Options{
 		"callout":   {AuthCallout: &conf.AuthCallout{}},
@@ -41,7 +41,7 @@ func TestIdentity(t *testing.T) {
 		if err != nil || other.publicKey == id.publicKey || other.xkey == id.xkey {
 			t.Errorf("%s: two servers are one, %v", name, err)
 		}
-		// Its curve key opens what was sealed for it.
+		// The server's curve key decrypts data that was encrypted for its public xkey.
 		sealed, err := other.curveKey.Seal([]byte("x"), id.xkey)
 		if err != nil {
 			t.Fatal(err)

@@ -48,8 +48,8 @@ func must[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-// A stream import shows messages of the other account under local subjects, and
-// each counts towards an auto-unsubscribe maximum.
+// A stream import delivers the exporting account's messages on the importing account's own subjects. Each such message
+// counts toward a subscription's auto-unsubscribe limit.
 func TestStreamImport(t *testing.T) {
 	s := harness.Run(t, twoAccounts())
 	app, svc := connect(t, s, "app"), connect(t, s, "svc")
@@ -81,9 +81,8 @@ func TestStreamImport(t *testing.T) {
 	}
 }
 
-// A request crosses into the service's account with its subject rearranged, and
-// the response comes back; without a responder the requester is told so.
-//
+// A service import maps a request's subject, delivers the request in the exporting account, and returns the response.
+// If the service has no subscriber, the requester gets "no responders".
 func TestServiceImport(t *testing.T) {
 	s := harness.Run(t, twoAccounts())
 	app, svc := connect(t, s, "app"), connect(t, s, "svc")
@@ -115,7 +114,8 @@ func TestServiceImport(t *testing.T) {
 	}
 }
 
-// A service whose export asks for it has its responses measured.
+// If a service export enables latency tracking, the server publishes a latency measurement for a request to the
+// service.
 func TestServiceLatency(t *testing.T) {
 	o := twoAccounts()
 	o.Accounts[1].Exports[1].Latency = &conf.Latency{Sampling: 100, Subject: "lat"}

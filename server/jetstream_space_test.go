@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 )
 
-// A container's memory is the least that its group, or a group around it, gives.
+// A container's memory limit is the lowest limit among its cgroup and that cgroup's ancestors.
 func TestContainerMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		files map[string]string
@@ -42,7 +42,8 @@ func TestContainerMemory(t *testing.T) {
 	}
 }
 
-// The size of midge's streams counts as space for them. Files of a nats-server in the same directory do not.
+// The disk space that midge's streams already use counts toward the space available to streams. The files of a
+// nats-server in the same directory do not count.
 func TestStreamBytes(t *testing.T) {
 	dir := t.TempDir()
 	for name, size := range map[string]int{

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// inBubble runs a test against a server with streams on fake time: hours pass
-// in a moment, and a duration that is measured is exact.
+// inBubble runs a test against a JetStream server inside a testing/synctest bubble, once with memory storage and once
+// with file storage. The bubble has a fake clock, so hours pass instantly and measured durations are exact.
 func inBubble(t *testing.T, test func(t *testing.T, nc *nats.Conn, js stored)) {
 	t.Helper()
 	for _, storage := range []jetstream.StorageType{jetstream.MemoryStorage, jetstream.FileStorage} {
@@ -20,7 +20,7 @@ func inBubble(t *testing.T, test func(t *testing.T, nc *nats.Conn, js stored)) {
 	}
 }
 
-// stored is an interface to streams of one kind.
+// stored is a JetStream client, together with the storage type of the streams that the test creates.
 type stored struct {
 	jetstream.JetStream
 	storage jetstream.StorageType
@@ -47,7 +47,8 @@ func bubble(t *testing.T, storage jetstream.StorageType, test func(t *testing.T,
 	})
 }
 
-// newStream makes a stream S of subjects s.>, as change wants it.
+// newStream creates the stream S on the subjects s.>. If change is not nil, it is called first to modify the
+// configuration.
 func newStream(t *testing.T, js stored, change func(*jetstream.StreamConfig)) jetstream.Stream {
 	t.Helper()
 	c := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: js.storage}
@@ -79,7 +80,7 @@ func consumer(t *testing.T, s jetstream.Stream, c jetstream.ConsumerConfig) jets
 	return cons
 }
 
-// messages returns how many there are.
+// messages returns the number of messages in the stream.
 func messages(t *testing.T, s jetstream.Stream) uint64 {
 	t.Helper()
 	i, err := s.Info(t.Context())
@@ -89,8 +90,8 @@ func messages(t *testing.T, s jetstream.Stream) uint64 {
 	return i.State.Msgs
 }
 
-// about fails unless a duration is the one that was meant, give or take what the
-// server rounds to.
+// about fails the test unless got is between want and want plus one second. The extra second allows for the server's
+// rounding.
 func about(t *testing.T, what string, got, want time.Duration) {
 	t.Helper()
 	if got < want || got > want+time.Second {
@@ -122,7 +123,7 @@ func TestAckWaitPasses(t *testing.T) {
 	})
 }
 
-// A message that is worked on is not delivered again. [J-43]
+// Each in-progress acknowledgement restarts the ack wait, and so postpones the message's redelivery. [J-43]
 func TestInProgressPutsOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		s := newStream(t, js, nil)
@@ -146,7 +147,8 @@ func TestInProgressPutsOff(t *testing.T) {
 	})
 }
 
-// Waits grow as the backoff says, and its last one counts from then on. [J-45]
+// The delays between redeliveries follow the consumer's backoff list. The last delay in the list applies to all further
+// redeliveries. [J-45]
 func TestBackoffPasses(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		s := newStream(t, js, nil)
@@ -166,7 +168,7 @@ func TestBackoffPasses(t *testing.T) {
 	})
 }
 
-// A delayed nak brings the message back when it says. [J-43]
+// After a nak with a delay, the message is redelivered when that delay has passed. [J-43]
 func TestDelayedNakPasses(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		s := newStream(t, js, nil)
@@ -187,8 +189,8 @@ func TestDelayedNakPasses(t *testing.T) {
 	})
 }
 
-// Messages end with max_age, or earlier with a life of their own, or never; the
-// last one of a subject leaves a marker. [J-26] [J-97] [J-98]
+// A message expires after max_age, or earlier if it has a shorter TTL. A message with the TTL "never" does not expire.
+// When a subject's last message expires, the stream stores a delete marker for the subject. [J-26] [J-97] [J-98]
 func TestMessagesAge(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		s := newStream(t, js, func(c *jetstream.StreamConfig) {
@@ -219,7 +221,8 @@ func TestMessagesAge(t *testing.T) {
 	})
 }
 
-// A repetition is found within the window, and stored after it. [J-23]
+// A message with a repeated ID is detected as a duplicate within the duplicate window, and is stored as a new message
+// after the window has passed. [J-23]
 func TestDuplicateWindowPasses(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		newStream(t, js, func(c *jetstream.StreamConfig) { c.Duplicates = time.Hour })
@@ -235,8 +238,8 @@ func TestDuplicateWindowPasses(t *testing.T) {
 	})
 }
 
-// A consumer that nobody uses ends with its threshold; one that somebody waits
-// at does not. [J-47]
+// An unused consumer is deleted after its inactive threshold. A consumer with a waiting pull request counts as active.
+// [J-47]
 func TestInactiveThresholdPasses(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		s := newStream(t, js, nil)
@@ -255,7 +258,7 @@ func TestInactiveThresholdPasses(t *testing.T) {
 	})
 }
 
-// A pause ends by itself. [J-104]
+// A paused consumer resumes automatically when its pause deadline is reached. [J-104]
 func TestPausePasses(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
 		s := newStream(t, js, nil)
