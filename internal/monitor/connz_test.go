@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Connections are sorted as asked: the biggest first but for cid, start and
-// reason; stop and reason need closed ones. [M-3]
+// Connections are sorted by the requested key. The order is descending, except for cid, start and reason. Sorting by
+// stop or reason is allowed only for closed connections. [M-3]
 func TestConnzSort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -23,9 +23,9 @@ func TestConnzSort(t *testing.T) {
 		two := b.join("A", "two", "a", "b", "c")
 		step()
 		three := b.join("A", "three", "z")
-		b.publish(one, "z", 1)   // three: 1 message
-		b.publish(two, "x", 2)   // one: 2
-		b.publish(three, "a", 3) // two: 3, and who hears something is used
+		b.publish(one, "z", 1)   // three receives 1 message
+		b.publish(two, "x", 2)   // one receives 2
+		b.publish(three, "a", 3) // two receives 3; receiving also counts as activity
 		for by, want := range map[string]string{
 			"": "[one two three]", "cid": "[one two three]", "start": "[one two three]", "uptime": "[one two three]",
 			"subs": "[two one three]", "pending": "[two one three]",
@@ -55,8 +55,7 @@ func TestConnzSort(t *testing.T) {
 	})
 }
 
-// Which connections: open, closed or all, by id, user, account and subject.
-// [M-3]
+// Connections can be filtered by state (open, closed or all), ID, user, account and subject. [M-3]
 func TestConnzFilters(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "a.b", "c")
@@ -88,7 +87,7 @@ func TestConnzFilters(t *testing.T) {
 	}
 }
 
-// Pages: total counts all that match, num_connections those given. [M-3]
+// With paging, total counts all matching connections, and num_connections counts those in the response. [M-3]
 func TestConnzPaging(t *testing.T) {
 	b := newBench(t)
 	for i := range 5 {
@@ -113,7 +112,7 @@ func TestConnzPaging(t *testing.T) {
 	}
 }
 
-// What /connz shows of a connection, always and on request. [M-3]
+// /connz always shows a connection's basic fields, and shows the optional fields only on request. [M-3]
 func TestConnzContents(t *testing.T) {
 	b := newBench(t)
 	b.join("A", "u", "s.a", "s.b")
@@ -155,8 +154,7 @@ func TestConnzContents(t *testing.T) {
 	}
 }
 
-// The account of those who have no other is not shown, and can be asked for all
-// the same. [M-3]
+// /connz does not show the name of the global account, but can still filter by that account. [M-3]
 func TestConnzOfTheGlobalAccount(t *testing.T) {
 	b := newBench(t)
 	b.join(core.GlobalAccount, "u")
@@ -169,8 +167,8 @@ func TestConnzOfTheGlobalAccount(t *testing.T) {
 	}
 }
 
-// The closed list keeps the last connections with stop and reason, the texts as
-// they are. [M-4] [P-29]
+// The list of closed connections keeps the most recent ones, each with its stop time and the exact text of its close
+// reason. [M-4] [P-29]
 func TestClosedList(t *testing.T) {
 	b := newBench(t)
 	b.options.MaxClosedClients = 3
@@ -191,7 +189,7 @@ func TestClosedList(t *testing.T) {
 		if c.Reason != "Slow Consumer (Pending Bytes)" || c.Stop == nil || c.Stop.Before(c.Start) {
 			t.Errorf("%s: stopped %v for %s", c.Name, c.Stop, c.Reason)
 		}
-		c.Reason = "changed" // a copy
+		c.Reason = "changed" // must change only the caller's copy
 	}
 	again, err := b.monitor.Connz(monitor.ConnzOptions{State: monitor.StateClosed})
 	if err != nil || strings.Contains(again.Conns[0].Reason, "changed") {
@@ -204,7 +202,8 @@ func TestClosedList(t *testing.T) {
 	}
 }
 
-// Whoever lists a few of many connections pays for those few: the others are neither described nor kept.
+// Listing a few of many connections allocates memory only for the listed ones. The others are neither described in
+// detail nor retained.
 func TestConnzOfManyAllocatesForThoseListed(t *testing.T) {
 	b := newBench(t)
 	ask := func() {

@@ -1,4 +1,4 @@
 package monitor
 
-// Uptime is uptime, for tests.
+// Uptime exports formatUptime for tests.
 var Uptime = formatUptime

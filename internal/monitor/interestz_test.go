@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Each way in which two servers can disagree is told, in words; those that agree,
-// and those of whom only one has responded, are not.
+// CompareInterest reports each kind of disagreement between two servers as a sentence. It reports nothing for a link
+// whose ends agree, or for a link to a server that has not responded.
 func TestCompareInterest(t *testing.T) {
 	set := func(entries ...string) InterestSet {
 		s := make(InterestSet)

@@ -119,7 +119,7 @@ func TestSnapshot(t *testing.T) {
 	}
 }
 
-// A base path goes before every page, and nothing is elsewhere. [monitoring.md 1]
+// With a base path, every page is served under that path, and nothing is served outside it. [monitoring.md 1]
 func TestBasePath(t *testing.T) {
 	b := newBench(t)
 	for path, want := range map[string]int{
@@ -138,7 +138,7 @@ func TestBasePath(t *testing.T) {
 	}
 }
 
-// recorder keeps the status alone.
+// recorder is an http.ResponseWriter that records the status code and discards the body.
 type recorder struct {
 	header http.Header
 	code   int
@@ -148,7 +148,7 @@ func (r *recorder) Header() http.Header         { return r.header }
 func (r *recorder) WriteHeader(code int)        { r.code = code }
 func (r *recorder) Write(b []byte) (int, error) { return len(b), nil }
 
-// General statistics follow what happens.
+// The counters in /varz reflect the server's connections, subscriptions and messages.
 func TestVarzFigures(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "x", "y")
@@ -169,7 +169,7 @@ func TestVarzFigures(t *testing.T) {
 	}
 }
 
-// Subscriptions of all accounts or one, and those that a subject reaches.
+// /subsz lists the subscriptions of all accounts or of one account, and can list only those that match a subject.
 func TestSubsz(t *testing.T) {
 	b := newBench(t)
 	b.join("A", "one", "a.b", "a.*", "c")
@@ -197,7 +197,7 @@ func TestSubsz(t *testing.T) {
 	}
 }
 
-// Accounts with connections have statistics, others when asked for. [M-1] [M-11]
+// /accstatz lists the accounts that have connections, and lists unused accounts only on request. [M-1] [M-11]
 func TestAccounts(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "a")
@@ -223,7 +223,7 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
-// Exports and imports of accounts are shown in the form of claims. [M-1]
+// An account's exports and imports are shown in the same JSON form as in JWT claims. [M-1]
 func TestAccountExchange(t *testing.T) {
 	b := newBench(t)
 	exporter, importer := b.broker.Account("EXP"), b.broker.Account("IMP")
@@ -255,7 +255,8 @@ func TestAccountExchange(t *testing.T) {
 	}
 }
 
-// Healthy, not ready, or asked wrongly; with details as a list. [M-5]
+// /healthz distinguishes a healthy server, a server that is not ready, and an invalid request. With the details option,
+// errors are returned as a list. [M-5]
 func TestHealthz(t *testing.T) {
 	b := newBench(t)
 	for path, row := range map[string]struct {
@@ -278,7 +279,7 @@ func TestHealthz(t *testing.T) {
 	}
 }
 
-// Durations in words: leading units that are zero are left out. [M-19]
+// An uptime is formatted without leading units that are zero. [M-19]
 func TestUptime(t *testing.T) {
 	const day, year = 24 * time.Hour, 365 * 24 * time.Hour
 	for want, d := range map[string]time.Duration{

@@ -20,7 +20,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// fakePeer is a client that says nothing more.
+// fakePeer is the protocol handler of a client that sends nothing.
 type fakePeer struct{}
 
 // Process and the rest are never called.
@@ -28,7 +28,7 @@ func (p *fakePeer) Process([]byte) (used, need int, err error) { return 0, 0, io
 func (p *fakePeer) Regrant(*core.Grant)                        {}
 func (p *fakePeer) Closed(protocol.CloseReason)                {}
 
-// bench is a workbench: a core that is looked at.
+// bench is a test fixture: a broker and a Monitor that observes it.
 type bench struct {
 	t       *testing.T
 	broker  *core.Broker
@@ -94,14 +94,14 @@ func (b *bench) publish(c *core.Conn, subject string, n int) {
 	p.EndBatch()
 }
 
-// get asks for a page.
+// get requests a page, and returns the status code, body and header of the response.
 func (b *bench) get(path string) (int, string, http.Header) {
 	r := httptest.NewRecorder()
 	b.monitor.Handler("").ServeHTTP(r, httptest.NewRequest(http.MethodGet, path, nil))
 	return r.Code, r.Body.String(), r.Result().Header
 }
 
-// object asks for a page and reads it.
+// object requests a page and returns its decoded JSON object.
 func (b *bench) object(path string) map[string]any {
 	b.t.Helper()
 	code, body, _ := b.get(path)
@@ -112,7 +112,7 @@ func (b *bench) object(path string) map[string]any {
 	return m
 }
 
-// names lists the names of the connections that a query gives.
+// names returns the names of the connections that /connz lists for the options o.
 func (b *bench) names(o monitor.ConnzOptions) string {
 	b.t.Helper()
 	z, err := b.monitor.Connz(o)
