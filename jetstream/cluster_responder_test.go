@@ -98,8 +98,8 @@ func TestChooseAction(t *testing.T) {
 	}
 }
 
-// A request that was held for a stream is dropped once another stream has the name, even by a server that
-// would respond to it otherwise. [JC-23]
+// A request that was delayed for one stream is dropped if a new stream of the same name has replaced that stream. This
+// applies even on the server that would otherwise respond. [JC-23]
 func TestHeldRequestIsForOneStream(t *testing.T) {
 	e, ce := new(Engine), new(clusterEngine)
 	e.cluster.Store(ce)

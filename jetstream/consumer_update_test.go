@@ -34,8 +34,8 @@ func TestDurableConsumersStay(t *testing.T) {
 	})
 }
 
-// Every change of a pause publishes an advisory, even one that pauses nothing, so that subscribers know the
-// current state. [J-104]
+// Every change of a consumer's pause deadline publishes an advisory, so that subscribers know the current state. That
+// includes a deadline in the past, which does not pause the consumer. [J-104]
 func TestPausePublishesAdvisory(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))

@@ -10,14 +10,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// rig is a bench that can capture its disk as a crash at any point would leave it.
+// rig is a test server (a bench) that can capture the disk state that a crash at any point would leave.
 type rig struct {
 	*bench
 	disk   *vfs.Mem
 	faults *vfs.Faults
 }
 
-// startRig starts a rig, which the caller stops: a test has hundreds, too many to keep until its end.
+// startRig starts a rig. The caller must stop it: a test starts hundreds of rigs, too many to keep running until the
+// test ends.
 func startRig(t *testing.T, disk *vfs.Mem, syncAlways bool) rig {
 	t.Helper()
 	faults := &vfs.Faults{FS: disk}
@@ -26,8 +27,8 @@ func startRig(t *testing.T, disk *vfs.Mem, syncAlways bool) rig {
 	return rig{b, disk, faults}
 }
 
-// crashesDuring returns what a kill and a number of power cuts leave of the disk, before each change
-// that work makes to it and after the last.
+// crashesDuring calls work, and returns the disk states that crashes during the call could leave. Before each change to
+// the disk, and once at the end, it captures the state after a kill and after the given number of random power cuts.
 func (r rig) crashesDuring(cuts int, work func()) (disks []*vfs.Mem) {
 	var mu sync.Mutex
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -74,8 +75,8 @@ func startWithUsedConsumer(t *testing.T, syncAlways bool, threshold time.Duratio
 	return r
 }
 
-// A consumer that takes the name of a deleted one begins at its own start, wherever the server crashes during
-// the delete, and again during the create. [J-73]
+// A consumer that reuses the name of a deleted consumer does not inherit that consumer's position. The test crashes the
+// server at every point of the delete, and again at every point of the create. [J-73]
 func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 	for _, syncAlways := range []bool{true, false} {
 		for _, threshold := range []time.Duration{time.Hour, time.Minute} {
@@ -104,8 +105,9 @@ func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 	}
 }
 
-// A consumer whose new threshold moves it to the other directory exists once after a crash, and does not come
-// back once it is deleted. [J-73]
+// Short-lived and long-lived consumers are stored in different directories, so a new inactive threshold may move a
+// consumer. A crash during the move does not duplicate the consumer, and the consumer does not come back after it is
+// deleted. [J-73]
 func TestConsumerMovesOnceInACrash(t *testing.T) {
 	for from, to := range map[time.Duration]time.Duration{time.Minute: time.Hour, time.Hour: time.Minute} {
 		r := startWithUsedConsumer(t, true, from)
@@ -128,8 +130,8 @@ func TestConsumerMovesOnceInACrash(t *testing.T) {
 	}
 }
 
-// A killed server leaves unsynced data to its successor. If a client retries and gets a success for its
-// stream, consumer or message, that survives a later power cut too. [J-60] [J-63]
+// A killed server may leave unsynced data, which the restarted server then finds. If a client retries a create or a
+// publish and gets a success, the stream, consumer or message must survive a later power cut too. [J-60] [J-63]
 func TestPowerCutAfterAKill(t *testing.T) {
 	r := startRig(t, vfs.NewMem(), true)
 	defer r.stop()

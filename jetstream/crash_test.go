@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A client uses streams and consumers until a power cut or a kill at a random disk operation, three times
-// over. Whatever happens to unsynced data, every acknowledged message survives, none is duplicated, none is
+// A client uses streams and consumers until a power cut or a kill at a random disk operation; this is repeated three
+// times. Whatever happens to unsynced data, every acknowledged message survives, none is duplicated, none is
 // redelivered after a confirmed acknowledgement, and no sequence is reused. [J-60] [J-67] [J-71] [J-72] [J-73]
 func TestCrashUnderLoad(t *testing.T) {
 	from, to := testutil.Seeds(120)
@@ -94,8 +94,9 @@ func TestFaultsThenCrash(t *testing.T) {
 	}
 }
 
-// live runs the workload until the disk fails at the given call, or for a fixed number of steps, and stops the
-// server. The failure lasts for a number of calls.
+// live starts a server, runs the workload until the disk fails or a fixed number of steps is done, and stops the
+// server. The call argument is the number of the first disk call that fails with cause, and lasts is how many
+// consecutive calls fail.
 func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	faults := &vfs.Faults{FS: disk}
 	b, err := newBench(faults, nil)
@@ -122,7 +123,7 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 		close(b.off)
 	}()
 	for range 60 {
-		if err = l.step(); err != nil { // the ledger keeps one open removal only
+		if err = l.step(); err != nil { // stop here: the ledger can track only one unconfirmed removal
 			break
 		}
 	}
@@ -137,7 +138,7 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	return err
 }
 
-// recovers restarts on what is left of the disk, audits it, and stops.
+// recovers starts a server on the given disk, checks the recovered state against the ledger, and stops the server.
 func (l *ledger) recovers(disk vfs.FS) error {
 	b, err := newBench(disk, nil)
 	if err != nil {

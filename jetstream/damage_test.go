@@ -42,8 +42,8 @@ func TestDamagedAnywhere(t *testing.T) {
 	}
 }
 
-// asBefore starts on a disk and compares what it serves with what was stored, unless the server reports a
-// health problem.
+// asBefore starts a server on disk, and returns an error unless the server either serves exactly what was stored or
+// reports a health problem.
 func asBefore(disk *vfs.Mem) error {
 	b, err := newBench(disk, nil)
 	if err != nil {

@@ -152,8 +152,8 @@ func TestLongNames(t *testing.T) {
 	}
 }
 
-// A directory that somebody has copied is served once; one that was renamed is offline, and its former name is
-// reported.
+// If a stream's directory was copied by hand, the stream is served only once. If the directory was renamed, the stream
+// is offline, and its former name is reported.
 func TestCopiedDirectories(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -176,7 +176,8 @@ func TestCopiedDirectories(t *testing.T) {
 	}
 }
 
-// readOnlyDisk is a directory of another user's, such as a volume that a container of root has written.
+// readOnlyDisk simulates a directory that belongs to another user, such as a volume written by a container that ran as
+// root.
 type readOnlyDisk struct{ vfs.FS }
 
 func (readOnlyDisk) Lock(string) (func() error, error) { return nil, fs.ErrPermission }

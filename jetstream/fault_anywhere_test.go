@@ -18,7 +18,7 @@ type change struct {
 	holds func(r rig) bool
 }
 
-// changes are requests for the rig of startWithUsedConsumer.
+// changes lists the requests to test, by description. They apply to the rig that startWithUsedConsumer returns.
 var changes = map[string]change{
 	"delete the consumer": {
 		func(r rig) error { return r.requestAPI("CONSUMER.DELETE.S.C", nil, nil) },
@@ -59,11 +59,12 @@ func (r rig) describeStream(text string) error {
 	return r.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "description": text}, nil)
 }
 
-// A change that was reported as successful survives a restart, wherever a few disk operations fail, and also
-// if it was the client's retry. A consumer that still exists keeps its position. [J-60] [J-70]
+// A change that was reported as successful survives a restart, no matter which disk operations failed during the
+// request. That includes a change that succeeded only when the client retried. A consumer that still exists keeps its
+// position. [J-60] [J-70]
 func TestSuccessHoldsAfterAFault(t *testing.T) {
 	first := startWithUsedConsumer(t, true, time.Hour)
-	must(t, first.createNamed(2*time.Hour)) // there are two generations of everything
+	must(t, first.createNamed(2*time.Hour)) // update both, so that each metadata file has an old generation too
 	must(t, first.describeStream("old"))
 	for name, ch := range changes {
 		for _, fault := range []struct {
@@ -119,7 +120,7 @@ func TestRefusedMessageIsNoDuplicate(t *testing.T) {
 		var asked []*inbox
 		for range 2 {
 			asked = append(asked, r.request("a", headerBlock("Nats-Msg-Id", "x"), []byte("text")))
-			_ = r.engine.account("APP").stream("S").Inspect(func() {}) // its turn is over
+			_ = r.engine.account("APP").stream("S").Inspect(func() {}) // wait until the stream has processed the message
 		}
 		for try, in := range asked {
 			if m, ok := in.poll(); ok && !strings.Contains(m.payload, `"error"`) {
@@ -154,8 +155,8 @@ func TestStopAfterADirectoryWasNotSynced(t *testing.T) {
 	}
 }
 
-// The last acknowledgement of a message on an interest stream removes it, or is not confirmed, whichever
-// call to the disk fails. [J-72]
+// Whichever disk call fails, the last acknowledgement of a message on an interest stream either removes the message or
+// is not confirmed to the client. [J-72]
 func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 	first := startRig(t, vfs.NewMem(), true)
 	must(t, first.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "interest"}))
@@ -177,7 +178,7 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 		at := r.faults.Calls() + nth
 		r.faults.SetHook(vfs.FailCall(at, vfs.ErrIO))
 		in := r.request(replies["B"], "", nil)
-		_ = r.engine.account("APP").stream("S").Inspect(func() {}) // its turn is over
+		_ = r.engine.account("APP").stream("S").Inspect(func() {}) // wait until the stream has processed the acknowledgement
 		reached = r.faults.Calls() >= at
 		r.faults.SetHook(nil)
 		r.stop()
@@ -191,9 +192,9 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 	}
 }
 
-// A server that is short of descriptors while it starts does not store a message twice: either the stream has
-// all its message IDs, or it stays offline until the next start. One ID is in the saved state, since its
-// message was purged; the others are only in their messages. [J-23]
+// A server that runs out of file descriptors during startup still detects duplicates: either the stream recovers all
+// its message IDs, or it stays offline until the next start. One ID is only in the saved state, because its message was
+// purged. The other IDs are only in the stored messages. [J-23]
 func TestShortageAtStartLosesNoID(t *testing.T) {
 	publish := func(r rig, id string) (response string) {
 		in := r.request("a", headerBlock("Nats-Msg-Id", id), []byte("text"))

@@ -92,12 +92,13 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// A message and its duplicate arrive in one turn on a full disk: neither is acknowledged. [J-70] [J-23]
+// A message and its duplicate are processed in the same commit, which fails because the disk is full. Neither is
+// acknowledged. [J-70] [J-23]
 func TestFullDiskDuplicate(t *testing.T) {
 	faults := &vfs.Faults{FS: vfs.NewMem()}
 	b := startBench(t, faults, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-	_, err := b.put("a", "first") // there is a segment
+	_, err := b.put("a", "first") // creates the first segment file
 	must(t, err)
 	s := b.engine.account("APP").stream("S")
 	faults.SetHook(func(_ int, op vfs.Op, _ string) error {
@@ -107,7 +108,7 @@ func TestFullDiskDuplicate(t *testing.T) {
 		return nil
 	})
 	var asked [2]*inbox
-	err = s.Call(func() { // while the stream is busy here, both get into its next turn
+	err = s.Call(func() { // block the stream's goroutine, so that it processes both messages together
 		for i := range asked {
 			asked[i] = b.request("a", headerBlock("Nats-Msg-Id", "x"), []byte("x"))
 		}
@@ -132,7 +133,7 @@ func TestFailingDisk(t *testing.T) {
 		must(t, err)
 		got, err := b.fetch("S", "C", 1)
 		must(t, err)
-		faults.SetHook(vfs.FailNth(op, "", 1, false, vfs.ErrIO)) // once: the disk seems healthy again
+		faults.SetHook(vfs.FailNth(op, "", 1, false, vfs.ErrIO)) // fails only once; afterwards the disk seems healthy
 		lost, confirm := b.request("a", "", []byte("two")), b.request(got[0].reply, "", nil)
 		for s := b.engine.account("APP").stream("S"); len(s.HealthProblems()) == 0; {
 			runtime.Gosched()
@@ -163,7 +164,7 @@ func TestFailingDisk(t *testing.T) {
 	}
 }
 
-// An async stream is synced at the interval, whatever the others do. [J-62]
+// A stream with persist_mode "async" is synced every SyncInterval, regardless of how other streams are synced. [J-62]
 func TestAsyncIsSynced(t *testing.T) {
 	synced := make(chan struct{}, 1)
 	faults := &vfs.Faults{FS: vfs.NewMem()}
@@ -262,7 +263,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// flip damages one byte of each generation of a metadata file.
+// flip flips one bit in the named metadata file. If both is set, it also damages the file's previous generation.
 func flip(t *testing.T, disk *vfs.Mem, name string, both bool) {
 	t.Helper()
 	n := 0
@@ -331,7 +332,7 @@ func TestDamagedStreamMeta(t *testing.T) {
 		t.Errorf("health says %v", problems)
 	}
 	b.stop()
-	for _, file := range both.Files() { // the good configuration, put back
+	for _, file := range both.Files() { // restore the undamaged configuration
 		if strings.Contains(file, "S/stream.meta") {
 			f, err := both.Open(file)
 			must(t, err)

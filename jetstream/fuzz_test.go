@@ -19,8 +19,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// For any header block, the values that are read are those that the protocol's codec
-// reads, and are slices of the block.
+// For any header block, the parsed header values equal those that package protocol parses, and they are slices of the
+// block rather than copies.
 func FuzzPublishHeaders(f *testing.F) {
 	f.Add([]byte(headerBlock("Nats-Msg-Id", "1", "Nats-Expected-Last-Sequence", "7", "Nats-TTL", "1h")))
 	f.Add([]byte(headerBlock("Nats-Rollup", "sub", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "1", "Nats-Batch-Commit", "eob")))
@@ -110,7 +110,7 @@ func archive(magic string, entries ...archiveEntry) []byte {
 	}
 	_, err := w.Write(text)
 	if err = errors.Join(err, w.Close()); err != nil {
-		panic(err) // of a buffer
+		panic(err) // unreachable: writing to a buffer cannot fail
 	}
 	return b.Bytes()
 }
@@ -140,7 +140,7 @@ func TestHostileArchives(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	good := archiveEntry{name: "a.1", seq: 1, time: 1, payload: []byte("x")}
-	first := archiveEntry{name: "stream"} // of an archive of the first releases
+	first := archiveEntry{name: "stream"} // an entry in the archive format of midge's first releases
 	end := archiveEntry{}
 	consumer := func(name string) archiveEntry {
 		text, err := json.Marshal(map[string]any{
@@ -151,7 +151,7 @@ func TestHostileArchives(t *testing.T) {
 		return archiveEntry{name: "consumers/" + name, payload: text}
 	}
 	huge := good.append(nil)
-	huge[4] = 0x7f // of a payload that is not there
+	huge[4] = 0x7f // claim a longer payload than the entry has
 	for what, data := range map[string][]byte{
 		"no archive":           []byte("this is not an archive at all"),
 		"another magic":        archive("NATSARC9", good),

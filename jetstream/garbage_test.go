@@ -6,7 +6,8 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 	const mb = 1 << 20
 	var g garbageCollector
 	var allocated uint64
-	// releases takes ten samples. Each release leaves live bytes.
+	// releases feeds ten heap samples to g, and returns how often memory was released. perLook is the bytes allocated
+	// between two samples, held is the initial heap size, and live is the heap size after a release.
 	releases := func(perLook, held, live uint64) (n int) {
 		for range 10 {
 			if allocated += perLook; g.isDue(allocated, held) {

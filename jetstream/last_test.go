@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Consumers of the last message of each subject.
+// This file tests consumers with the deliver policy last_per_subject.
 
-// lastOnes returns the configuration of such a consumer.
+// lastOnes returns the configuration of a last_per_subject consumer with the given filters.
 func lastOnes(filters ...string) map[string]any {
 	return map[string]any{"durable_name": "C", "ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subjects": filters}
 }
@@ -64,8 +64,8 @@ func TestRemovedLastMessagesAreNotPending(t *testing.T) {
 	}
 }
 
-// A reset delivers the last messages as they are now, above the ack floor, even if the server restarts in
-// between. [J-105]
+// After a reset, the consumer delivers each subject's last message as of the reset, if that message is above the ack
+// floor. This holds even if the server restarts before the delivery. [J-105]
 func TestResetToLastMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -74,7 +74,7 @@ func TestResetToLastMessages(t *testing.T) {
 	must(t, b.createConsumer("S", lastOnes("k.*")))
 	got, err := b.fetch("S", "C", 2)
 	must(t, err)
-	b.send(got[0].reply, "", "", nil) // 2; 3 is delivered and replaced
+	b.send(got[0].reply, "", "", nil) // acknowledge 2; 3 stays unacknowledged, and is superseded below
 	fill(t, b, "k.1")
 	must(t, b.requestAPI("CONSUMER.RESET.S.C", nil, nil))
 	fetchAll(t, b, "after a reset", 5, 6)

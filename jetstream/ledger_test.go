@@ -19,16 +19,16 @@ type ledger struct {
 	rng       *rand.Rand
 	bench     *bench
 	retention string
-	created   bool // the stream is promised
-	count     int  // of payloads made so far
+	created   bool // the stream's creation was confirmed
+	count     int  // number of payloads generated so far
 
-	stored  map[uint64]fact         // promised messages that nobody has asked to remove
-	given   map[uint64]string       // sequence -> payload of all that was ever promised
-	loose   map[string]fact         // by payload: published without a response
+	stored  map[uint64]fact         // acknowledged messages that have not been removed, by sequence
+	given   map[uint64]string       // payload of every message that was ever acknowledged, by sequence
+	loose   map[string]fact         // messages that were published but not acknowledged, by payload
 	batches [][]string              // payloads of atomic batches without a response
-	removal func(uint64, fact) bool // a removal without a response, nil for none
+	removal func(uint64, fact) bool // selects the messages of an unconfirmed removal; nil if there is none
 	cursors map[string]*cursor
-	waiting []func() error // collect the responses of the current step
+	waiting []func() error // functions that collect the responses of the current step
 }
 
 // fact is one message as it was published.
@@ -38,8 +38,8 @@ type fact struct{ subject, payload, id string }
 type cursor struct {
 	promised, unresolved bool // its creation was confirmed; a create or delete has had no response
 	held                 []message
-	done                 map[uint64]bool // acknowledged, and that was confirmed
-	tried                map[uint64]bool // acknowledged without a response
+	done                 map[uint64]bool // sequences whose acknowledgement the server has confirmed
+	tried                map[uint64]bool // sequences for which an ACK or TERM was sent, confirmed or not
 }
 
 func newLedger(rng *rand.Rand, retention string) *ledger {
@@ -140,7 +140,7 @@ func (l *ledger) publish(f fact, header ...string) {
 	})
 }
 
-// promise notes that a message is stored.
+// promise records that the server has acknowledged message f with sequence seq.
 func (l *ledger) promise(f fact, seq uint64) error {
 	delete(l.loose, f.payload)
 	if other, ok := l.given[seq]; ok && other != f.payload {
@@ -151,7 +151,7 @@ func (l *ledger) promise(f fact, seq uint64) error {
 	return nil
 }
 
-// burst publishes without waiting in between.
+// burst publishes several messages without waiting for the responses in between.
 func (l *ledger) burst() {
 	for range 1 + l.rng.IntN(12) {
 		f := l.fact()
@@ -171,7 +171,7 @@ func (l *ledger) burst() {
 	}
 }
 
-// refused publishes what must not be stored.
+// refused publishes a message that the stream must refuse.
 func (l *ledger) refused(f fact, header ...string) {
 	in := l.bench.request(f.subject, headerBlock(header...), []byte(f.payload))
 	l.after(func() error {
@@ -247,7 +247,7 @@ func (l *ledger) batch() {
 	})
 }
 
-// remove deletes or purges.
+// remove sends a random message delete or purge request.
 func (l *ledger) remove() {
 	seqs := slices.Sorted(maps.Keys(l.stored))
 	if len(seqs) == 0 {
@@ -487,8 +487,8 @@ func (l *ledger) auditMessages(all found) error {
 	return nil
 }
 
-// mayBeGone reports whether retention may have removed a message; with surely,
-// whether it must have.
+// mayBeGone reports whether the retention policy may have removed a message. If surely is set, it reports whether the
+// policy must have removed the message.
 func (l *ledger) mayBeGone(seq uint64, surely bool) bool {
 	if l.retention == "limits" {
 		return false
@@ -513,7 +513,7 @@ func (l *ledger) auditConsumers(all found, states map[string]store.ConsumerState
 			continue
 		}
 		if !c.promised || c.unresolved {
-			// Its create or delete had no response, and it exists: keep it as it is.
+			// The consumer exists, although its create or delete request had no response. Accept that outcome.
 			c.unresolved = false
 			if !c.promised {
 				*c = cursor{promised: true, done: map[uint64]bool{}, tried: map[uint64]bool{}}

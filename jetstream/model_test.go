@@ -61,7 +61,7 @@ func (m *modelStream) publish(subj string) bool {
 	return true
 }
 
-// remove takes messages out for good: consumers do not wait for them.
+// remove removes the messages that which selects, and returns their number. They will not be delivered to any consumer.
 func (m *modelStream) remove(which func(modelMsg) bool) int {
 	before := len(m.msgs)
 	m.msgs = slices.DeleteFunc(m.msgs, which)
@@ -72,7 +72,7 @@ func (m *modelStream) has(seq uint64) bool {
 	return slices.ContainsFunc(m.msgs, func(x modelMsg) bool { return x.seq == seq })
 }
 
-// numPending returns what a consumer has not been given yet.
+// numPending returns the number of matching messages that have not been delivered to c yet.
 func (m *modelStream) numPending(c *modelConsumer) int {
 	n := 0
 	for _, x := range m.msgs {
@@ -109,7 +109,7 @@ func (m *modelStream) pull(c *modelConsumer, n int) (got []uint64) {
 	return got
 }
 
-// ack ends a message for a consumer, and in a work queue for all.
+// ack acknowledges a message for consumer c. In a work queue, it also removes the message from the stream.
 func (m *modelStream) ack(c *modelConsumer, seq uint64) {
 	i := slices.Index(c.pending, seq)
 	if i < 0 {
@@ -317,7 +317,8 @@ func (r *modelRun) compare() error {
 		if i.NumPending != uint64(want) || i.Delivered.Consumer != c.delivered {
 			return fmt.Errorf("%s: %d pending, %d delivered; the model has %d, %d", name, i.NumPending, i.Delivered.Consumer, want, c.delivered)
 		}
-		// Messages that a limit has removed are noticed when it is their turn.
+		// A consumer may notice that a limit has removed a pending message only when that message is due for
+		// redelivery. So NumAckPending may or may not include such messages.
 		live := 0
 		for _, seq := range c.pending {
 			if m.has(seq) {
