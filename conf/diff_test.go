@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A reload logs what changes, in nats-server's words and order. [C-20]
+// A reload logs each change, with the same text and in the same order as nats-server. [C-20]
 func TestReloadLines(t *testing.T) {
 	always := []string{"authorization users", "accounts"}
 	for _, c := range []struct {
@@ -47,7 +47,8 @@ func TestReloadLines(t *testing.T) {
 	}
 }
 
-// A reload may write a value in another way. TestReferenceRows covers the defaults that are plain values.
+// Writing the same value in a different way does not count as a change on reload. TestReferenceRows covers defaults
+// that are plain values.
 func TestReloadOfEquivalentValues(t *testing.T) {
 	provideExampleFiles(t)
 	for _, c := range [][2]string{
@@ -69,8 +70,7 @@ func checkReloadsBothWays(t *testing.T, a, b string) {
 	}
 }
 
-// An option that cannot change while the server runs refuses the whole reload, and the
-// message shows no secret. [C-17] [C-19]
+// If a non-reloadable option changes, the whole reload is refused. The error message contains no secret. [C-17] [C-19]
 func TestReloadRefusals(t *testing.T) {
 	const not = "config reload not supported for "
 	for _, c := range []struct{ old, next, want string }{
@@ -108,8 +108,8 @@ func TestReloadRefusals(t *testing.T) {
 	}
 }
 
-// A reload with the same certificates changes no TLS, wherever the block stands;
-// one with others in the same files does. [C-18]
+// A reload reports no TLS change if the certificates are the same, even if the tls block has moved within the file. It
+// reports a change if the same files now contain different certificates. [C-18]
 func TestReloadOfCertificates(t *testing.T) {
 	dir := t.TempDir()
 	writeCertificates(t, dir, "key.pem", "cert.pem")

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// Of several exports that cover an import the narrowest decides, in whatever order
-// they are written; one subject exported twice is for those whom either list names.
-// [A-12]
+// If several exports cover an import, the one with the most specific subject decides, regardless of their order. If a
+// subject is exported twice, the accounts on either list may import it. [A-12]
 func TestNarrowestExportDecides(t *testing.T) {
 	for _, c := range []struct{ exports, subj, refused string }{
 		{`{X: "a.*"}, {X: a.b, accounts: [B]}`, "a.b", "C"},
@@ -32,8 +31,8 @@ func TestNarrowestExportDecides(t *testing.T) {
 	}
 }
 
-// Only messages that come back under the subject that they had go in circles. An
-// account may have another name for what is its own. [A-11]
+// Imports form a cycle only if a message would return to an account under its original subject. An account may import
+// from itself to give a subject an alias. [A-11]
 func TestImportCycles(t *testing.T) {
 	two := func(a, b string) string {
 		return `A {exports: [{X: a}], imports: [{X: {account: B, subject: b}, to: ` + a + `}]}, B {exports: [{X: b}], imports: [{X: {account: A, subject: a}, to: ` + b + `}]}`

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// knownKeys returns the keys of the specification, with all their other names. [config.md 2]
+// knownKeys returns, for each block, the keys that its decoder accepts and the keys that the specification lists,
+// including aliases. [config.md 2]
 func knownKeys() map[string]knownBlock {
 	return map[string]knownBlock{
 		"top level": {keys(topLevelFields), `listen port host net client_advertise server_name server_tags server_metadata feature_flags debug trace
@@ -64,7 +65,8 @@ func knownKeys() map[string]knownBlock {
 	}
 }
 
-// knownBlock is what a block knows, and what it must.
+// knownBlock holds the keys that a block's decoder accepts (known), and the space-separated keys that it must accept
+// (words).
 type knownBlock struct {
 	known []string
 	words string

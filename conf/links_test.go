@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A link keeps of its tls block also what a tls.Config has no place for.
+// The options of a link (route, gateway or leafnode) retain the settings of its tls block that a tls.Config cannot
+// hold.
 func TestLinksKeepTheirTLS(t *testing.T) {
 	dir := t.TempDir()
 	writeCertificates(t, dir, "key.pem", "cert.pem")
@@ -22,7 +23,7 @@ func TestLinksKeepTheirTLS(t *testing.T) {
 	}
 }
 
-// Every word for a mode of compression is understood, and no other. [leafnode.md 3]
+// Every spelling of a compression mode is accepted, and anything else is refused. [leafnode.md 3]
 func TestCompression(t *testing.T) {
 	for word, want := range map[string][2]string{ // for routes, for leafnodes
 		"on": {"s2_fast", "s2_auto"}, "enabled": {"s2_fast", "s2_auto"}, `"TRUE"`: {"s2_fast", "s2_auto"}, "off": {"off", "off"}, "Disabled": {"off", "off"},
@@ -40,8 +41,7 @@ func TestCompression(t *testing.T) {
 	}
 }
 
-// Values that nothing stands for are refused where they stand, and a refused URL
-// does not show its password.
+// An invalid value is reported with its position. The error for an invalid URL does not show the password.
 func TestLinkErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"cluster {compression: fats}":                                       `unsupported compression mode "fats"`,
@@ -67,7 +67,7 @@ func TestLinkErrors(t *testing.T) {
 	}
 }
 
-// A server's limits of streams and consumers are those of its block.
+// The server-wide stream and consumer limits are read from the limits block inside jetstream.
 func TestJetStreamLimits(t *testing.T) {
 	got := options(t, `jetstream { limits { max_request_batch: 50, duplicate_window: "1m", max_ack_pending: 7, max_ha_assets: 8, default_max_consumers: 9
 		batch { max_inflight_per_stream: 1, max_inflight_total: 2, max_msgs: 3, timeout: "4s" } } }`).JetStreamLimits

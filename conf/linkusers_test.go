@@ -57,7 +57,7 @@ func TestHashInFirstPlace(t *testing.T) {
 		warns                bool
 	}{
 		{cluster, "HASH", with, false},
-		{cluster, "HASH", "", false}, // a seed
+		{cluster, "HASH", "", false}, // a seed server, which has no routes to dial
 		{cluster, "[HASH, HASH]", with, false},
 		{cluster, "[x, HASH]", "", false},
 		{cluster, "[HASH, x]", with, true},

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// All settings of a server's file are read into their options. [C-9]
+// Every setting in a complete configuration file is read into its field of Options. [C-9]
 func TestLoadWhole(t *testing.T) {
 	o, r, err := Parse(`
 listen: 127.0.0.1:-1
@@ -47,8 +47,8 @@ mqtt { port: 1883 }
 	}
 }
 
-// Everything wrong is told at once, with its place and what may have been
-// meant. The column counts from 0 in the first line, from 1 in others. [C-5]
+// All problems are reported together, each with its position and, for a misspelled key, a suggestion. Columns count
+// from 0 in the first line and from 1 in all others. [C-5]
 func TestProblems(t *testing.T) {
 	_, _, err := Parse("foo: 1\nmax_payloda: 1\n prot: 4222\ncluster { nam: x }\n", "x.conf")
 	errs, ok := err.(*Errors)
@@ -114,7 +114,7 @@ func TestUnusedOptionsAreNoted(t *testing.T) {
 	}
 }
 
-// A bracket too many at the end of a file closes nothing; elsewhere it is a mistake.
+// An unmatched closing brace is tolerated, with a note, at the end of a file. Anywhere else it is an error.
 func TestSurplusBracket(t *testing.T) {
 	for _, text := range []string{"accounts { A {} }\n} # end\n", "accounts { A {} }}", "{\"port\": 1}\n}"} {
 		o, report, err := Parse(text, "t.conf")
@@ -131,7 +131,7 @@ func TestSurplusBracket(t *testing.T) {
 	}
 }
 
-// The functions of mappings need no quotes.
+// Mapping functions such as {{wildcard(1)}} need no quotes.
 func TestUnquotedFunctions(t *testing.T) {
 	o, _, err := Parse("mappings {\n a.* b.{{wildcard(1)}}\n c.*.* c.{{ partition(3, 1, 2) }}.{{wildcard(1)}}\n d.* {destination: e.{{wildcard(1)}}, weight: 50%} }", "t.conf")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// equal reports each pair that differs, as JSON so that pointers are followed.
+// equal reports a test error if got and want differ. It compares their JSON encodings, so that pointers are followed.
 func equal(t *testing.T, what string, got, want any) {
 	t.Helper()
 	a, errA := json.Marshal(got)
@@ -23,7 +23,7 @@ func equal(t *testing.T, what string, got, want any) {
 	}
 }
 
-// The blocks of links arrive whole. [C-9]
+// Every setting of the cluster, gateway and leafnodes blocks is read into Options. [C-9]
 func TestLinks(t *testing.T) {
 	o := options(t, `
 cluster { name: c, listen: "h:1", routes: ["nats://u:p@a:2", "nats-route://b:3"], authorization {user: u, password: p, timeout: 3}
@@ -74,7 +74,7 @@ accounts: [A]
 	})
 }
 
-// The other blocks arrive whole.
+// Every setting of the blocks that TestLinks does not cover is read into Options.
 func TestOtherBlocks(t *testing.T) {
 	o := options(t, `
 jetstream { store: d, max_mem: "1G", max_file: 2G, domain: hub, sync: always, unique_tag: "az:", cluster_size: 3, ek: k, cipher: AES }
@@ -161,8 +161,8 @@ func TestTLSBlock(t *testing.T) {
 	}
 }
 
-// An operator's JWT may stand in the file, or in another one with lines around
-// it. [A-21]
+// An operator JWT may be written in the configuration file itself, or in a separate file between BEGIN and END lines.
+// [A-21]
 func TestOperators(t *testing.T) {
 	const jwt = "eyJ0.eyJzdWIiOiJPIn0.c2ln"
 	t.Chdir(t.TempDir())

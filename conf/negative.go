@@ -2,8 +2,8 @@ package conf
 
 import "strings"
 
-// The effects of a negative size or duration, for warnIfNegative. An option that treats a negative value as the default
-// or as unlimited, such as max_control_line, has none.
+// These texts describe the effect of a negative size or duration, for the warnings of warnIfNegative. There is no text
+// for an option that treats a negative value as the default or as unlimited, such as max_control_line.
 const (
 	negativeMaxPayload       = "most clients refuse to publish any message"
 	negativeMaxPending       = "every client is closed as a slow consumer"
@@ -18,8 +18,8 @@ const (
 	negativeBatchTimeout     = "batches are abandoned at once"
 )
 
-// warnIfNegative returns a decoder that calls decode, and warns of the effect if the value is negative. It is no error,
-// because released versions start with such a value.
+// warnIfNegative returns a decoder that calls decode and, if the value is negative, adds a warning that describes the
+// given effect. A negative value is not an error, because released versions accept it.
 func warnIfNegative[T any](effect string, decode decodeField[T]) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		before := len(d.problems)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Every key of the otlp block is read, and what is not given stays zero, for the
-// environment to say. [O-10] [O-11]
+// Every key of the otlp block is read. Omitted keys stay zero, so that environment variables can supply them. [O-10]
+// [O-11]
 func TestOTLP(t *testing.T) {
 	for text, want := range map[string]*OTLP{
 		``:                                       nil,
@@ -51,7 +51,7 @@ func TestOTLPProblems(t *testing.T) {
 	})
 }
 
-// A reload may change all of it, and its log shows none of what is secret. [O-13]
+// A reload may change any OTLP setting, and the reload's log lines contain no secrets. [O-13]
 func TestOTLPIsReloadable(t *testing.T) {
 	old := options(t, `trace { otlp { url: "http://user:hidden@a" } }`)
 	next := options(t, `trace { otlp { url: "http://b", headers { k: hidden }, accounts: nobody } }`)

@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// pinnedTo loads the tls block of a cluster that lets only the named keys in.
+// pinnedTo loads a cluster tls block whose pinned_certs are the given key hashes, and returns its TLS configuration.
 func pinnedTo(t *testing.T, a *harness.Authority, cert, key string, keys ...string) *tls.Config {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "pinned.conf")
@@ -33,22 +33,22 @@ func pinnedTo(t *testing.T, a *harness.Authority, cert, key string, keys ...stri
 	return o.Cluster.TLSConfig
 }
 
-// Only who has a pinned key passes, whoever dials, although the authority has
-// signed for all.
+// Both the listener and the dialer accept only a peer with a pinned key, even though the CA has signed all
+// certificates.
 func TestPinnedCertificates(t *testing.T) {
 	a := harness.NewAuthority(t)
 	ownCert, ownKey := a.Issue(t, "own", "")
 	otherCert, otherKey := a.Issue(t, "other", "")
 	own, other := keyOf(t, ownCert), keyOf(t, otherCert)
 	for _, c := range []struct {
-		listener, dialer string // what each has pinned; listener has own, dialer other
+		listener, dialer string // the key that each side pins; the listener presents own, the dialer presents other
 		pass             bool
 	}{
 		{other, own, true}, {strings.ToUpper(other), own, true}, {own, own, false}, {other, other, false},
 	} {
 		server, client := pinnedTo(t, a, ownCert, ownKey, c.listener), pinnedTo(t, a, otherCert, otherKey, c.dialer)
 		client.ServerName = "127.0.0.1"
-		l, err := net.Listen("tcp", "127.0.0.1:0") // a pipe has no buffer for what both sides write at once
+		l, err := net.Listen("tcp", "127.0.0.1:0") // not a pipe, which would block when both sides write at once
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 
 const userKey = "UC6NLCN7AS34YOJVCYD4PJ3QB7QGLYG5B5IMBT25VW5K4TNUJODM7BOX"
 
-// said returns what is wrong or odd in a configuration, one problem a line.
+// said parses a configuration and returns its errors or, if there are none, its warnings, one per line.
 func said(t *testing.T, text string) string {
 	t.Helper()
 	_, report, err := Parse(text, "x.conf")
@@ -22,7 +22,7 @@ func said(t *testing.T, text string) string {
 	return (&Errors{report.Warnings}).Error()
 }
 
-// saying runs a table of configurations and of what is said of them.
+// saying checks a table in which each row has a configuration and the problems that must be reported for it.
 func saying(t *testing.T, table [][2]string) {
 	t.Helper()
 	for _, c := range table {
@@ -36,7 +36,7 @@ func saying(t *testing.T, table [][2]string) {
 	}
 }
 
-// The texts and positions of nats-server for the top level. [C-5] [C-22]
+// Problems with top-level options have the same texts and positions as in nats-server. [C-5] [C-22]
 func TestTopLevelProblems(t *testing.T) {
 	saying(t, [][2]string{
 		{"port: 4222\nfoo: 1\n bar: 2\n", "2:1: unknown field \"foo\"\n3:2: unknown field \"bar\""},
@@ -67,7 +67,7 @@ func TestTopLevelProblems(t *testing.T) {
 		{`jetstream {max_mem: "1x"}`, "1:11: max_mem sizes defined as strings must end in K, M, G, T"},
 		{`jetstream {max_mem: "1GB", max_file: "1024"}`, ""}, {"jetstream {max_mem: yes}", "1:11: max_mem has to be a number, not true or false"},
 		{"jetstream {cipher: x}", `1:11: Unknown cipher type: "x"`}, {"jetstream {limits {x: 1}}", `1:19: unknown field "x"`},
-		{"no_auth_user: x, websocket {port: 1}, mqtt {port: 1}", ""}, // for a start to refuse
+		{"no_auth_user: x, websocket {port: 1}, mqtt {port: 1}", ""}, // refused only at startup
 		{"trusted_keys: [x]", `1:15: trust key "x" required to be a valid public operator nkey`},
 		{"operator: ./none.jwt", "1:0: error parsing operator JWT: open ./none.jwt: no such file or directory"},
 		{"operator: eyJx", "1:0: error parsing operator JWT: expected 3 chunks"},
@@ -85,7 +85,7 @@ func TestTopLevelProblems(t *testing.T) {
 	}
 }
 
-// The texts for users and what they may do. [A-2] [A-3]
+// Problems with users and their permissions have the expected texts. [A-2] [A-3]
 func TestUserProblems(t *testing.T) {
 	saying(t, [][2]string{
 		{"authorization {user: a, password: b, token: c}", "1:0: Cannot have a user/pass and token"},
@@ -131,7 +131,7 @@ func TestCycleNamesItsAccounts(t *testing.T) {
 	}
 }
 
-// The texts for accounts, exports, imports and mappings. [A-2] [A-11] [A-12] [A-17] [T-12]
+// Problems with accounts, exports, imports and mappings have the expected texts. [A-2] [A-11] [A-12] [A-17] [T-12]
 func TestAccountProblems(t *testing.T) {
 	exporting := func(rest string) string {
 		return `accounts {A {exports: [{stream: "s.*.*"}, {service: "q.*"}, {service: r}]}, B {imports: [` + rest + "]}}"
@@ -175,7 +175,7 @@ func TestAccountProblems(t *testing.T) {
 	})
 }
 
-// The texts for links, TLS and other listeners.
+// Problems with routes, gateways, leafnodes, TLS and other listeners have the expected texts.
 func TestLinkProblems(t *testing.T) {
 	saying(t, [][2]string{
 		{"cluster { name: c, colour: red }", `1:19: unknown field "colour"`}, {`cluster { name: "c d", port: 6222 }`, "1:10: cluster name cannot contain spaces"},

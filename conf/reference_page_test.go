@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// referencePage is the configuration reference, which the tests in reference_test.go hold against the decoder.
+// referencePage is the path of the configuration reference. The tests in reference_test.go compare it with the decoder.
 const referencePage = "../docs/reference/configuration.md"
 
-// reference is the page as data.
+// reference is the parsed content of the reference page.
 type reference struct {
 	blocks   map[string][]option // by the anchor of their heading
 	examples []string            // the fenced configuration files
@@ -59,10 +59,12 @@ func readReference(t *testing.T) *reference {
 	return r
 }
 
-// shapes are the ways in which an option holds blocks, by the words that its type begins with.
+// shapes maps the first words of an option's type, such as "list of", to the syntax that encloses the option's nested
+// block.
 var shapes = map[string]string{"": "{ %s }", "list of": "[{ %s }]", "map of": "{ name { %s } }"}
 
-// block returns the anchor of the block that the option holds, "" if none, and its shape.
+// block returns the page anchor of the option's nested block, and the syntax that encloses that block (see shapes). It
+// returns "" if the option has no nested block.
 func (o option) block() (anchor, shape string) {
 	m := blockLink.FindStringSubmatch(o.typ)
 	if m == nil {
@@ -76,7 +78,8 @@ func (o option) block() (anchor, shape string) {
 	return m[1], shapes[""]
 }
 
-// verdict returns the bold words that the description of an option that is not applied begins with.
+// verdict returns the bold words, such as "No effect", that begin the description of an option that midge does not
+// apply. It returns "" for other options.
 func (o option) verdict() string {
 	rest, ok := strings.CutPrefix(o.meaning, "**")
 	if !ok {
@@ -95,17 +98,17 @@ func (o option) literalDefault() (value string, ok bool) {
 	return m[1], true
 }
 
-// surrounding is a configuration file with %s where options go.
+// surrounding is a template for a configuration file, with %s at the place where the options under test are inserted.
 type surrounding string
 
 func (s surrounding) with(text string) string { return strings.Replace(string(s), "%s", text, 1) }
 
-// inside returns the surrounding of the block that an option holds.
+// inside returns the template for the options in the nested block of the named option.
 func (s surrounding) inside(name, shape string) surrounding {
 	return surrounding(s.with(name + ": " + shape))
 }
 
-// walk visits the top level and every block below it, at each place where it may stand.
+// walk visits the top level and every nested block, once for each place where the block may appear.
 func (r *reference) walk(visit func(anchor string, at surrounding)) {
 	var descend func(anchor string, at surrounding)
 	descend = func(anchor string, at surrounding) {

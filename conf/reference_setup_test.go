@@ -8,15 +8,16 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Parts of surroundings.
+// Configuration fragments for the templates below.
 const (
 	operatorMode = "operator: $OPERATOR_JWT\n"
 	shopAccount  = `SHOP { exports: [{ stream: "orders.>" }, { service: "stock.*" }] }`
 	otherCert    = "cert_file: other.pem, key_file: server.key\n"
 )
 
-// surroundings has the other options that the examples of a section, or of one "section/option", need.
-// All other examples stand alone, in the first place where the page allows their block.
+// surroundings holds configuration templates for the examples that need other options to be valid. The key is a section
+// of the page, or "section/option". Any other example is tested on its own, in the first place where the page allows
+// its block.
 var surroundings = map[string]surrounding{
 	"top-level/resolver":         operatorMode + "%s",
 	"top-level/resolver_preload": operatorMode + "resolver: MEMORY\n%s",
@@ -65,8 +66,8 @@ var surroundings = map[string]surrounding{
 	"otlp-tls":                   "trace { otlp { tls { cert_file: other, key_file: other\n%s } } }",
 }
 
-// defaultsElsewhere has the options that stay zero in Options, with the constant from which their default
-// comes. It is empty where no constant holds it.
+// defaultsElsewhere maps each option that SetDefaults leaves zero to the name of the constant that holds its default.
+// The name is empty if there is no such constant.
 var defaultsElsewhere = map[string]string{
 	"top-level/write_timeout": "", "cluster/write_timeout": "", "gateway/write_timeout": "", "leafnodes/write_timeout": "",
 	"cluster/compression": "", "leafnodes/compression": "", "leafnode-remote/compression": "",

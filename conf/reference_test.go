@@ -44,7 +44,7 @@ func possibleKeys(t *testing.T) []string {
 
 var unknownKey = regexp.MustCompile(`(?i)(?:unknown|unsupported) field (?:name )?\[?"(\w+)"`)
 
-// acceptedKeys returns those of the keys that the decoder does not call unknown at a place.
+// acceptedKeys inserts all keys into the template at, and returns those that the decoder does not report as unknown.
 func acceptedKeys(t *testing.T, at surrounding, keys []string) []string {
 	t.Helper()
 	_, _, err := Parse(at.with(`"`+strings.Join(keys, `": 1, "`)+`": 1`), "t.conf")
@@ -152,7 +152,8 @@ func TestReferenceRows(t *testing.T) {
 	}
 }
 
-// checkVerdict checks that an option that is not applied is reported as its row says, under all its names.
+// checkVerdict checks an option that midge does not apply. Under each of its names, the option must be refused, noted
+// or warned about, as its row on the page says.
 func checkVerdict(t *testing.T, o option, at surrounding) {
 	for _, name := range o.names {
 		got, text := "", at.with(name+": "+o.example)
@@ -172,8 +173,8 @@ func checkVerdict(t *testing.T, o option, at surrounding) {
 	}
 }
 
-// checkApplied checks that the example changes the options, in the same way under all names, and that a
-// reload accepts or refuses that change.
+// checkApplied checks that the row's example changes the options, that each alias has the same effect, and that a
+// reload accepts or refuses the change as the reload column says.
 func checkApplied(t *testing.T, o option, at surrounding) {
 	text := at.with(o.names[0] + ": " + o.example)
 	without, with := options(t, at.with("")), options(t, text)
@@ -202,9 +203,9 @@ var reloadAccepted = map[string]bool{
 	"no": false, "in part": false, "removal only": false, "credentials only": false,
 }
 
-// checkDefault checks that setting an option to its documented default is the same as leaving it out, or that
-// the default is the value of the constant with which another package fills it in. Either way, a reload may add
-// or remove it.
+// checkDefault checks an option's documented default. Normally, setting the option to that value must be the same as
+// omitting it. For an option in defaultsElsewhere, the value must instead equal the constant named there. In both cases
+// a reload must be able to add or remove the setting.
 func checkDefault(t *testing.T, id, with, without, value, repository string) {
 	checkReloadsBothWays(t, with, without)
 	constant, elsewhere := defaultsElsewhere[id]
@@ -218,7 +219,7 @@ func checkDefault(t *testing.T, id, with, without, value, repository string) {
 	}
 }
 
-// plainValue writes a value of the page as a Go constant: a duration in nanoseconds, a size in bytes.
+// plainValue converts a value from the page to the form of a Go constant: a duration to nanoseconds, a size to bytes.
 func plainValue(value string) string {
 	text := strings.Trim(value, `"`)
 	if d, err := time.ParseDuration(text); err == nil {
@@ -253,7 +254,8 @@ func constantValue(t *testing.T, repository, constant string) string {
 	return ""
 }
 
-// alike reports whether two files configure the same. Unlike differ, it looks into accounts.
+// alike reports whether a and b configure the same thing. Unlike optionsDiffer, it also compares the contents of
+// accounts.
 func alike(a, b *Options) bool {
 	ignored := []string{"Digest", "Notes", "positions", "fileOperatorIDs", "AuthorizationBlock"}
 	x, y := reflect.ValueOf(*a), reflect.ValueOf(*b)
