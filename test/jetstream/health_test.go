@@ -22,8 +22,8 @@ func (s *jsCluster) readJsz(i int) *api.Jsz {
 	return page
 }
 
-// A former standby holds its streams back while it waits for the server that was active. It is not healthy meanwhile,
-// although the meta group has a leader. [JC-102]
+// A former standby does not serve its streams while it waits for the server that was active. It is not healthy
+// meanwhile, although the meta group has a leader. [JC-102]
 func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

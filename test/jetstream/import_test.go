@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// What a nats-server has stored is whole in midge, also when the command has migrated it beforehand, and when a backup
-// of that server is restored. The originals stay.
+// midge has everything that a nats-server stored, whether it migrates the store at startup, the store was migrated
+// beforehand with the command, or a backup of that server is restored. The original files are kept.
 func TestImportAndRestoreAreWhole(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		dir := t.TempDir()

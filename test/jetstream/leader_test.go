@@ -54,7 +54,7 @@ func TestSystemsMeet(t *testing.T) {
 	}
 }
 
-// A nats-server never stands by for another server, so midge warns about it.
+// A nats-server never becomes a standby, so midge logs a warning when one with JetStream joins its cluster.
 func TestLeadsBesideNATS(t *testing.T) {
 	t.Parallel()
 	config := func(name string, routes ...string) string {

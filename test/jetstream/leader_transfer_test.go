@@ -58,7 +58,7 @@ func (p *publishers) publishOn(server, window int) {
 		var stored []uint64 // the sequence of each message
 		for acked := 0; ; acked++ {
 			for len(stored) < acked+window && !p.ended.Load() {
-				_ = nc.PublishRequest("s.x", fmt.Sprint(inbox, len(stored)), nil) // or its acknowledgement is missed
+				_ = nc.PublishRequest("s.x", fmt.Sprint(inbox, len(stored)), nil) // a failure shows as a missing acknowledgement
 				stored = append(stored, 0)
 			}
 			if acked == len(stored) {
@@ -119,9 +119,9 @@ func (p *publishers) checkStored(server int) {
 	}
 }
 
-// The leader of a stream steps down again and again, while clients of all servers publish, one of them a server
-// without a replica. Other subscribers draw each message to every server, whichever leads. No publish fails, none is
-// stored twice, and each client's keep their order. [JC-40]
+// The leader of a stream steps down repeatedly while clients publish on all servers, including one without a replica.
+// In the "watched" case, plain subscribers make each message travel to every server, whichever one leads. No publish
+// fails, no message is stored twice, and each client's messages keep their order. [JC-40]
 func TestPublishesThroughStepDowns(t *testing.T) {
 	for _, watched := range []bool{false, true} {
 		t.Run(fmt.Sprint("watched=", watched), func(t *testing.T) {

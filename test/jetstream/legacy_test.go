@@ -170,8 +170,8 @@ func TestLegacyPull(t *testing.T) {
 			t.Fatalf("a batch of %d", len(list))
 		}
 		check(t, errors.Join(list[0].Nak(), list[1].Term()))
-		// Not through bound: the status about leftover bytes may still be in flight there, and the client would take
-		// it for the response to this pull.
+		// Fetch through sub instead of bound. The status about leftover bytes may still be on its way to bound, where
+		// the client would mistake it for the response to this pull.
 		again := must[[]*nats.Msg](t)(sub.Fetch(1, nats.MaxWait(timeout)))
 		if meta := must[*nats.MsgMetadata](t)(again[0].Metadata()); meta.NumDelivered != 2 || meta.Sequence.Stream != 3 {
 			t.Errorf("after nak: %+v", meta)
@@ -287,11 +287,11 @@ func TestLegacyObjects(t *testing.T) {
 		for harness.Receive(t, "object", w.Updates()) != nil {
 		}
 		check(t, errors.Join(w.Stop(), o.Seal()))
-		st := must[nats.ObjectStoreStatus](t)(o.Status()) // what is sealed stays for ever
+		st := must[nats.ObjectStoreStatus](t)(o.Status()) // sealing removes the TTL
 		if st.Bucket() != "o" || st.Description() != "d" || st.TTL() != 0 || st.Storage() != nats.FileStorage || st.Replicas() != 1 || !st.Sealed() || st.Size() == 0 || st.BackingStore() != "JetStream" || st.Metadata()["owner"] != "me" || !st.IsCompressed() {
 			t.Errorf("status %+v", st)
 		}
-		if a, b := read(js.ObjectStoreNames()), read(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // so the client library names them
+		if a, b := read(js.ObjectStoreNames()), read(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // the client library returns the stream names
 			t.Errorf("stores %q, %d states", a, len(b))
 		}
 		check(t, js.DeleteObjectStore("o"))

@@ -104,7 +104,7 @@ func TestLifecycleTraceOfReplicatedStream(t *testing.T) {
 				delivered = e
 			}
 		}
-		// Two leaders have two clocks.
+		// Compare the times only if one server reported both events, since the clocks of two leaders may differ.
 		if e.Server == delivered.Server && !e.JS.Time.After(delivered.JS.Time) {
 			t.Errorf("delivered at %v, and acknowledged at %v", delivered.JS.Time, e.JS.Time)
 		}
@@ -128,8 +128,8 @@ func TestTraceOnlyAPIRequest(t *testing.T) {
 }
 
 // A trace-only message is reported as stored even if the stream is full, since nats-server runs only the checks that
-// precede the store. [T-41] midge trace also checks for space, which a message that replaces another one has. The
-// stream does not change.
+// precede the store. [T-41] With the header Midge-Trace-Room, which "midge trace" sets, the server also checks for
+// space. A message that replaces another one on its subject passes that check. The stream never changes.
 func TestTraceOnlyIntoFullStream(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

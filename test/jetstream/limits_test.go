@@ -55,7 +55,7 @@ func TestBurstStaysBelowLimit(t *testing.T) {
 			for range burst {
 				check(t, nc.PublishMsg(m))
 			}
-			harness.Request(t, nc, kind, "") // the response comes when those before it are dealt with
+			harness.Request(t, nc, kind, "") // its response follows the handling of all earlier messages
 			harness.RequestJSON(t, nc, "$JS.API.INFO", "", &account)
 			if used := max(account.Memory, account.Storage); used > limit || used < limit-2*message {
 				t.Errorf("after a burst the account uses %+v", account)

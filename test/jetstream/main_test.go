@@ -36,7 +36,7 @@ func everywhere(t *testing.T, scenario func(t *testing.T, srv harness.Server)) {
 	})
 }
 
-// open connects and returns the new interface with a context for the test.
+// open connects, and returns a context for the test and the API of nats.go's jetstream package.
 func open(t *testing.T, srv harness.Server) (context.Context, jetstream.JetStream) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)

@@ -99,7 +99,7 @@ func TestReset(t *testing.T) {
 			check(t, m.DoubleAck(ctx))
 		}
 		must[*jetstream.ConsumerResetResponse](t)(s.ResetConsumer(ctx, "c"))
-		first("4") // what was acknowledged stays so
+		first("4") // acknowledged messages stay acknowledged
 		must[*jetstream.ConsumerResetResponse](t)(js.ResetConsumerToSequence(ctx, "C", "c", 2))
 		first("1")
 		must[*jetstream.ConsumerResetResponse](t)(s.ResetConsumerToSequence(ctx, "c", 3))

@@ -153,7 +153,7 @@ func TestUsageOfARemovedServer(t *testing.T) {
 	})
 }
 
-// Nor does what a server had in memory before it restarted. [JC-60]
+// What a server had in memory before it restarted no longer counts towards an account's usage. [JC-60]
 func TestUsageOfARestartedServer(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

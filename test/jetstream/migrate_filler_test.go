@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// filler has a server store random things.
+// filler fills a server with random streams, messages and consumers.
 type filler struct {
 	t   *testing.T
 	ctx context.Context

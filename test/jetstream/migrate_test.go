@@ -44,7 +44,7 @@ func TestMigrationFromNATSServer(t *testing.T) {
 				check(t, os.CopyFS(again, os.DirFS(dir)))
 				old = start(t, fmt.Sprintf("jetstream { store_dir: %q }", again))
 				want := inventory(t, harness.Connect(t, old))
-				for name, s := range want { // what was deleted may be back there
+				for name, s := range want { // after a kill, nats-server may bring back deleted messages
 					maps.DeleteFunc(s.messages, func(seq uint64, _ string) bool { return killed && before[name].messages[seq] == "" })
 				}
 				srv := harness.StartBinary(t, config)

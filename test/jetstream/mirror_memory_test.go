@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// What a mirror needs to catch up goes back to the operating system, long before the runtime would
-// return it.
+// The memory that a mirror uses to catch up is returned to the operating system, long before the Go runtime would
+// return it by itself.
 func TestMirrorReturnsItsMemory(t *testing.T) {
 	srv := harness.StartBinary(t, "http: \"127.0.0.1:-1\"\n"+withStreams(t))
 	ctx, js := open(t, srv)

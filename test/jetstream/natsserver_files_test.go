@@ -42,7 +42,7 @@ func TestNATSServerDirectoryStays(t *testing.T) {
 	leavesAlone(t, dir)
 }
 
-// The same with what nats-servers of several releases have written.
+// A server also leaves unchanged the sample directories that several releases of nats-server have written.
 func TestNATSServerSamplesStay(t *testing.T) {
 	samples.Each(t, func(t *testing.T, s samples.Sample) {
 		if s.Kind == samples.Store {

@@ -24,14 +24,15 @@ func newTalk(t *testing.T, srv harness.Server) *talk {
 	return &talk{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
 }
 
-// say publishes; the response comes to to.1 for the first message, and so on.
+// say publishes a request. The first request gets the reply subject "to.1", the second "to.2", and so on.
 func (k *talk) say(t *testing.T, subject, data string) {
 	t.Helper()
 	k.said++
 	harness.PublishMsg(t, k.nc, &nats.Msg{Subject: subject, Reply: fmt.Sprintf("to.%d", k.said), Data: []byte(data)})
 }
 
-// hear checks the next messages, each given as "<to> <what>". Afterwards say counts from 1 again.
+// hear checks the next messages. Each line is a message's subject, a space, and its summary as inShort returns it.
+// Afterwards say numbers its reply subjects from 1 again.
 func (k *talk) hear(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, want := range lines {

@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A write is seen through a domain's prefix, an import of the API, a gateway and a leafnode. [JC-83]
+// A direct get sees the connection's own write through a domain's prefix, an import of the API, a gateway and a
+// leafnode. [JC-83]
 func TestOwnWritesFromAfar(t *testing.T) {
 	t.Parallel()
 	var gateways [numCabled + 1]int
@@ -44,7 +45,7 @@ func TestOwnWritesFromAfar(t *testing.T) {
 	}
 	for _, x := range clients {
 		for i := range outsider {
-			if x.name == "gateway" { // each replica's server has a way back
+			if x.name == "gateway" { // wait until each replica's server can reach the client
 				harness.AwaitDelivery(t, c.connect(i).Conn(), x.nc, nats.NewInbox())
 			}
 		}
@@ -61,8 +62,8 @@ func TestOwnWritesFromAfar(t *testing.T) {
 	}
 }
 
-// A mirror that serves direct gets for its origin never misses the connection's write. Under its own name it may.
-// [JC-83] [J-94]
+// A mirror that serves direct gets for its origin never returns data from before the connection's own write. A direct
+// get under the mirror's own name may return such data. [JC-83] [J-94]
 func TestOwnWritesAndMirrors(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
@@ -81,7 +82,7 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 	})
 	c.awaitServingGets("M")
 	harness.Within(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countServingGets(mirror, "KV_B") == 2 })
-	// Neither stream gets the write on the mirror's leader, so the two are equal there.
+	// Keep the write from the mirror's leader, so that both the mirror and the origin's replica on that server lack it.
 	c.hold(mirror, leader)
 	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")
 	nc := c.connect(outsider).Conn()
@@ -96,7 +97,8 @@ func TestOwnWritesToVeryManyStreams(t *testing.T) {
 	c := startCabled(t, nil)
 	c.createBucket("B")
 	nc := c.connect(outsider).Conn()
-	// Creating that many streams takes long: a server of the test's own says that they were written to.
+	// Creating that many streams would take long. Instead the test poses as a route, and sends acknowledgements that
+	// report writes to them.
 	inbox := harness.Subscribe(t, nc, "acks")
 	route := harness.OpenRoute(t, c.servers[outsider])
 	route.Send(t, `CONNECT {"server_id":"T","name":"T","cluster":"C","headers":true}|`+
@@ -114,7 +116,8 @@ func TestOwnWritesToVeryManyStreams(t *testing.T) {
 	waiting.expect("new")
 }
 
-// Positions are for servers only: no subscriber sees one, and no queue group can pose as one. [JC-83]
+// Servers attach write positions to messages, so that a direct get sees the connection's own writes. No subscriber sees
+// a position, and no queue group name can pose as one. [JC-83]
 func TestPositionsAreHidden(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
@@ -140,7 +143,8 @@ func TestPositionsAreHidden(t *testing.T) {
 	w.Want(t, "-ERR 'Invalid Subject'")
 }
 
-// Buckets work in a cluster with the last release and with a nats-server, which know no positions.
+// Buckets work in a cluster with the last midge release and with a nats-server, neither of which knows the write
+// positions that make direct gets see a connection's own writes.
 func TestBucketAmongOtherVersions(t *testing.T) {
 	t.Parallel()
 	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none

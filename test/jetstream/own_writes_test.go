@@ -42,7 +42,7 @@ func TestOwnWritesOnEveryServer(t *testing.T) {
 	}
 }
 
-// Every kind of write counts, each on a connection that has made no other. [JC-83]
+// A direct get sees every kind of write. Each kind is tested on a connection that has made no other write. [JC-83]
 func TestOwnWritesOfEveryKind(t *testing.T) {
 	t.Parallel()
 	c, ctx := startCabled(t, nil), t.Context()
@@ -69,7 +69,7 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 	}{
 		{"KV_B", "$KV.B.k", "updated", func(js jetstream.JetStream) error { return errOf(bucket(js).Update(ctx, "k", []byte("updated"), 1)) }},
 		{"KV_B", "$KV.B.c", "created", func(js jetstream.JetStream) error { return errOf(bucket(js).Create(ctx, "c", []byte("created"))) }},
-		{"KV_B", "$KV.B.c", "created", func(js jetstream.JetStream) error { // a refusal tells of a write too
+		{"KV_B", "$KV.B.c", "created", func(js jetstream.JetStream) error { // a refused update also reveals a write to the client
 			if _, err := bucket(js).Update(ctx, "c", nil, 1); err == nil {
 				return errors.New("a wrong revision is accepted")
 			}
@@ -183,8 +183,8 @@ func TestOwnObjectsAndKeys(t *testing.T) {
 	}
 }
 
-// A write is seen under the next leader, and a former leader that has not noticed its successor does not
-// respond with what it has. A replica that reaches no other waits, and in the end refuses. [JC-83]
+// A direct get sees the connection's write after a change of leader. A former leader that has not noticed its successor
+// does not respond with stale data. A replica that cannot reach any other waits, and finally refuses the get. [JC-83]
 func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)

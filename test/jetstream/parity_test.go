@@ -75,8 +75,8 @@ func TestJszDescribesConsumersOnFollowers(t *testing.T) {
 	}
 }
 
-// Each replica of a memory stream counts the bytes of a stream without replicas: in its state, against
-// max_bytes and for the account, also after a change of leader and a restart. [J-25]
+// Each replica of a memory stream counts the same bytes as an unreplicated stream does: in its state, against max_bytes
+// and for the account. That also holds after a change of leader and a restart. [J-25]
 func TestMemoryReplicasCountAsMemory(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

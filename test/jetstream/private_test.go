@@ -103,8 +103,8 @@ func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 	}
 }
 
-// Servers announce their reply prefixes to leafnodes. One that subscribes to them gets no API
-// response, be it of another domain, or of the same and denied the API. [P-32]
+// Servers announce their reply prefixes to leafnodes. A leafnode that subscribes to them gets no API response, whether
+// it is in another domain, or is in the same domain but is denied access to the API. [P-32]
 func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }

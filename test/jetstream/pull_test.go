@@ -16,9 +16,9 @@ func TestPullsThatDoNotWait(t *testing.T) {
 		k.hear(t, "to.1 stream_create", "to.2 consumer_create")
 		k.say(t, next, `{"batch":1}`)
 		k.say(t, next, `{"batch":1,"no_wait":true}`)
-		k.hear(t, "to.2 404 No Messages") // however many wait
+		k.hear(t, "to.2 404 No Messages") // even though another pull is waiting
 		k.say(t, "s", "one")
-		k.hear(t, "to.1 stored 1", "s one") // to whoever waited
+		k.hear(t, "to.1 stored 1", "s one") // delivered to the waiting pull
 		for _, m := range []string{"two", "three"} {
 			k.say(t, "s", m)
 		}
@@ -68,7 +68,7 @@ func TestLateAcknowledgement(t *testing.T) {
 			return info.State.Messages, info.Acks
 		}
 		harness.Until(t, "the message is given up", func() bool { _, acks := state(); return acks == 0 })
-		for _, ack := range []string{"$JS.ACK.Q.c.1.1.1.1.0", "$JS.ACK.Q.c.1.2.1.1.0"} { // the first is not this consumer's to take
+		for _, ack := range []string{"$JS.ACK.Q.c.1.1.1.1.0", "$JS.ACK.Q.c.1.2.1.1.0"} { // message 1 does not belong to this consumer
 			harness.Request(t, k.nc, ack, "")
 		}
 		if n, _ := state(); n != 1 {
@@ -95,7 +95,7 @@ func TestDelayedNakSurvivesRestart(t *testing.T) {
 		srv.Stop(t)
 		k = newTalk(t, start(t, config))
 		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", "1")
-		k.hear(t, "S forgotten") // which is due no earlier than the other one would be
+		k.hear(t, "S forgotten") // without its delay, "put off" would have come first
 		k.say(t, "$JS.ACK.S.c.2.2.3.1.0", "")
 		k.hear(t, "to.1 ")
 		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`)

@@ -85,7 +85,7 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 				harness.Until(t, name+" keeps only what nobody sources", func() bool { return messages(ctx, t, near, name) == left })
 			}
 			if kind == jetstream.InterestPolicy {
-				first, left = 5, 0 // nobody wanted those before
+				first, left = 5, 0 // the earlier messages had no interest, and were not kept
 				harness.Until(t, "the source reads", func() bool {
 					return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 				})

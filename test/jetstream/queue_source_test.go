@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// messages returns how many a stream has.
+// messages returns the number of messages in a stream.
 func messages(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) uint64 {
 	t.Helper()
 	return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(js.Stream(ctx, name)).Info(ctx)).State.Msgs

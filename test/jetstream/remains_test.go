@@ -22,7 +22,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// awaitReplicas returns the servers that have a stream, its leader first, once there are so many and all are current.
+// awaitReplicas waits until a stream has the given number of replicas and all are current. It returns their servers,
+// the leader first.
 func (s *jsCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) (servers []int) {
 	s.t.Helper()
 	s.await("the replicas of "+name, func() error {

@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A mirror that is opened only when the meta group has followed its server's rename keeps mirroring.
+// A server restarts under a new name, and opens its mirror only after the meta group has recorded the rename. The
+// mirror then continues to follow its origin.
 func TestMirrorOfARenamedServer(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
@@ -34,8 +35,8 @@ func TestMirrorOfARenamedServer(t *testing.T) {
 	})
 }
 
-// Of replicated streams with one subject that are created at once, only the meta leader can refuse the others.
-// They leave no directories, which would be served after a restart.
+// When several replicated streams with the same subject are created at once, only the meta leader can detect the
+// overlap and refuse all but one. The refused streams leave no directories, which would be served after a restart.
 func TestRefusedCreateLeavesNothing(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

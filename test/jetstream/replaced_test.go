@@ -106,7 +106,7 @@ func (c *replacedCluster) publishAll(subject string) *ledger {
 	return l
 }
 
-// grows waits until so many more messages are stored.
+// grows waits until the given number of further messages is stored.
 func (l *ledger) grows(t *testing.T, by int) {
 	t.Helper()
 	count := func() int {
@@ -250,7 +250,7 @@ func TestReplacedCluster(t *testing.T) {
 
 		c.start(harness.StartBinary, 0, 1, 2)
 		harness.Within(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.servers[0].Log(), "is the meta leader") })
-		for i := range c.servers { // in the middle of it
+		for i := range c.servers { // interrupt the migration
 			c.kill(i)
 		}
 		c.start(harness.StartBinary, 0, 1, 2)

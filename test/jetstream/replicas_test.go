@@ -19,7 +19,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// leaderOf waits until a stream has so many current replicas, and returns the index of its leader.
+// leaderOf waits until a stream has the given number of current replicas, and returns the index of its leader.
 func (s *jsCluster) leaderOf(name string, replicas int) (leader int) {
 	s.t.Helper()
 	s.await("a leader of "+name, func() error {

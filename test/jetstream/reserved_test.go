@@ -34,7 +34,7 @@ func requestAPI(t *testing.T, nc *nats.Conn, request, body string) {
 }
 
 // outputs are the ways in which a user can make the server publish to a subject. The user's stream OWN has one empty
-// message. A way that needs a reply subject cannot name one below $JS.
+// message. The ways with reply set pass the subject as a reply subject, which cannot be below $JS.
 var outputs = map[string]struct {
 	reply bool
 	send  func(t *testing.T, srv harness.Server, nc *nats.Conn, to string)
@@ -95,8 +95,8 @@ var outputs = map[string]struct {
 	}},
 }
 
-// Whatever the server publishes to a subject that a user chose is no API request: not in the user's
-// account, not through an import, and not at a hub, by its domain or by its import. [P-31]
+// A message that the server publishes to a subject of a user's choice is never treated as an API request. That holds in
+// the user's account, through an import, and at a hub that is reached by its domain or by an import. [P-31]
 func TestServerOutputIsNoRequest(t *testing.T) {
 	t.Parallel()
 	const alias = "OTHER.API.STREAM.DELETE.VICTIM"

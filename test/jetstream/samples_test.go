@@ -62,7 +62,7 @@ func eachSample(t *testing.T, kind samples.Kind, test func(t *testing.T, s *samp
 	}, kind)
 }
 
-// config returns that of a server in the place of the sample's.
+// config returns the configuration of a server that replaces the sample's nats-server.
 func (s *sample) config(dir string) string {
 	streams := fmt.Sprintf("store_dir: %q", dir)
 	if s.Key != "" {
@@ -104,7 +104,7 @@ func (s *sample) compare(t *testing.T, srv harness.Server) {
 	}
 }
 
-// messageOf returns a stored message; of a long one the samples have only the sum.
+// messageOf returns a stored message. For a long message, the samples record only a checksum of the payload.
 func messageOf(t *testing.T, nc *nats.Conn, stream string, seq uint64, long bool) sampleMessage {
 	t.Helper()
 	var a struct {
@@ -123,9 +123,9 @@ func messageOf(t *testing.T, nc *nats.Conn, stream string, seq uint64, long bool
 	return m
 }
 
-// What servers of several releases have stored is whole when midge starts in their place, and when the command has
-// migrated it beforehand. The originals stay. Where a server has ruined the configuration of its streams, the operator
-// names another.
+// The stores of several nats-server releases are migrated without loss, both when midge starts on them and when "midge
+// store import" runs first. The original files stay unchanged. If a nats-server has corrupted the configurations of its
+// streams, the operator passes them to the command in a file.
 func TestSamplesAreMigrated(t *testing.T) {
 	eachSample(t, samples.Store, func(t *testing.T, s *sample) {
 		lost := strings.Contains(s.Name, "lostkey")

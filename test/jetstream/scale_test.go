@@ -50,8 +50,8 @@ func (s *jsCluster) client() (*nats.Conn, jetstream.JetStream) {
 	return s.conns[i], s.clients[i]
 }
 
-// awaitPeers waits until a stream has exactly so many current replicas, none of them on the servers in not, and
-// returns their servers, the leader first.
+// awaitPeers waits until a stream has exactly the given number of current replicas, none of them on the servers listed
+// in "not". It returns their servers, the leader first.
 func (s *jsCluster) awaitPeers(name string, replicas int, not ...string) (servers []string) {
 	s.t.Helper()
 	nc, _ := s.client()
