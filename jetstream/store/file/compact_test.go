@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// Segments are merged only within maxMergedSeqSpan, and one that is wider by itself is still compacted.
+// Segments are merged only if together they span at most maxMergedSeqSpan sequences. A single segment that spans more
+// is still compacted.
 func TestChooseRunBoundsItsSpan(t *testing.T) {
 	garbage := func(id, base, last uint64) *segment {
 		return &segment{id: id, header: format.Header{ID: id, Last: id}, base: base, lastSeq: last, end: format.DataStart + 100}

@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// crashOptions returns sizes so small that a short log crosses every boundary.
+// crashOptions returns options with sizes so small that even a short log exceeds the limits for segments, the in-memory
+// tail, the cache and checkpoints. The seed selects compression and encryption.
 func crashOptions(seed uint64, fs vfs.FS) Options {
 	o := Options{FS: fs, Dir: "streams/x", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000}
 	switch seed % 5 {
@@ -27,11 +28,9 @@ func crashOptions(seed uint64, fs vfs.FS) Options {
 	return o
 }
 
-// TestCrashAnywhere: for random operations, whatever call to the disk a loss of
-// power follows, and whatever became of what had not been synced, the stream
-// recovers to the last committed batch or to the one under way, whole; every
-// acknowledged operation is there, nothing else is, and nothing is damaged.
-// [J-60] [J-63] [J-65] [J-71] [J-72] [J-73]
+// TestCrashAnywhere runs random operations and cuts the power at a random disk call, with a random outcome for the
+// unsynced writes. The stream must recover to the end of either the last committed batch or the batch in progress. It
+// must have every acknowledged operation, no partial batch, and no damage. [J-60] [J-63] [J-65] [J-71] [J-72] [J-73]
 func TestCrashAnywhere(t *testing.T) {
 	from, to := testutil.Seeds(300)
 	for seed := from; seed < to; seed++ {
@@ -42,7 +41,7 @@ func TestCrashAnywhere(t *testing.T) {
 	}
 }
 
-// errPower is the fault after which everything fails: the power is off.
+// errPower is the error that every disk call returns after a simulated power loss.
 var errPower = errors.New("power is off")
 
 func crashOnce(seed uint64) error {
@@ -50,7 +49,7 @@ func crashOnce(seed uint64) error {
 	disk := vfs.NewMem()
 	model := storetest.NewModel(1, store.FileMsgBytes)
 	runner := storetest.NewRunner(seed, nil, model)
-	// Several lives, each ended by a crash during one of its disk calls.
+	// Run the store several times on the same disk. Each run ends with a power loss during a disk call.
 	for life := range 3 {
 		faults := &vfs.Faults{FS: disk}
 		off := 1 + rng.IntN(250)
@@ -81,8 +80,9 @@ func crashOnce(seed uint64) error {
 	return nil
 }
 
-// liveUntil runs random operations until the disk fails or enough were done. It returns the model as of the
-// last acknowledged commit and, if one was under way, as of that.
+// liveUntil runs random operations until the disk fails or 60 have been done. It returns two models of the expected
+// contents: committed is as of the last acknowledged commit, and pending includes the batch in progress. pending is nil
+// if no batch can be in progress.
 func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (committed, pending *storetest.Model, err error) {
 	committed = model.Clone()
 	o.Limits = model.Limits
@@ -93,7 +93,7 @@ func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (com
 	runner.Stream = s
 	for range 60 {
 		if err := runner.Step(); err != nil {
-			// Consumers cannot say that the stream has failed; Sync can.
+			// A consumer's methods return no error when the store has failed, so get that error from Sync.
 			if serr := s.Sync(); serr != nil {
 				err = serr
 			}
@@ -122,8 +122,7 @@ func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (com
 	return committed, model, nil
 }
 
-// offOr keeps an error unless it comes from the power being off, or from the
-// process being killed.
+// offOr returns nil if err comes from a simulated power loss or kill. It returns any other error unchanged.
 func offOr(err error) error {
 	if errors.Is(err, errPower) || errors.As(err, new(vfs.Killed)) || errors.Is(err, store.ErrFailed) {
 		return nil
@@ -131,10 +130,9 @@ func offOr(err error) error {
 	return err
 }
 
-// TestKillAnywhere: a process that is killed, at whatever call to the disk and
-// with its last write cut short at a page, has lost nothing that was written. What
-// had not got there was not acknowledged: it leaves no trace, not even a gap in the
-// sequences. What the next process has found survives a loss of power. [J-60] [J-65]
+// TestKillAnywhere kills the process at a random disk call, cutting its last write short at a page boundary. Nothing
+// that was completely written may be lost. The unwritten changes were not acknowledged, and must leave no trace, not
+// even a gap in the sequences. The state that the next process recovers must survive a power loss. [J-60] [J-65]
 func TestKillAnywhere(t *testing.T) {
 	from, to := testutil.Seeds(100)
 	torn := 0
@@ -153,15 +151,16 @@ func TestKillAnywhere(t *testing.T) {
 	}
 }
 
-// A kill during the blanking of a message that is followed by skipped sequences is not damage. This seed
-// produces one.
+// A kill while an erased message is being overwritten is not reported as damage, even if skipped sequences follow the
+// message. This seed produces such a kill.
 func TestKilledWhileErasing(t *testing.T) {
 	if _, err := killOnce(1797771818, SyncAlways); err != nil {
 		t.Error(err)
 	}
 }
 
-// Nor is it when a purge in the same batch would have removed the message, too.
+// A kill while an erased message is being overwritten is not reported as damage, even if a purge in the same batch
+// would also have removed the message.
 func TestKilledWhileErasingBeforeAPurge(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1798229731)
 	if _, err := killOnce(1798229731, SyncInterval); err != nil {
@@ -222,8 +221,8 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 	return torn, nil
 }
 
-// A batch may hold more consumer changes than the space preallocated for it. Its file must not be taken for
-// a truncated one, which would skip all the sequences that it might have held.
+// A batch may hold more consumer changes than fit into the space preallocated for it. Recovery must not mistake the
+// segment's file for a truncated one, because it would then skip all the sequences that the file might have held.
 func TestKillAfterLongBatch(t *testing.T) {
 	disk := vfs.NewMem()
 	o := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
@@ -258,7 +257,8 @@ func TestKillAfterLongBatch(t *testing.T) {
 	}
 }
 
-// recovered opens what a crash has left and returns which model it is.
+// recovered opens the store after a crash, and returns the model, committed or pending, that matches its contents. It
+// fails if neither matches, or if the store reports damage.
 func recovered(o Options, committed, pending *storetest.Model) (*storetest.Model, Recovery, error) {
 	s, err := Open(o)
 	if err != nil {
@@ -288,10 +288,9 @@ func recovered(o Options, committed, pending *storetest.Model) (*storetest.Model
 	return nil, rec, result
 }
 
-// TestCrashAtLowerLevels: at the levels that acknowledge early, a loss of power
-// may cost messages; but the stream opens, what it holds is right, what is gone
-// is not given to other messages, and after a mere kill nothing that was written
-// is gone. [J-62] [J-67]
+// At the sync levels that acknowledge before syncing, a power loss may lose messages. The stream must still open, its
+// remaining messages must be correct, and the sequences of the lost messages must not be reused. A kill without a power
+// loss must lose nothing that was written. [J-62] [J-67]
 func TestCrashAtLowerLevels(t *testing.T) {
 	from, to := testutil.Seeds(200)
 	for seed := from; seed < to; seed++ {
@@ -369,7 +368,8 @@ func checkLow(wreck *vfs.Mem, o Options, payloads map[uint64]string, next uint64
 			return fmt.Errorf("message %d: %w", seq, err)
 		}
 	}
-	// An async stream cannot know that nothing was in memory.
+	// A SyncAsync stream may skip sequences even after a kill, because recovery cannot tell whether messages were still
+	// in memory.
 	if got := s.State().LastSeq + 1; got < next || kill && got != next && o.Sync == SyncInterval {
 		return fmt.Errorf("next sequence is %d, %d were acknowledged", got, next-1)
 	}

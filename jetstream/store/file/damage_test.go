@@ -14,9 +14,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// smallStore fills a store with a few messages and consumers, in three segments
-// with removals and an erased message. It returns the disk after a clean stop, or
-// after a kill that lost nothing, and what must be in it.
+// smallStore fills a store with a few messages and consumers, in three segments with removals and an erased message. It
+// returns the disk, and a model of the expected contents. The disk is as after a clean stop if clean is true, and
+// otherwise as after a kill that lost nothing.
 func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Model) {
 	t.Helper()
 	disk := vfs.NewMem()
@@ -75,17 +75,18 @@ func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Mod
 	return disk.Clone(), m
 }
 
-// inspect opens a damaged store and reads everything. Every message is there and
-// right, or it is reported. [J-64] [J-66] [J-67] [J-69]
+// inspect opens a damaged store and reads all messages. It returns an error unless each message is either intact or
+// covered by a report of damage. The result found reports whether the store detected the damage. [J-64] [J-66] [J-67]
+// [J-69]
 func inspect(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err error) {
 	opt.FS, opt.Dir, opt.SegmentBytes = disk, "x", 4096
 	s, err := Open(opt)
 	if err != nil {
-		return true, nil // refused with a reason: found
+		return true, nil // refusing to open counts as detecting the damage
 	}
 	rec := s.Recovery()
 	found = len(rec.Damage) > 0 || rec.Torn != nil || rec.Rebuilt
-	// Killed right now, it knows as much afterwards.
+	// If the store is killed right after recovery, it must still report at least as many lost messages.
 	killed := opt
 	killed.FS = disk.Clone()
 	again, err := Open(killed)
@@ -132,7 +133,7 @@ func inspect(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err er
 			return found, errors.New("a replay does not end")
 		}
 	}
-	// The stream goes on.
+	// The stream must still accept new messages.
 	recs := []store.Record{{Time: 5000, Subject: []byte("a.new"), Payload: []byte("new")}}
 	if n, err := s.Append(recs, false); n != 1 || err != nil {
 		return found, fmt.Errorf("append afterwards: %w", err)
@@ -143,7 +144,7 @@ func inspect(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err er
 	if err := s.Close(); err != nil {
 		return found, fmt.Errorf("close afterwards: %w", err)
 	}
-	// And what was found is still known after another restart.
+	// The store must open again, and still have the new message.
 	s, err = Open(opt)
 	if err != nil {
 		return found, fmt.Errorf("open again: %w", err)
@@ -155,7 +156,8 @@ func inspect(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err er
 	return found, nil
 }
 
-// damageVariants are the stores that get damaged.
+// damageVariants calls run in a subtest for each kind of store to damage: plain, compressed and encrypted, each after a
+// clean stop and after a kill.
 func damageVariants(t *testing.T, run func(t *testing.T, opt Options, clean bool)) {
 	for _, name := range []string{"always", "s2", "aes"} {
 		for _, clean := range []bool{true, false} {
@@ -167,8 +169,8 @@ func damageVariants(t *testing.T, run func(t *testing.T, opt Options, clean bool
 	}
 }
 
-// damageStep returns the distance between the places that are damaged: every byte
-// takes minutes, with MIDGE_EVERY_BYTE set.
+// damageStep returns the distance in bytes between the offsets that the tests damage. With MIDGE_EVERY_BYTE set it is
+// 1, and the tests take minutes.
 func damageStep() int {
 	switch {
 	case os.Getenv("MIDGE_EVERY_BYTE") != "":
@@ -224,7 +226,7 @@ func TestFileMissing(t *testing.T) {
 		files := disk.Files()
 		for i, name := range files {
 			if !clean && strings.HasSuffix(name, format.SegmentSuffix) && (i+2 >= len(files)) {
-				continue // nothing knows yet that the newest segment exists
+				continue // no other file refers to the newest segment yet, so its loss is undetectable
 			}
 			d := disk.Clone()
 			if err := d.Remove(name); err != nil {
@@ -237,7 +239,7 @@ func TestFileMissing(t *testing.T) {
 	})
 }
 
-// An index that has been cut is rebuilt, and its file does not stay open.
+// A truncated index is rebuilt, and its file does not stay open.
 func TestCutIndexIsClosed(t *testing.T) {
 	disk, _ := smallStore(t, Options{}, true)
 	cut := 0

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Wherever a kill interrupts an erasure, the message is afterwards either still there, or in no
-// file. A checkpoint may lie between the message and its erasure. [J-14]
+// Wherever a kill interrupts an erasure, the message is afterwards either still in the stream, or gone from all files.
+// This also holds if a checkpoint was written between the append and the erasure. [J-14]
 func TestRecoveryFinishesAnErasure(t *testing.T) {
 	const secret = "the secret payload"
 	for _, reopened := range []bool{false, true} {

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestCallFails: whichever call to the disk fails once, an error is reported or
-// nothing is lost; what was acknowledged is there after a restart. [J-70]
+// TestCallFails makes one disk call fail, trying each call in turn. Either the store reports an error or nothing is
+// lost, and all acknowledged changes are present after a restart. [J-70]
 func TestCallFails(t *testing.T) {
 	for _, cause := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
 		for n := 1; n < 140; n++ {
@@ -32,7 +32,7 @@ func failCall(seed uint64, n int, cause error) error {
 	model := storetest.NewModel(1, store.FileMsgBytes)
 	s, err := Open(crashOptions(0, faults))
 	if err != nil {
-		return nil // refused, and nothing was promised
+		return nil // Open failed, so nothing was acknowledged
 	}
 	runner := storetest.NewRunner(seed, s, model)
 	committed := model.Clone()
@@ -46,8 +46,8 @@ func failCall(seed uint64, n int, cause error) error {
 			}
 		}
 		if errors.Is(err, store.ErrFull) {
-			// Undone, or not begun, or undone by the next commit: the stream goes on as of
-			// the last one.
+			// After ErrFull the change was never started, has been undone, or is undone by the next commit. In each
+			// case the stream continues from its last successful commit.
 			if s.shortageError() != nil {
 				if err := runner.Commit(); !errors.Is(err, store.ErrFull) {
 					return fmt.Errorf("a commit of what is half staged: %w", err)
@@ -62,7 +62,7 @@ func failCall(seed uint64, n int, cause error) error {
 		}
 		break
 	}
-	_ = s.Close() // it may well fail
+	_ = s.Close() // Close may fail after the injected error
 	s, err = Open(crashOptions(0, disk))
 	if err != nil {
 		return fmt.Errorf("open again: %w", err)
@@ -84,8 +84,8 @@ func failCall(seed uint64, n int, cause error) error {
 	return errors.Join(errs...)
 }
 
-// TestSyncFailureIsFinal: after a failed sync nothing is acknowledged any more,
-// reads go on, and opening again finds out what is there. [J-70]
+// After a failed sync the store acknowledges nothing more, but still serves reads. Reopening the store determines what
+// has reached the disk. [J-70]
 func TestSyncFailureIsFinal(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
@@ -235,7 +235,7 @@ func contains(b []byte, s string) bool {
 	return false
 }
 
-// TestCleanRestartReadsNoMessages. [J-74]
+// After a clean shutdown, Open recovers the state without reading any messages. [J-74]
 func TestCleanRestartReadsNoMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	open := func(fs vfs.FS) *Store {
@@ -268,8 +268,8 @@ func TestCleanRestartReadsNoMessages(t *testing.T) {
 	}
 }
 
-// TestWrongKey: data under another key is refused, not taken for damage, and
-// the previous key still reads what it wrote. [J-127]
+// A store that was encrypted with another key is refused rather than treated as damaged. Data that was written with the
+// previous key stays readable. [J-127]
 func TestWrongKey(t *testing.T) {
 	disk := vfs.NewMem()
 	o := Options{FS: disk, Dir: "x", Cipher: AESGCM, Key: []byte("one")}
@@ -305,8 +305,8 @@ func TestWrongKey(t *testing.T) {
 	}
 }
 
-// A full disk leaves a removed message half blanked, and makes the store reload its files. The message
-// stays removed when a power loss undoes the partial blanking. [J-14] [J-70]
+// A full disk leaves an erased message half overwritten, and makes the store reload its files. The message stays
+// removed even if a power loss then undoes the partial overwrite. [J-14] [J-70]
 func TestHalfErasedMessageStaysRemoved(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
@@ -321,7 +321,7 @@ func TestHalfErasedMessageStaysRemoved(t *testing.T) {
 	if _, err := s.Append(recs, false); err != nil || s.Commit(1) != nil {
 		t.Fatal("the messages are not stored", err)
 	}
-	faults.SetHook(vfs.FailNth(vfs.OpWrite, "", 2, true, vfs.ErrNoSpace)) // the first has the removal
+	faults.SetHook(vfs.FailNth(vfs.OpWrite, "", 2, true, vfs.ErrNoSpace)) // fail the second write; the first one logs the removal
 	if _, err := s.Remove(2, true); err != nil || s.Commit(2) != nil {
 		t.Fatal("the message is not removed", err)
 	}

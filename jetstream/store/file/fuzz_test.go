@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// FuzzState: whatever the bytes of a checkpoint or of a consumer's frames are, reading them
-// does not panic or allocate beyond its input.
+// Decoding arbitrary bytes as a checkpoint or as a consumer's frames does not panic, and does not allocate out of
+// proportion to the input.
 func FuzzState(f *testing.F) {
 	f.Add(bytes.Repeat([]byte{10, 0, 0, 0, 1, 0}, 20))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -26,8 +26,7 @@ func FuzzState(f *testing.F) {
 	})
 }
 
-// FuzzOpen: a stream directory with hostile files opens or is refused, and what
-// opens can be read and written.
+// A stream directory with arbitrary file contents is either refused or opened. If it opens, it can be read and written.
 func FuzzOpen(f *testing.F) {
 	f.Add([]byte("x"), []byte("y"), []byte("z"))
 	f.Fuzz(func(t *testing.T, seg, idx, cp []byte) {

@@ -86,8 +86,7 @@ func TestNothingIsScanned(t *testing.T) {
 		}
 		return err
 	})
-	// As in a bucket, each message replaces the one before on its subject, which is
-	// many segments away.
+	// As in a key-value bucket, each message replaces the previous message on its subject, which is many segments back.
 	if err := s.SetLimits(store.Limits{MaxMsgsPerSubject: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +103,7 @@ func TestNothingIsScanned(t *testing.T) {
 	}
 }
 
-// Compaction frees disk space, and copies no more at a time than it may.
+// Compaction frees disk space, and each call of Maintain keeps to its budget of bytes to copy.
 func TestCompactionBudget(t *testing.T) {
 	disk := vfs.NewMem()
 	s, err := Open(Options{FS: disk, Dir: "x", Sync: SyncInterval, SegmentBytes: 64 << 10})
@@ -137,7 +136,7 @@ func TestCompactionBudget(t *testing.T) {
 	for _, g := range s.segs {
 		seen[g] = true
 	}
-	busy, err := s.Consumer("busy") // whose changes are never all committed
+	busy, err := s.Consumer("busy") // a consumer that always has uncommitted changes
 	if err := errors.Join(err, s.Commit(5000)); err != nil {
 		t.Fatal(err)
 	}
