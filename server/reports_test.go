@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// deadNetwork is one in which nobody can be reached.
+// deadNetwork is a fake network in which every dial fails and no connection ever arrives.
 type deadNetwork struct{}
 
 func (deadNetwork) Listen(string) (net.Listener, error) {
@@ -26,7 +26,7 @@ func (deadNetwork) Dial(string, time.Duration) (net.Conn, error) {
 	return nil, errors.New("nobody there")
 }
 
-// silentListener is one to which nobody comes.
+// silentListener is a listener that never accepts a connection. Accept blocks until the listener is closed.
 type silentListener struct {
 	closed chan struct{}
 	once   sync.Once
@@ -44,8 +44,8 @@ func (l *silentListener) Close() error {
 
 func (l *silentListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6222} }
 
-// Of the attempts to reach another server the first that fails is logged, and
-// then one in as many as configured. [C-9: connect_error_reports]
+// The first failed attempt to connect to another server is logged. After that, only every nth attempt is logged, where
+// n is connect_error_reports. [C-9: connect_error_reports]
 func TestConnectErrorReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{

@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A test that embeds the server needs these calls and no others.
+// TestEmbedded shows the minimal set of calls that a test needs in order to embed the server.
 func TestEmbedded(t *testing.T) {
 	s := harness.Run(t, &server.Options{Host: "127.0.0.1", Port: -1})
 	nc, err := nats.Connect(s.ClientURL())
@@ -43,7 +43,7 @@ func TestEmbedded(t *testing.T) {
 	}
 }
 
-// warned returns what a server warns of when it starts.
+// warned starts and stops a server with the given options, and returns the warnings that it logged.
 func warned(t *testing.T, opts *server.Options) []string {
 	s, err := server.NewServer(opts)
 	if err != nil {
@@ -75,7 +75,7 @@ func TestPlainPasswordsWarn(t *testing.T) {
 	}
 }
 
-// A max_payload above 8 MB is taken, with a warning. [C-22]
+// A max_payload above 8 MB is accepted, but causes a warning. [C-22]
 func TestLargeMaxPayloadWarns(t *testing.T) {
 	for size, want := range map[int32]int{8 << 20: 0, 8<<20 + 1: 1} {
 		lines := warned(t, &server.Options{DontListen: true, MaxPayload: size})
@@ -90,8 +90,8 @@ func TestLargeMaxPayloadWarns(t *testing.T) {
 	}
 }
 
-// A server without sockets lives in a bubble of fake time: a day of it passes
-// in a moment, pings included, and the connection is still there.
+// A server without sockets runs inside a testing/synctest bubble. A simulated day, with all its pings, passes
+// instantly, and the client is still connected afterwards.
 func TestADayInABubble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{DontListen: true})
@@ -123,8 +123,8 @@ func TestADayInABubble(t *testing.T) {
 	})
 }
 
-// Whoever waits until the port is open is served: it is not opened before, not even to look
-// whether another server has it.
+// A client that connects as soon as the port opens is served. The server must not open the port earlier and close it
+// again, not even to check whether another server is using it.
 func TestFirstConnectionIsServed(t *testing.T) {
 	var g group.Group
 	defer g.Wait()
@@ -153,8 +153,8 @@ func TestFirstConnectionIsServed(t *testing.T) {
 	}
 }
 
-// Ports that cannot be opened as asked keep a server from starting; only -1 stands for
-// a free one. [C-8] [C-21]
+// A server does not start if its port options are invalid or its pid file cannot be written. The only valid negative
+// port is -1, which selects a free port. [C-8] [C-21]
 func TestPortsThatCannotBe(t *testing.T) {
 	for want, opts := range map[string]*server.Options{
 		"invalid port": {Host: "127.0.0.1", Port: -2},
@@ -174,8 +174,8 @@ func TestPortsThatCannotBe(t *testing.T) {
 	}
 }
 
-// An address that leads nowhere is not advertised: the server does not start. One
-// that cannot tell its ports serves all the same. [C-8] [C-13]
+// NewServer rejects an invalid client_advertise address. In contrast, a server that cannot write its ports file still
+// starts. [C-8] [C-13]
 func TestAnnouncedAddresses(t *testing.T) {
 	if _, err := server.NewServer(&server.Options{DontListen: true, ClientAdvertise: "host:b"}); err == nil || !strings.Contains(err.Error(), "client_advertise") {
 		t.Errorf("it advertises host:b: %v", err)
@@ -191,7 +191,7 @@ func TestAnnouncedAddresses(t *testing.T) {
 	}
 }
 
-// After the log file was moved, the new one begins with one line that it is in use.
+// After the log file has been moved, ReopenLogFile creates a new file and writes exactly one "re-opened" notice to it.
 // [C-15]
 func TestLogFileReopens(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "log")
@@ -215,8 +215,7 @@ func TestLogFileReopens(t *testing.T) {
 	}
 }
 
-// Shutdown waits for everything that Start began, also twice and also when
-// nothing was started.
+// Shutdown may be called twice, and on a server that was never started. WaitForShutdown then returns.
 func TestShutdownTwice(t *testing.T) {
 	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, HTTPPort: -1})
 	if err != nil {
@@ -227,7 +226,7 @@ func TestShutdownTwice(t *testing.T) {
 	s.WaitForShutdown()
 }
 
-// The port for profiles serves them, and is found like the others. [C-9: prof_port]
+// The profiling port serves pprof profiles, and PortsInfo lists it like the other ports. [C-9: prof_port]
 func TestProfiling(t *testing.T) {
 	s := harness.Run(t, &server.Options{DontListen: true, Host: "127.0.0.1", ProfPort: -1})
 	p := s.PortsInfo(time.Minute)

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// stuckNetwork is a network in which nothing responds for a minute.
+// stuckNetwork is a fake network in which every dial blocks for a minute and then fails.
 type stuckNetwork struct{ deadNetwork }
 
 func (n stuckNetwork) Dial(addr string, timeout time.Duration) (net.Conn, error) {
@@ -42,8 +42,9 @@ func TestShutdownNamesWhatDoesNotEnd(t *testing.T) {
 	})
 }
 
-// A server can be stopped at any point of its start. Whatever it logs, somebody may have
-// seen, and nothing that it opens afterwards stays open.
+// A server can be shut down at any point during startup, and must not leave open anything that Start opens afterwards.
+// Any log line may prompt somebody to stop the server, so the test calls Shutdown at each line of the startup log in
+// turn.
 func TestShutdownWhileStarting(t *testing.T) {
 	for line := int64(1); ; line++ {
 		s, err := server.NewServer(&server.Options{

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// midge's own version comes from the best source there is, whether it is the
-// program or a module of one.
+// midge's own version is the value set by the linker or, failing that, comes from the Go build information. This works
+// both when midge is the main module and when another program embeds it.
 func TestBuild(t *testing.T) {
 	program := func(version, revision string) *debug.BuildInfo {
 		return &debug.BuildInfo{
@@ -17,7 +17,7 @@ func TestBuild(t *testing.T) {
 	embedding := &debug.BuildInfo{
 		Main:     debug.Module{Path: "example.org/app", Version: "v9.9.9"},
 		Deps:     []*debug.Module{{Path: "example.org/other", Version: "v3.0.0"}, {Path: modulePath, Version: "v1.2.3"}},
-		Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "fedcba9876543210"}}, // of the app
+		Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "fedcba9876543210"}}, // the embedding program's commit
 	}
 	for _, c := range []struct {
 		name            string

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A program may change a page that it was given without changing the server.
+// Monitoring pages are returned as copies, so a program can modify a page without affecting the server.
 func TestPagesAreCopies(t *testing.T) {
 	s := harness.Run(t, &server.Options{
 		Host: "127.0.0.1", Port: -1, Tags: []string{"a"},
