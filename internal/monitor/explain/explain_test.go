@@ -55,8 +55,8 @@ func told(a *explain.Answer) string {
 	return strings.Join(text, " ")
 }
 
-// A configuration determines who may get a message: behind mappings, each with its
-// share, through chains of service imports, and by stream imports.
+// Without a running server, the potential receivers of a message are derived from the configuration. The explanation
+// follows weighted mappings, chains of service imports, and stream imports.
 func TestConfiguration(t *testing.T) {
 	w := explain.New(load(t), nil, nil)
 	for subject, want := range map[string]string{
@@ -84,7 +84,7 @@ func TestConfiguration(t *testing.T) {
 	}
 }
 
-// fakeInterest is what a server knows.
+// fakeInterest stands in for the subscriptions of a running server.
 type fakeInterest map[string]explain.Receiver // by "account subject"
 
 func (f fakeInterest) Receivers(account, subject string) (list []explain.Receiver) {
@@ -103,8 +103,8 @@ func (f fakeInterest) Patterns(account string) (list []string) {
 	return list
 }
 
-// On a running server the subscriptions decide; a request that has crossed is not taken
-// further by stream imports.
+// On a running server, the receivers are the actual subscribers. A request that has entered an account through a
+// service import is not forwarded by stream imports.
 func TestRunningServer(t *testing.T) {
 	w := explain.New(load(t), nil, fakeInterest{
 		"A plain": {Account: "A", Who: "x", Subject: "plain"}, "C far.1": {Account: "C", Who: "y", Subject: "far.*"},
@@ -127,8 +127,8 @@ func TestRunningServer(t *testing.T) {
 	}
 }
 
-// Who subscribes and is refused has a rule to name, and what a user may not publish to is no help to
-// it.
+// If a subscriber may not receive the message, the explanation names the permission that forbids it. Similar subjects
+// are suggested only if the user may publish to them.
 func TestRulesOfUsers(t *testing.T) {
 	w := explain.New(load(t), nil, fakeInterest{
 		"A plain": {Account: "A", Who: "x", Subject: "plain"},

@@ -17,7 +17,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write testdata from the handler's response")
 
-// pages is a server with something on every page.
+// pages is the JSON of a snapshot that has data on every monitoring page.
 const pages = `{
 	"Varz": {"server_id":"NA","server_name":"one","version":"2.15.2","proto":1,"mem":1000,"cpu":1.5,"in_msgs":7,
 		"auth_required":true,"cluster":{"name":"C","pool_size":3},"tags":["a"],"metadata":{"k":"v"},
@@ -41,7 +41,7 @@ const pages = `{
 	"HealthStatus": 200
 }`
 
-// snapshot returns the pages as a server has them.
+// snapshot returns the constant pages, decoded into a monitor.Snapshot.
 func snapshot(t testing.TB) *monitor.Snapshot {
 	t.Helper()
 	s := new(monitor.Snapshot)
@@ -68,7 +68,8 @@ func scrape(t testing.TB, s *monitor.Snapshot, err error) string {
 	return strings.Join(ours, "\n") + "\n"
 }
 
-// Every page appears under the exporter's names, with the server's id.
+// Every page yields metrics that have the same names as in the public NATS exporter, and are labeled with the server's
+// id.
 func TestAllPagesBecomeMetrics(t *testing.T) {
 	got := scrape(t, snapshot(t), nil)
 	const golden = "testdata/all.prom"
@@ -86,7 +87,8 @@ func TestAllPagesBecomeMetrics(t *testing.T) {
 	}
 }
 
-// A server that is not ready has no health to show, and all the rest.
+// While a server is not ready, midge_scrape_failed reports /healthz as failed, and the other pages still yield metrics.
+// If there is no snapshot at all, every page is reported as failed.
 func TestFailedPageIsCounted(t *testing.T) {
 	s := snapshot(t)
 	s.HealthStatus = http.StatusInternalServerError
@@ -107,7 +109,7 @@ func TestFailedPageIsCounted(t *testing.T) {
 	}
 }
 
-// Names come from clients and configurations: whatever they are, they are labels.
+// Names come from clients and configurations, so any string, even invalid UTF-8, must yield a valid label value.
 func TestNamesOfAnyKind(t *testing.T) {
 	s := snapshot(t)
 	s.Accstatz.Accounts[0].Name = "a\"b\n\xff{}"

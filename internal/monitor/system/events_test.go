@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A client that comes and goes is told of in the system account, the figures of
-// its account before it; so is one that goes to another account. [M-8] [M-16]
+// The system account gets an event when a client connects, moves to another account, or disconnects. Each event is
+// preceded by the new connection counts of the affected accounts. [M-8] [M-16]
 func TestConnectionEvents(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.account, "$SYS.ACCOUNT.>")
@@ -68,8 +68,8 @@ func TestConnectionEvents(t *testing.T) {
 	}
 }
 
-// A leafnode comes and goes like a client, and counts for its account. A hub that
-// this server dialed is only counted: the hub publishes the event. [M-8]
+// A leafnode causes connect and disconnect events like a client, and is included in its account's connection counts. A
+// connection that this server dialed to a hub is only counted, because the hub publishes the event. [M-8]
 func TestLeafnodeEvents(t *testing.T) {
 	for kind, want := range map[core.Kind][]string{
 		core.KindLeafHub: {"CONNS 1", "CONNECT Leafnode", "CONNS 0", "DISCONNECT Leafnode"}, core.KindLeafSpoke: {"CONNS 1", "CONNS 0", "DISCONNECT Leafnode"},
@@ -115,8 +115,8 @@ func TestAuthErrorEvent(t *testing.T) {
 	}
 }
 
-// Statistics come 250 ms after the start, then after twice as long each time, up
-// to ten seconds; the end is told too. [M-9] [M-10]
+// Statistics are first published 250 ms after the start. The interval then doubles each time, up to ten seconds. Lame
+// duck mode and the shutdown are published as events too. [M-9] [M-10]
 func TestStatisticsBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, true)
@@ -138,7 +138,7 @@ func TestStatisticsBackOff(t *testing.T) {
 		}
 		b.system.PublishLameDuck()
 		b.system.Stop()
-		b.system.Stop() // once is enough
+		b.system.Stop() // the second call does nothing
 		for _, want := range []string{"$SYS.SERVER.NID.LAMEDUCK", "$SYS.SERVER.NID.SHUTDOWN"} {
 			got := b.next0()
 			if m := got.object(t); got.subject != want || m["id"] != "NID" || m["name"] != "server-one" {
@@ -148,8 +148,7 @@ func TestStatisticsBackOff(t *testing.T) {
 	})
 }
 
-// Nothing is said where nobody listens, and users' accounts hear nothing.
-// [M-20]
+// Events without subscribers are not built, and no event is published in a user's account. [M-20]
 func TestEventsStayInSystemAccount(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.broker.Account("A"), ">")

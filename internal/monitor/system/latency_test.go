@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// The exporter hears how a request fared: times that add up, who asked, who
-// responded, by which headers the request was chosen. [A-14]
+// The exporting account gets a latency event for a request. The event has times that add up to the total, the
+// requester, the responder, and the headers that caused the request to be sampled. [A-14]
 func TestServiceLatency(t *testing.T) {
 	b := newBench(t, true)
 	b.broker.SetRequesterInfo(b.system.RequestInfo)
@@ -54,8 +54,8 @@ func TestServiceLatency(t *testing.T) {
 // farHalf is what the responder's server reports about a response.
 const farHalf = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far","rtt":500},"service":4000,"total":4500}}`
 
-// When a client of another server responds, both servers' halves become one
-// measurement, whichever comes first. [A-14]
+// If the responder is connected to another server, the parts that the two servers measure are merged into one latency
+// event, whichever part arrives first. [A-14]
 func TestLatencyOfAnotherServersClient(t *testing.T) {
 	for _, farFirst := range []bool{false, true} {
 		b := newBench(t, true)
@@ -87,7 +87,8 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 	}
 }
 
-// A responder's server that reports nothing is not waited for long. [A-14]
+// If the responder's server never sends its part of a measurement, the latency event is published without it after a
+// short timeout. [A-14]
 func TestLatencyOfSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, true)

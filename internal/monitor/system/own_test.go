@@ -21,8 +21,8 @@ func (b *bench) ask(c *core.Conn, subject string) said {
 	return b.next()
 }
 
-// Users of any account may ask about themselves, and hear of nobody else.
-// [M-12] [M-13]
+// Users of any account may request information about their own user and account, and get none about others. [M-12]
+// [M-13]
 func TestOwnServices(t *testing.T) {
 	b := newBench(t, true)
 	b.broker.SetRequesterInfo(b.system.RequestInfo)

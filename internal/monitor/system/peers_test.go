@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// A server that is heard of for the first time hears of this one at once, whether
-// it serves streams included, and counts until it says goodbye. [M-9]
+// When this server first receives the statistics of another server, it immediately publishes its own, including whether
+// it serves streams. The other server counts as active until it announces its shutdown. [M-9]
 func TestServersMeet(t *testing.T) {
 	b := newBench(t, false)
 	own := &api.Claim{Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Streams: true}

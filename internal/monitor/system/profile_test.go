@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The go tool's profiles can be had through the system account, which the command
-// "nats server request profile" and its audits use. [M-17]
+// Profiles for "go tool pprof" can be requested through the system account, as "nats server request profile" and the
+// nats tool's audits do. [M-17]
 func TestProfiles(t *testing.T) {
 	b := newBench(t, true)
 	ask := func(options string) (text []byte, failure string) {

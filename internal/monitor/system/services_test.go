@@ -19,11 +19,11 @@ func pipe(t *testing.T) net.Conn {
 	return server
 }
 
-// next0 waits for a message as long as it takes, in a bubble.
+// next0 is like next, but has no timeout. It is for tests that run on the fake clock of a synctest bubble.
 func (b *bench) next0() said { return <-b.heard }
 
-// Every page responds on the subject of all servers and on its own, in an envelope of
-// server and data. [M-6] [M-16]
+// Every monitoring page is served both on the subject for all servers and on this server's own subject. The response is
+// an object with the keys "server" and "data". [M-6] [M-16]
 func TestPages(t *testing.T) {
 	b := newBench(t, true)
 	b.join("A", "u")
@@ -55,8 +55,8 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// Options are those of the pages, and what cannot be read is the asker's fault.
-// [M-6] [M-21]
+// A request takes the same options as the corresponding monitoring page. A payload that cannot be decoded gets the
+// error code 400. [M-6] [M-21]
 func TestPageOptions(t *testing.T) {
 	b := newBench(t, true)
 	b.join("A", "u")
@@ -76,8 +76,8 @@ func TestPageOptions(t *testing.T) {
 	}
 }
 
-// A filter chooses servers: parts of a name, or all of it, domain and tags.
-// [M-7]
+// A filter in the request selects the servers that respond. It can match the server's name, cluster or host (as a
+// substring or exactly), its domain, and its tags. [M-7]
 func TestFilters(t *testing.T) {
 	b := newBench(t, true)
 	for payload, meant := range map[string]bool{
@@ -98,7 +98,7 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// Services of one account, or of all. [M-11]
+// The services under $SYS.REQ.ACCOUNT report on one account or on all accounts. [M-11]
 func TestAccountServices(t *testing.T) {
 	b := newBench(t, true)
 	c := b.join("A", "u")
@@ -152,7 +152,7 @@ func TestAccountServices(t *testing.T) {
 	b.silent("$SYS.REQ.ACCOUNT.NOPE.CONNS", "")
 }
 
-// Commands: kick a client, send one away, reload. [M-14]
+// System requests can kick a client, send a client a lame duck notice, and reload the configuration. [M-14]
 func TestCommands(t *testing.T) {
 	b := newBench(t, true)
 	c := b.join("A", "u")
@@ -217,7 +217,8 @@ func TestCompressedResponses(t *testing.T) {
 	}
 }
 
-// How many listen to a subject, or in a queue group there, as plain text.
+// The subscriber count service responds with the number of subscribers of a subject, or of one queue group on that
+// subject, as plain text.
 func TestSubscribersCount(t *testing.T) {
 	b := newBench(t, true)
 	c := b.join("$SYS", "u")
@@ -238,8 +239,7 @@ func TestSubscribersCount(t *testing.T) {
 	}
 }
 
-// A request without a reply subject does nothing, and a stopped system responds to
-// nobody.
+// A request without a reply subject is ignored, and Stop removes the subscriptions of all services.
 func TestNoReplySubjectNoResponse(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.account, "_INBOX.>")
@@ -260,8 +260,8 @@ func TestNoReplySubjectNoResponse(t *testing.T) {
 	}
 }
 
-// A server explains what would become of a message, by the rules of accounts
-// that no configuration has too.
+// The EXPLAIN service reports what would happen to a message. It also applies the rules of accounts that are not in the
+// configuration.
 func TestExplain(t *testing.T) {
 	b := newBench(t, true)
 	asker, exporter := b.broker.Account("A"), b.broker.Account("EXP")

@@ -36,7 +36,7 @@ type said struct {
 	payload         []byte
 }
 
-// bench is a workbench: a core with a system account. It stands for the server too.
+// bench is a test fixture: a broker with a system account. It also implements system.Server.
 type bench struct {
 	t       *testing.T
 	group   *group.Group
@@ -44,16 +44,17 @@ type bench struct {
 	account *core.Account
 	system  *system.System
 	heard   chan said
-	asker   *core.Publisher // for requests of nobody in particular
+	asker   *core.Publisher // publishes requests that come from no connection
 	reload  error
 	reloads int
-	panics  atomic.Bool   // in Reload
-	lame    atomic.Uint64 // the client that was last asked to go elsewhere
+	panics  atomic.Bool   // makes Reload panic
+	lame    atomic.Uint64 // ID of the client that was last sent a lame duck notice
 	claim   atomic.Pointer[api.Claim]
 	met     chan met
 }
 
-// Reload returns the server's.
+// Reload implements system.Server. It counts the call, and then panics or returns an error if the test has asked for
+// that.
 func (b *bench) Reload() error {
 	if b.reloads++; b.panics.Load() {
 		panic("planted")
@@ -73,18 +74,18 @@ func (b *bench) SendLameDuck(id uint64) bool {
 // Claim implements system.Server.
 func (b *bench) Claim() *api.Claim { return b.claim.Load() }
 
-// Met implements system.Server.
+// ServerSeen implements system.Server.
 func (b *bench) ServerSeen(name, domain string, c *api.Claim) {
 	b.met <- met{name, domain, c}
 }
 
-// met is what the server was told of another one.
+// met holds the arguments of one call to ServerSeen.
 type met struct {
 	name, domain string
 	claim        *api.Claim
 }
 
-// newBench makes one, and starts the system if start is set.
+// newBench returns a new bench. It starts the bench's System if start is set.
 func newBench(t *testing.T, start bool) *bench {
 	t.Helper()
 	b := &bench{t: t, group: new(group.Group), heard: make(chan said, 1000), met: make(chan met, 1000)}
@@ -117,7 +118,7 @@ func newBench(t *testing.T, start bool) *bench {
 	return b
 }
 
-// listen hears what is published to a pattern of an account.
+// listen subscribes to a subject pattern in an account. The messages that arrive are returned by next.
 func (b *bench) listen(acc *core.Account, pattern string) {
 	b.t.Helper()
 	_, err := acc.Handle(pattern, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -141,7 +142,7 @@ func (b *bench) next() said {
 	return said{}
 }
 
-// object reads a message's JSON.
+// object decodes the message's payload as a JSON object.
 func (s said) object(t *testing.T) map[string]any {
 	t.Helper()
 	m := make(map[string]any)
@@ -151,7 +152,7 @@ func (s said) object(t *testing.T) map[string]any {
 	return m
 }
 
-// request asks in the system account, "" for no header, and returns the response.
+// request sends a request in the system account and returns the response. The header may be empty.
 func (b *bench) request(subject, header, payload string) said {
 	b.t.Helper()
 	if _, ok := b.replies(); !ok {
@@ -183,7 +184,7 @@ func (b *bench) silent(subject, payload string) {
 	}
 }
 
-// join makes a client.
+// join returns a new client connection that has been admitted to an account as the given user.
 func (b *bench) join(account, user string) *core.Conn {
 	b.t.Helper()
 	server, client := net.Pipe()
