@@ -45,7 +45,8 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	}
 	report := &RepairReport{Recovery: s.Recovery()}
 	report.Recovery.Damage = append(missing, report.Recovery.Damage...)
-	// Messages that are lost at the end of a segment lie beyond its last sequence, where the rewrite does not look.
+	// Log all lost sequences now. rewriteDamagedSegment logs them only up to a segment's last sequence, and messages
+	// that were lost at the end of a segment lie beyond that.
 	if s.State().Lost.Count > 0 {
 		if err := s.logLost(0, math.MaxUint64); err != nil {
 			return nil, errors.Join(err, s.Close())

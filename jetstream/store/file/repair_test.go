@@ -18,15 +18,15 @@ func appendOne(t *testing.T, s *Store, at int64) {
 	}
 }
 
-// A replica without its checkpoint and its first segment does not know what is missing. It starts over,
-// rather than treat those messages as removed and tell other replicas so. [JC-114]
+// A replica that has lost both its checkpoint and its first segment cannot know which messages are missing. It discards
+// its log and starts empty, rather than report those messages to other replicas as removed. [JC-114]
 func TestMissingFrontIsNotRemoved(t *testing.T) {
 	disk, m := smallStore(t, Options{Replicated: true}, true)
 	disk.Bytes("x/" + format.CheckpointName)[format.CheckpointHead] ^= 1
 	if err := disk.Remove("x/" + format.SegmentName(1)); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // also when it is opened again
+	for range 2 { // the result must be the same after reopening
 		s, err := Open(Options{FS: disk, Dir: "x", SegmentBytes: 4096, Replicated: true})
 		if err != nil {
 			t.Fatal(err)
@@ -44,9 +44,9 @@ func TestMissingFrontIsNotRemoved(t *testing.T) {
 	}
 }
 
-// Damage ends the log of a replica before the removal of a message that is erased already. The replica
-// counts the message until the removal is applied again, even if its segment is rewritten meanwhile.
-// [JC-114]
+// A message has been erased and overwritten, but damage makes recovery end the replica's log before the record of that
+// removal. The replica must count the message until the removal is applied again, even if the message's segment is
+// rewritten in the meantime. [JC-114]
 func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 	leader, err := Open(Options{FS: vfs.NewMem(), Dir: "x", Replicated: true, Identity: 7})
 	if err != nil {
@@ -70,7 +70,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		}
 		return changes
 	}
-	for range 2 { // a segment each
+	for range 2 { // each iteration writes one segment
 		s := open()
 		for range 3 {
 			appendOne(t, leader, 1000)
@@ -85,7 +85,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	removal := replicate(s)
-	disk = disk.Clone() // as a kill leaves it
+	disk = disk.Clone() // simulate a kill
 	disk.Bytes("x/" + format.SegmentName(3))[format.DataStart+format.FrameHead] ^= 1
 
 	s = open()

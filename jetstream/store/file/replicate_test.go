@@ -23,8 +23,8 @@ type replicaPair struct {
 	leader   int
 	runner   *storetest.Runner
 
-	log         []logEntry // committed; the nth has index n+1
-	uncommitted []logEntry // of the leader
+	log         []logEntry // the committed entries; log[n] has Raft index n+1
+	uncommitted []logEntry // the leader's uncommitted entries
 	rollbacks   int        // changes that were rolled back
 }
 
@@ -80,7 +80,7 @@ func (a *replicaPair) step() error {
 	switch k := a.rng.IntN(40); {
 	case k < 22:
 		return a.runner.Step()
-	case k < 30: // the end of a turn
+	case k < 30: // the leader ends a batch and proposes it
 		index := uint64(len(a.log) + len(a.uncommitted) + 1)
 		changes, err := s.Changes(index)
 		if err != nil || changes == nil {
@@ -104,7 +104,7 @@ func (a *replicaPair) step() error {
 		if len(a.log)%2 == 0 {
 			return sweepAll(a.replicas[1-a.leader])
 		}
-	case k < 36: // the other one leads now
+	case k < 36: // the other replica becomes the leader
 		a.rollbacks += len(a.uncommitted)
 		if err := s.Rollback(); err != nil {
 			return fmt.Errorf("rollback: %w", err)
@@ -113,7 +113,7 @@ func (a *replicaPair) step() error {
 			return fmt.Errorf("rolled back: %w", err)
 		}
 		return a.lead(1 - a.leader)
-	case k < 37: // one loses its power, and with it some of what was not synced
+	case k < 37: // a replica loses power, and some of its unsynced data
 		i := a.rng.IntN(2)
 		if a.rng.IntN(2) == 0 {
 			if err := a.replicas[i].Sync(); err != nil {
@@ -148,8 +148,8 @@ func sweepAll(s *Store) (err error) {
 	return err
 }
 
-// Followers that apply the leader's changes equal the leader, whatever it has rolled back and whatever
-// their storage options are. After a crash they recover the state of their applied index.
+// A follower that applies the leader's changes has the same contents as the leader, regardless of rollbacks and of the
+// storage options of either. After a crash, a replica recovers the state as of its applied index.
 func TestReplicasStayEqual(t *testing.T) {
 	from, to := testutil.Seeds(60)
 	names := []string{"interval", "s2", "aes", "always", "chacha"}
@@ -179,7 +179,8 @@ func TestReplicasStayEqual(t *testing.T) {
 	t.Logf("%d changes committed, %d rolled back", changes, rollbacks)
 }
 
-// leadAgain restarts the leader after it had to wait for uncommitted changes, which the model never does.
+// leadAgain rolls back the leader's uncommitted changes, and resets the model to the committed state. It is called
+// after an operation has failed with ErrUncommitted, which the model does not simulate.
 func (a *replicaPair) leadAgain() error {
 	if err := a.replicas[a.leader].Rollback(); err != nil {
 		return err
@@ -242,7 +243,8 @@ func TestHostileChanges(t *testing.T) {
 	}
 }
 
-// The time of the first message is not that of one which was rolled back and had its sequence.
+// After a rollback, State.FirstTime is the time of the new first message, not that of the rolled-back message with the
+// same sequence.
 func TestFirstTimeAfterRollback(t *testing.T) {
 	s, err := Open(Options{FS: vfs.NewMem(), Dir: "x", Identity: 7, Replicated: true})
 	if err != nil {

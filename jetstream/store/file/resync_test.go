@@ -82,7 +82,7 @@ func TestSyncWithoutSpace(t *testing.T) {
 	}
 }
 
-// same compares the payloads of a stream.
+// same checks that the store has exactly the payloads in want, starting at sequence 1.
 func same(t *testing.T, s *Store, want []string) {
 	t.Helper()
 	if n := s.State().Messages; n != uint64(len(want)) {
@@ -96,8 +96,8 @@ func same(t *testing.T, s *Store, want []string) {
 	}
 }
 
-// A server that has run out of descriptors for a while refuses messages, loses none and
-// goes on, whichever call is the first that gets none. [J-70]
+// While the process is out of file descriptors, the store refuses messages but loses none, and it continues afterwards.
+// The test varies which call is the first to fail. [J-70]
 func TestOutOfDescriptors(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.ENFILE} {
 		for from := range 40 {
@@ -160,8 +160,8 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 }
 
-// An acknowledgement is not kept without the removal of its message, for which there was no
-// space a moment before: the message would stay for good. [J-70]
+// If the removal of a message fails because the disk is full, the acknowledgement in the same batch is discarded too,
+// even if there is space again by the commit. Otherwise the acknowledged message would never be removed. [J-70]
 func TestSpoiledBatch(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
@@ -180,7 +180,7 @@ func TestSpoiledBatch(t *testing.T) {
 	if err := errors.Join(s.Commit(1), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if s, err = Open(Options{FS: faults, Dir: "x"}); err != nil { // the next change begins a file
+	if s, err = Open(Options{FS: faults, Dir: "x"}); err != nil { // after reopening, the next change must create a segment
 		t.Fatal(err)
 	}
 	if c, err = s.Consumer("C"); err != nil {
