@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// panickingFS panics once when a directory is made after it has been armed.
+// panickingFS is a file system whose next MkdirAll call panics once the armed field is set.
 type panickingFS struct {
 	vfs.FS
 	armed atomic.Bool
@@ -26,7 +26,8 @@ func (f *panickingFS) MkdirAll(name string) error {
 	return f.FS.MkdirAll(name)
 }
 
-// The panic happens while account.change is held.
+// A panic in an API request fails only that request. The panic happens while account.changeMu is held, so the next
+// request also shows that the lock was released.
 func TestPanicFailsOneRequest(t *testing.T) {
 	fs := &panickingFS{FS: vfs.NewMem()}
 	b := startBench(t, fs, nil)
@@ -52,7 +53,7 @@ func TestPanicFailsOneDirectGet(t *testing.T) {
 	}
 }
 
-// awaitReopened waits until another stream serves in the place of one that has halted.
+// awaitReopened waits until a stream that was halted by a panic has been reopened.
 func awaitReopened(t *testing.T, b *bench) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -64,7 +65,8 @@ func awaitReopened(t *testing.T, b *bench) {
 	}
 }
 
-// A panic in the middle of a change leaves what was acknowledged, and nothing of the change.
+// After a panic in the middle of a change, the stream is reopened with all acknowledged messages and with no part of
+// the change.
 func TestPanicInTurnReopensStream(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must := func(err error) {
@@ -101,7 +103,8 @@ func TestPanicInTurnReopensStream(t *testing.T) {
 	}
 }
 
-// A client's goroutine runs small turns itself, and must survive them.
+// For a few messages, the publisher's goroutine may do the stream's work (a turn) itself. That goroutine must survive a
+// panic in the turn.
 func TestPanicInClientsTurnReopensStream(t *testing.T) {
 	var armed atomic.Bool
 	b := startBench(t, vfs.NewMem(), func(o *Options) {

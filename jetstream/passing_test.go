@@ -39,7 +39,7 @@ func TestPassingConsumers(t *testing.T) {
 		cut = append(cut, disk.Crash(rand.New(rand.NewPCG(seed, uint64(i)))))
 	}
 	close(resume)
-	make1("short", time.Hour) // a longer threshold moves it to the other directory
+	make1("short", time.Hour) // a longer threshold moves the consumer to the directory of long-lived consumers
 	for _, name := range disk.Files() {
 		if strings.Contains(name, "/passing/") {
 			t.Errorf("left behind: %s", name)

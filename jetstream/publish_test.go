@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The last message id is that of the last message that has a sequence: not of one
-// that was refused since, but of one that an interest stream did not keep. [J-24]
+// Nats-Expected-Last-Msg-Id is compared with the ID of the last message that was given a sequence. A refused message
+// does not count, but a message that an interest stream discarded for lack of consumers does. [J-24]
 func TestExpectedLastMessageID(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "discard": "new", "max_msgs": 2}))
@@ -40,8 +40,7 @@ func TestExpectedLastMessageID(t *testing.T) {
 	}
 }
 
-// The messages of an atomic batch are republished like others once it is committed, and
-// not if it is not. [J-91] [J-101]
+// The messages of an atomic batch are republished like any others, but only once the batch is committed. [J-91] [J-101]
 func TestBatchIsRepublished(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{
@@ -90,7 +89,7 @@ func TestFastBatchIntoFullStream(t *testing.T) {
 	}
 }
 
-// A message that is stored under another subject is republished under that one. [J-90]
+// If a subject transform changes a message's subject, the message is republished under the transformed subject. [J-90]
 // [J-91]
 func TestTransformedIsRepublished(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
@@ -130,8 +129,8 @@ func TestRollupIntoFullStream(t *testing.T) {
 	}
 }
 
-// A fast batch needs a valid reply subject. In the gap mode "fail", a refused message ends it. So does being idle.
-// [J-102]
+// A fast batch needs a valid reply subject. The batch ends if it stays idle, or if a message is refused in gap mode
+// "fail". [J-102]
 func TestFastBatchRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
@@ -162,7 +161,8 @@ func TestFastBatchRefusals(t *testing.T) {
 	})
 }
 
-// A TTL below that of the delete markers is raised to it, unless the stream keeps one message per subject. [J-98]
+// A message TTL that is shorter than subject_delete_marker_ttl is raised to that value, unless the stream keeps only
+// one message per subject. [J-98]
 func TestTTLIsRaisedToMarkerTTL(t *testing.T) {
 	for perSubject, want := range map[int]string{1: "2s", 5: "60"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -35,7 +35,7 @@ func TestPullsThatDoNotWait(t *testing.T) {
 		{"overflow", `{"batch":2,"no_wait":true,"group":"g","min_pending":4}`, 0},
 		{"overflow", `{"batch":3,"no_wait":true,"group":"g","min_pending":2}`, 2},
 		{"pinned", `{"batch":1,"group":"g"}`, 1},
-		{"pinned", `{"batch":1,"no_wait":true,"group":"g"}`, 0}, // another one is served
+		{"pinned", `{"batch":1,"no_wait":true,"group":"g"}`, 0}, // another client is pinned
 	} {
 		in := b.request(api.Prefix+api.PullPrefix+"S."+step.consumer, "", []byte(step.body))
 		for range step.messages {

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// An edge keeps messages for a stream that sources them on the hub. If the sourcing ends in any way while the
-// link is down, the edge's consumer is deleted as soon as the edge is reachable, even if the hub was killed
-// meanwhile. A consumer of the same name that somebody has created since stays. [J-27] [J-93]
+// An edge server keeps messages for a stream on the hub that sources them. If the sourcing ends in any way while the
+// link is down, the sourcing consumer on the edge is deleted as soon as the edge is reachable again, even if the hub
+// was killed meanwhile. If somebody has since created a new consumer of the same name, that consumer is not deleted.
+// [J-27] [J-93]
 func TestEndedSourceKeepsNothing(t *testing.T) {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
 	file, memory := streamConfig{"name": "DEST", "sources": []any{from}}, streamConfig{"name": "DEST", "sources": []any{from}, "storage": "memory"}
@@ -32,7 +33,7 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPair(1) // whose edge has an interest stream
+				p := newPair(1) // seed 1 gives the edge an interest stream
 				defer p.stop()
 				check := func(err error) {
 					t.Helper()

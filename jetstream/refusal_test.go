@@ -24,11 +24,11 @@ func TestWhichPublishErrorWins(t *testing.T) {
 		header []string
 		want   *api.Error // nil for none
 	}{
-		{[]string{"Nats-TTL", "+5"}, api.ErrMessageTTLInvalid}, // seconds have no sign, durations may
+		{[]string{"Nats-TTL", "+5"}, api.ErrMessageTTLInvalid}, // a sign is allowed in a duration, but not in a number of seconds
 		{[]string{"Nats-TTL", "+5s"}, nil},
 		{at("s.t", "Nats-Schedule-TTL", "+5"), api.ErrMessageSchedulesTTLInvalid},
-		{at("z", "Nats-Schedule-Source", "s.*", "Nats-Rollup", "all"), api.ErrMessageSchedulesSourceInvalid}, // no subject at all
-		{at("z", "Nats-Schedule-Source", "z.1", "Nats-Rollup", "all"), api.ErrMessageSchedulesTargetInvalid}, // one that is not the stream's
+		{at("z", "Nats-Schedule-Source", "s.*", "Nats-Rollup", "all"), api.ErrMessageSchedulesSourceInvalid}, // the source is not a literal subject
+		{at("z", "Nats-Schedule-Source", "z.1", "Nats-Rollup", "all"), api.ErrMessageSchedulesTargetInvalid}, // the source is literal but outside the stream, so the target's error wins
 		{at("s.t", "Nats-Schedule-Source", "z", "Nats-Rollup", "all"), api.ErrMessageSchedulesSourceInvalid},
 		{at("z", "Nats-Schedule-Rollup", "all"), api.ErrMessageSchedulesRollupInvalid},
 		{at("s.t", "Nats-Rollup", "all"), api.ErrMessageSchedulesRollupInvalid},
@@ -36,10 +36,10 @@ func TestWhichPublishErrorWins(t *testing.T) {
 		{batch("1"), nil},
 		{batch("3", "Nats-Batch-Commit", "2"), api.ErrAtomicPublishInvalidBatchCommit},
 		{batch("1", "Nats-Expected-Last-Sequence", "99"), nil},
-		{batch("2", "Nats-Expected-Last-Msg-Id", "x"), nil}, // all of it is checked at the end, in order
+		{batch("2", "Nats-Expected-Last-Msg-Id", "x"), nil}, // expectations are checked at the commit, in message order
 		{batch("3", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequence},
 		{batch("1"), nil},
-		{batch("2", "Nats-Expected-Last-Subject-Sequence", "99", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequenceConstant}, // the batch wrote the subject
+		{batch("2", "Nats-Expected-Last-Subject-Sequence", "99", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequenceConstant}, // an earlier message of the batch has the same subject
 	} {
 		_, err := b.put("s.1", "", step.header...)
 		var got *api.Error

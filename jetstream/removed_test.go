@@ -67,8 +67,8 @@ func TestGivenUpIsEndedLate(t *testing.T) {
 	}
 }
 
-// A purge moves consumers to the first message even if limits have already removed everything that it covers:
-// a reset starts from there.
+// A purge advances consumers to the stream's first message, even if limits have already removed all messages that the
+// purge covers. A later consumer reset starts from that position.
 func TestPurgeOfRemovedMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "max_msgs": 1}))

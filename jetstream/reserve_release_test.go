@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Writes to a full disk get no more of the reserve than they need, and large ones not its last quarter.
-// It is restored when there is space.
+// A write to a full disk releases only as much of the disk space reserve as it needs. A large write may not use the
+// last quarter of the reserve. The reserve is refilled when there is space again.
 func TestReserveIsReleasedInSteps(t *testing.T) {
 	const size = 1 << 20
 	mem := vfs.NewMem()
@@ -23,7 +23,7 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range []struct {
-		write, left int // half of the write goes through before it fails
+		write, left int // bytes to write, and reserve bytes left afterwards; the write fails halfway
 		fails       bool
 	}{
 		{8 << 10, size - 4<<10 - slackBytes, false},

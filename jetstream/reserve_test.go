@@ -15,8 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// When messages have filled the disk, they can be removed all the same, one or all, and then there is space
-// for others. [J-70]
+// When messages have filled the disk, they can still be deleted or purged, which makes space for new messages. [J-70]
 func TestFullDiskCanBeCleared(t *testing.T) {
 	const capacity, size = 4 << 20, 100_000
 	for _, always := range []bool{true, false} {
@@ -35,7 +34,7 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 		}}, func(o *Options) { o.SyncAlways, o.ReserveBytes = always, 1<<20 })
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
-		for len(disk.Bytes("data/reserve")) == 0 { // it is written while the server serves
+		for len(disk.Bytes("data/reserve")) == 0 { // the reserve file is written in the background after startup
 			runtime.Gosched()
 		}
 		stored := 0
@@ -110,8 +109,7 @@ func TestShortageEnds(t *testing.T) {
 	}
 }
 
-// The log says what the system has run out of, once, and when messages are stored
-// again. [J-70]
+// The log reports once which resource has run out, and also reports when messages are stored again. [J-70]
 func TestLogNamesWhatRanOut(t *testing.T) {
 	for cause, want := range map[error]string{
 		vfs.ErrNoSpace: "the disk is full", syscall.EDQUOT: "the disk is full", syscall.EMFILE: "too many open files", syscall.ENOMEM: "cannot allocate memory",
@@ -129,8 +127,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 	}
 }
 
-// A consumer that begins with the last message of each subject skips none because a file could not be opened
-// for a moment. [J-70]
+// A last_per_subject consumer skips no message when a segment file temporarily cannot be opened. [J-70]
 func TestUnreadIsNotRemoved(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -141,7 +138,7 @@ func TestUnreadIsNotRemoved(t *testing.T) {
 	}
 	b.stop()
 	faults := &vfs.Faults{FS: disk}
-	b = startBench(t, faults, nil) // nothing is in memory
+	b = startBench(t, faults, nil) // restart, so that messages must be read from disk
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subject": "a.*"}))
 	faults.SetHook(func(_ int, op vfs.Op, name string) error {
 		if (op == vfs.OpOpen || op == vfs.OpRead) && strings.HasSuffix(name, ".seg") {

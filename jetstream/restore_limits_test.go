@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// backupContents is a stream to be written in either format.
+// backupContents describes a stream's backup, which its methods entries and tar encode in the two archive formats.
 type backupContents struct {
 	messages, size  int
 	subject, header string
@@ -61,7 +61,8 @@ func (c backupContents) tar(t *testing.T) []byte {
 	return tarOf(t, files...)
 }
 
-// tarFile is data, followed by megabytes of one repeated pattern.
+// tarFile is a file in a tar archive. It contains data, followed by the given number of megabytes of a repeated
+// pattern.
 type tarFile struct {
 	name      string
 	data      []byte
@@ -87,14 +88,14 @@ func tarOf(t *testing.T, files ...tarFile) []byte {
 	return out.Bytes()
 }
 
-// beginRestore returns the subject for the chunks.
+// beginRestore sends a STREAM.RESTORE request, and returns the subject to which the chunks are to be sent.
 func (b *bench) beginRestore(cfg streamConfig) (string, error) {
 	var resp api.RestoreResponse
 	err := b.requestAPI(fmt.Sprint("STREAM.RESTORE.", cfg["name"]), map[string]any{"config": cfg, "state": map[string]any{}}, &resp)
 	return resp.DeliverSubject, err
 }
 
-// upload sends an archive and its end.
+// upload sends an archive, followed by the empty message that ends the upload.
 func (b *bench) upload(to string, data []byte) error {
 	for {
 		n := min(len(data), 64<<10)
@@ -137,8 +138,8 @@ func consumerOf(name string, more ...any) map[string]any {
 	return cfg
 }
 
-// refusedRestore is a restore beside another stream, which has the subject "other" and reserves
-// 100 KB. The account may store 1 MB.
+// refusedRestore is a test case for a restore that must be refused. The account may store 1 MB, and already has a
+// stream that has the subject "other" and reserves 100 KB.
 type refusedRestore struct {
 	name, want string
 	account    func(*api.AccountLimits)
@@ -380,7 +381,8 @@ func TestRestoreOfHugeGaps(t *testing.T) {
 	}
 }
 
-// Messages that a backup stores and deletes again count for nothing, so they must not stay on disk.
+// Messages that a backup contains but also marks as deleted do not count against any limit, so they must not stay on
+// disk after the restore.
 func TestRestoreFreesTheDiskOfDeletedMessages(t *testing.T) {
 	const blocks, each, size = 24, 8, 500_000
 	var files []tarFile
@@ -388,7 +390,7 @@ func TestRestoreFreesTheDiskOfDeletedMessages(t *testing.T) {
 		var block []byte
 		name := fmt.Sprint("S-", n+1)
 		for seq := n*each + 1; seq <= (n+1)*each; seq++ {
-			if seq%each == 1 { // keeps its segment
+			if seq%each == 1 { // one live message keeps the segment from being removed
 				block = samples.AppendRecord(block, name, seq, 1, "S", "", "")
 				continue
 			}
@@ -397,7 +399,7 @@ func TestRestoreFreesTheDiskOfDeletedMessages(t *testing.T) {
 		}
 		files = append(files, tarFile{name: fmt.Sprint("msgs/", n+1, ".blk"), data: block})
 	}
-	synctest.Test(t, func(t *testing.T) { // no timeout runs while the restore computes
+	synctest.Test(t, func(t *testing.T) { // the fake clock stands still while the restore runs, so no timeout fires
 		disk := vfs.NewMem()
 		b := startBench(t, disk, nil)
 		must(t, b.restore(streamConfig{"name": "S"}, tarOf(t, files...)))

@@ -42,7 +42,7 @@ func TestRestoreMemoryDoesNotGrowWithTheUpload(t *testing.T) {
 	}
 }
 
-// The restores of a server share one bound, and release their share however they end.
+// All restores on a server share one memory limit, and each releases its memory whether it succeeds or fails.
 func TestRestoresShareTheServersMemory(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	others := b.engine.restoreMemory.NewShare()
@@ -82,7 +82,8 @@ func TestRestoreOfManyLargeConsumers(t *testing.T) {
 	}
 }
 
-// Pending messages are bounded by the messages of the stream, for each consumer by itself.
+// In a backup, a consumer's number of pending messages is bounded by the stream's number of messages. The bound applies
+// to each consumer separately, not to their sum.
 func TestRestoreOfManyPendingMessages(t *testing.T) {
 	const messages, consumers = 10_000, 40
 	var block []byte
@@ -120,7 +121,8 @@ func TestRestoreOfManyPendingMessages(t *testing.T) {
 	}
 }
 
-// A client that continues after an error gets it for every chunk, and for the end. [J-121]
+// A client that keeps uploading after an error gets the error in response to every further chunk, including the final
+// empty one. [J-121]
 func TestFailedRestoreRespondsToEveryChunk(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	to, err := b.beginRestore(streamConfig{"name": "S"})
@@ -149,7 +151,7 @@ func TestRestoreOfHighSequences(t *testing.T) {
 	}
 }
 
-// The backup of a replicated stream fits a stream with one replica.
+// The backup of a replicated stream and its consumers can be restored as a stream with one replica.
 func TestRestoredConsumerFollowsTheStreamsReplicas(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	contents := backupContents{consumers: []map[string]any{consumerOf("A", "num_replicas", 3)}}

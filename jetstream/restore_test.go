@@ -43,8 +43,8 @@ func TestRestoreKeepsNobodyWaiting(t *testing.T) {
 	}
 }
 
-// A new server of a cluster recovers its directories once it has joined the meta group, and may be restoring a
-// stream by then. That directory is no remains of a crash. [J-121]
+// A new server in a cluster recovers its stream directories only after it has joined the meta group, and may already be
+// restoring a stream by then. The recovery must not remove that stream's directory as the leftover of a crash. [J-121]
 func TestRecoverySparesARunningRestore(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)

@@ -9,8 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A schedule that recurs keeps its times over restarts: it fires when it is due, once for what was missed, and
-// not because the server has started. The messages that it has produced may have been removed by then. [J-100]
+// A recurring schedule keeps its timing across restarts. It fires when it is due, and only once for all the times that
+// it missed while the server was down. A restart alone does not make it fire, even if the messages that it produced
+// earlier have been removed. [J-100]
 func TestScheduleOverRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// scrubFirst is when a stream is read through for the first time, after the start.
+// scrubFirst is how long after startup a stream is first scrubbed, that is, read in full to look for damage.
 const scrubFirst = time.Hour
 
 // The scrub finds and reports a damaged message that nobody reads. [J-66] [J-129]
@@ -74,7 +74,7 @@ func TestPublishEndsTheSlowPace(t *testing.T) {
 	})
 }
 
-// rot changes a bit of a text wherever it is on a disk.
+// rot simulates bit rot: in each file that contains text, it flips one bit of the first occurrence.
 func rot(disk *vfs.Mem, text string) {
 	for _, name := range disk.Files() {
 		if at := bytes.Index(disk.Bytes(name), []byte(text)); at >= 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// quickDisk is the disk without syncs, which only matter when the power goes off.
+// quickDisk is the real file system with syncs turned into no-ops. Syncs matter only in a power failure.
 type quickDisk struct{ vfs.OS }
 
 type quickFile struct{ vfs.File }
@@ -74,8 +74,8 @@ func TestSmallStreamsTakeLittle(t *testing.T) {
 	}
 }
 
-// A server that was stopped cleanly writes nothing when it starts again, however many streams with limits
-// there are, and when it stops.
+// After a clean shutdown, the server writes nothing in its jetstream directory during the next start and stop, however
+// many streams with limits it has.
 func TestStartWritesNothing(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -99,8 +99,8 @@ func TestStartWritesNothing(t *testing.T) {
 	startBench(t, faults, nil).stop()
 }
 
-// BenchmarkStart starts a server with streams that have a message each, after it was stopped cleanly.
-// MIDGE_BENCH_STREAMS is how many, 10,000 without it.
+// BenchmarkStart measures the startup, after a clean shutdown, of a server whose streams have one message each.
+// MIDGE_BENCH_STREAMS sets the number of streams; the default is 10,000.
 func BenchmarkStart(b *testing.B) {
 	streams, err := strconv.Atoi(os.Getenv("MIDGE_BENCH_STREAMS"))
 	if err != nil {

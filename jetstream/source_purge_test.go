@@ -31,10 +31,10 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		keys   string
-		origin streamConfig // what differs
+		origin streamConfig // overrides for the origin's configuration
 		hub    func(streamConfig)
 		away   func(*pair) error
-		want   string // in the log
+		want   string // text expected in the log
 	}{
 		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this stream has: 1, such as "a.b"`},
 		"the first, in a mirror":   {keys: "a b c", hub: mirror, away: purge("a.a"), want: `only this stream has: 1, such as "a.a"`},

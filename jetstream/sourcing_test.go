@@ -16,10 +16,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// An edge stores messages and a hub mirrors or sources them into stream DEST. Meanwhile links die, disks fill
-// up, servers are killed and lose unsynced data, and the consumer is reset by hand. At every moment each
-// acknowledged message is in one of the two streams, or has been read from DEST. In the end DEST has had each
-// once, in order, and the edge has what its retention requires. [J-27] [J-92] [J-93]
+// An edge server stores messages, and a hub mirrors or sources them into stream DEST. Meanwhile links fail, disks fill
+// up, servers are killed and lose unsynced data, and the sourcing consumer is reset manually. At every moment, each
+// acknowledged message must be in one of the two streams, or have been read from DEST. In the end, DEST must have
+// received each message once and in order, and the edge must hold what its retention policy requires. [J-27] [J-92]
+// [J-93]
 func TestSourcingLosesNothing(t *testing.T) {
 	from, to := testutil.Seeds(36)
 	for seed := from; seed < to; seed++ {
@@ -34,18 +35,18 @@ func TestSourcingLosesNothing(t *testing.T) {
 	}
 }
 
-// pair is the edge and the hub.
+// pair is two test servers: an edge with the origin stream FROM, and a hub whose stream DEST mirrors or sources FROM.
 type pair struct {
 	rng               *rand.Rand
 	retention         string // of the edge's stream
-	mirror, narrow    bool   // the hub's stream is a mirror; it has a small limit and discards new messages
+	mirror, narrow    bool   // mirror: DEST is a mirror; narrow: DEST has a small limit and discards new messages
 	edge, hub         *bench
 	edgeDisk, hubDisk *vfs.Mem
 	edgeFull, hubFull atomic.Bool // there is no space for messages
 	far               *farInterest
 
 	published int      // messages that were sent to the edge
-	sent      []string // what it has acknowledged, in order
+	sent      []string // payloads that the edge has acknowledged, in order
 	taken     []string // what was read from the hub's stream and purged there
 	read      uint64   // the last sequence that was taken from the hub's stream
 }
@@ -82,7 +83,7 @@ func (p *pair) run() error {
 	if err := p.hub.createStream(p.hubConfig()); err != nil {
 		return err
 	}
-	<-time.After(time.Second) // an interest stream keeps what comes from now on
+	<-time.After(time.Second) // wait for the hub's consumer; without it, an interest stream keeps nothing
 	for range 40 {
 		if err := p.step(); err != nil {
 			return err
@@ -198,7 +199,7 @@ func (p *pair) fillDisk() error {
 	<-time.After(time.Duration(p.rng.IntN(10_000)) * time.Millisecond)
 	err = errors.Join(err, p.audit())
 	full.Store(false)
-	<-time.After(time.Second) // a write that has failed already is refused with the next commit
+	<-time.After(time.Second) // the next commit may still report an earlier failed write
 	return err
 }
 
@@ -290,8 +291,9 @@ func firstDifference(got, want []string) string {
 	return "one ends before the other"
 }
 
-// A work queue with two sourcing consumers and no worker keeps its messages for the one that does not read.
-// When that one is deleted, the messages that the other has sourced leave the queue, and the rest stay. [J-27]
+// A work queue has two sourcing consumers and no worker, and keeps its messages for the consumer that does not read.
+// When that consumer is deleted, the messages that the other consumer has already sourced are removed from the queue,
+// and the rest stay. [J-27]
 func TestWorkQueueOfEndedSource(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"q.*"}, "retention": "workqueue"}))
