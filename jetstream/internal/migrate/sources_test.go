@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A source resumes at nats-server's position, whichever form its key had there: no message is sourced twice,
-// and none is skipped.
+// A source resumes at the position that nats-server had reached, whichever form of key nats-server used for it. No
+// message is sourced twice, and none is skipped.
 func TestSourcesResumeWhereTheyWere(t *testing.T) {
 	external := &api.ExternalStream{APIPrefix: "$JS.hub.API"}
 	transforms := []api.SubjectTransform{{Source: "t.b", Destination: "x.b"}, {Source: "t.c", Destination: "x.c"}}

@@ -39,8 +39,8 @@ func (lockedDir) Open(name string) (fs.File, error) {
 	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
 }
 
-// A nats-server directory that midge's user may not read is reported in the log and by monitoring, so that
-// nobody takes it for empty.
+// A nats-server directory that midge's user may not read is reported in the log and by monitoring, so that it is not
+// mistaken for an empty directory.
 func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 	var log testutil.Log
 	disk := vfs.NewMem()
@@ -55,7 +55,7 @@ func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 	}
 }
 
-// Errors name the whole path, also in a subdirectory.
+// The errors of diskDir contain a file's full path, even for a file that is opened through fs.Sub.
 func TestErrorsNameTheWholePath(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "A", "streams"), 0o700))

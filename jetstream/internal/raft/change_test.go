@@ -36,8 +36,9 @@ func TestOldReplicaStaysUntilNewOneCatchesUp(t *testing.T) {
 	w.tickUntil(t, "moved", w.settled)
 }
 
-// A group grows from one to three, and one of the new servers is reachable but never responds. The other one
-// becomes a voter without it, in either order, and the silent one follows once it responds.
+// A group grows from one member to three, and one of the new servers is reachable but never responds. The other new
+// server becomes a voter anyway, whichever of the two is added first. The silent server becomes a voter once it
+// responds.
 func TestGrowthPassesASilentLearner(t *testing.T) {
 	for silent := 1; silent <= 2; silent++ {
 		w := newCluster(t)
@@ -61,8 +62,8 @@ func TestGrowthPassesASilentLearner(t *testing.T) {
 	}
 }
 
-// A group shrinks from three to one, and its leader is cut off in the middle of that change. It is a majority
-// of the new members but not of the old ones, so it acknowledges nothing until it reaches them again.
+// A group shrinks from three members to one, and its leader is partitioned in the middle of that change. The leader
+// alone is a majority of the new members but not of the old ones, so it acknowledges nothing until the partition heals.
 func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -92,8 +93,9 @@ func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 	w.tickUntil(t, "acknowledged", func() bool { return w.stats.acked == 1 && len(g.Members()) == 1 })
 }
 
-// A server was removed from a group, and its log is gone. A leader that has not heard of that speaks to the
-// member that it was. It does not become that member again: without its log it would vote for anybody.
+// A server was removed from a group, and its log is gone. A leader that does not know of the removal sends a message to
+// the server's old member ID. The server must not become that member again: without its log it would vote for any
+// candidate.
 func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -103,7 +105,7 @@ func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 	w.tickUntil(t, "moved", w.settled)
 	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term)}
 	leader.host.send(leader.host.peer(removed.name), &framePart{kind: partMessage, group: g.name, to: id, from: g.id, message: heartbeat})
-	w.cut[2][0] = true // so that the leader cannot tell it again
+	w.cut[2][0] = true // so that the leader gets no response, and cannot report the removal again
 	w.exchange(t)
 	if back := removed.host.Group(g.name); back != nil {
 		t.Errorf("member %d is back", back.id)

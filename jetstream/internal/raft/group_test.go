@@ -114,8 +114,8 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// Followers that serve reads learn the commit index at once. Others learn it a tick later, or with the next
-// entry, which saves a message each. [JC-83]
+// Followers that serve reads learn the commit index at once. Other followers learn it a tick later or with the next
+// entry, which saves one message per follower. [JC-83]
 func TestWhenFollowersLearnTheCommitIndex(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -164,8 +164,8 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 	}
 }
 
-// Other servers learn the place of a journal that is synced late, even if nothing follows. Otherwise they
-// would not notice a restored backup.
+// When a journal is synced some time after a write, the other servers learn its new position even if no further entry
+// follows. Otherwise they would not notice if the disk were restored from a backup.
 func TestSyncedPlaceIsTold(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	w, err := newWorld(1, noDefect, true)
@@ -178,7 +178,7 @@ func TestSyncedPlaceIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.exchange(t)
-	before := s.host.opt.Journal.SyncedSeq() // the entry is behind that
+	before := s.host.opt.Journal.SyncedSeq() // the entry is not synced yet, so it comes after this sequence
 	w.tickUntil(t, "told", func() bool {
 		return s.host.self.seq > before && !slices.ContainsFunc(w.servers[:3], func(o *server) bool {
 			return o != s && !slices.Contains(o.host.peerPositions, s.host.self)
@@ -194,9 +194,9 @@ func TestSyncedPlaceIsTold(t *testing.T) {
 	}
 }
 
-// A group can lose its leader as soon as that reports a new replica. So a membership change is announced at
-// once, even if followers serve no reads: the remaining members would otherwise ask the removed one for its
-// vote.
+// A group may lose its leader right after the leader reports that a new replica is complete. So the leader announces a
+// committed membership change at once, even if followers serve no reads. Otherwise the remaining members would ask the
+// removed member for its vote.
 func TestLeaderIsLostAfterChange(t *testing.T) {
 	for i := range simGroups {
 		w := newCluster(t)
@@ -212,7 +212,7 @@ func TestLeaderIsLostAfterChange(t *testing.T) {
 		if err := w.start(slices.Index(w.servers, lost)); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.propose(leader, i); err != nil { // which the lost replica does not have
+		if err := w.propose(leader, i); err != nil { // an entry that the lost replica does not have
 			t.Fatal(err)
 		}
 		w.tickUntil(t, "complete again", func() bool {
@@ -264,8 +264,8 @@ func TestTransferLeadership(t *testing.T) {
 	}
 }
 
-// A leader transfers leadership only after its reads are confirmed: their responses wait for that, as do the
-// refusals of publishes. [JC-40]
+// A leader transfers leadership only after its read index requests are confirmed, because the responses to reads and to
+// refused publishes wait for that confirmation. [JC-40]
 func TestTransferWaitsForReads(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
@@ -283,7 +283,8 @@ func TestTransferWaitsForReads(t *testing.T) {
 	}
 }
 
-// A large batch is not for the host's goroutine, even if it needs no sync: all groups would fall silent meanwhile.
+// A large batch must not be written on the host's goroutine, even if it needs no sync, because no group could send
+// heartbeats during the write.
 func TestLargeBatchIsNotQuick(t *testing.T) {
 	w, err := newWorld(1, noDefect, true)
 	if err != nil {
@@ -303,7 +304,7 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 	}
 }
 
-// Groups that nobody uses have no clock: their servers exchange one heartbeat for all.
+// Idle groups stop ticking and send no messages. Their servers exchange a single heartbeat for all groups.
 func TestQuiescedGroupsAreSilent(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -327,7 +328,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 			}
 		}
 	}
-	// The next message wakes them.
+	// The next proposal wakes the group.
 	s := w.leader(1)
 	if err := w.propose(s, 1); err != nil {
 		t.Fatal(err)
@@ -338,7 +339,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 	}
 }
 
-// A quiesced group whose leader closes it, and whose server stays, gets another leader.
+// If the leader closes a quiesced group while its server keeps running, the group elects another leader.
 func TestLeaderEndsWhileQuiesced(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -347,8 +348,8 @@ func TestLeaderEndsWhileQuiesced(t *testing.T) {
 	w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil })
 }
 
-// A server that was removed does not come back on the word of a leader that knows nothing
-// of it: it has forgotten its log, and would vote for anybody.
+// A removed server does not rejoin under its old member ID when it gets a message from a leader that does not know of
+// the removal. The server has discarded its log, and would vote for any candidate.
 func TestRemovedMemberStaysOut(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
@@ -372,8 +373,8 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 	}
 }
 
-// A membership change that another leader has replaced does not keep its server, once that leads again, from
-// making the next one.
+// A leader proposes a membership change, and the next leader overwrites it. When the first server leads again, the
+// overwritten change does not keep it from making another one.
 func TestMembershipChangeAfterRollback(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
@@ -405,7 +406,7 @@ func TestMembershipChangeAfterRollback(t *testing.T) {
 	w.tickUntil(t, "changed back", w.healthy)
 }
 
-// capture returns what N1 sends to a server when something is published.
+// capture proposes an entry on N1, which must be the leader, and returns the frames that N1 sends to the named server.
 func capture(w *world, t *testing.T, to string) [][]byte {
 	t.Helper()
 	s := w.servers[0]
@@ -422,7 +423,7 @@ func capture(w *world, t *testing.T, to string) [][]byte {
 	return slices.Clone(w.links[0][n])
 }
 
-// What another server sends is never trusted to make sense.
+// Randomly corrupted frames from another server never crash the host.
 func TestHostileFrames(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
@@ -441,7 +442,7 @@ func TestHostileFrames(t *testing.T) {
 		}
 		host.Work()
 		if host.Err() != nil || host.Group(groupName(0)) == nil {
-			break // told that it has lost something, or was removed: that is the end of it, and no crash
+			break // the frame reported a reverted journal or a removal, which ends the group without a crash
 		}
 	}
 	if refused == 0 {
@@ -460,7 +461,7 @@ func TestDamagedJournal(t *testing.T) {
 	if err := w.start(2); !errors.Is(err, journal.ErrDamaged) {
 		t.Fatalf("damaged journal: %v", err)
 	}
-	s.disk = s.disk.Kill() // the other process is gone
+	s.disk = s.disk.Kill() // release what the failed start has left open, as the exit of its process would
 	if _, err := journal.Quarantine(s.disk, "journal"); err != nil {
 		t.Fatal(err)
 	}
@@ -474,8 +475,8 @@ func TestDamagedJournal(t *testing.T) {
 	}
 }
 
-// A restored backup of a disk lacks what its server has confirmed. The others ignore that server until it has
-// become a new member. [JC-44] [JC-95]
+// A disk that is restored from a backup lacks entries that its server has acknowledged. The other servers ignore that
+// server until it has rejoined as a new member. [JC-44] [JC-95]
 func TestDiskThatWasSetBack(t *testing.T) {
 	for _, trusted := range []bool{false, true} {
 		w := newCluster(t)
@@ -483,7 +484,7 @@ func TestDiskThatWasSetBack(t *testing.T) {
 		leader, late, old := w.servers[0], w.servers[1], w.servers[2]
 		w.save(old)
 		w.stop(late, false)
-		for range 5 { // the leader and the one with the backup commit these
+		for range 5 { // only the leader and the server with the backup have these entries
 			if err := w.propose(leader, 0); err != nil {
 				t.Fatal(err)
 			}
@@ -504,7 +505,7 @@ func TestDiskThatWasSetBack(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if trusted { // the planted defect: the entries are lost
+		if trusted { // disable the detection on purpose: the test must notice that entries are lost
 			w.trust(old.disk)
 			for range 50 {
 				late.host.Tick()
@@ -526,7 +527,7 @@ func TestDiskThatWasSetBack(t *testing.T) {
 	}
 }
 
-// A group whose state machine fails ends alone, and can be opened again.
+// When a group's state machine fails, only that group ends, and it can be opened again.
 func TestFailedStateMachine(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
@@ -548,8 +549,8 @@ func TestFailedStateMachine(t *testing.T) {
 	w.tickUntil(t, "quiesced with everything", w.settled)
 }
 
-// A log is kept for a replica that can be reached and is behind, which saves sending it a snapshot. It is not
-// kept for one whose server is gone.
+// The leader keeps log entries for a replica that is behind but reachable, which saves sending it a snapshot. It does
+// not keep them for a replica whose server is unreachable.
 func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -575,8 +576,8 @@ func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 	}
 }
 
-// The leader of a quiesced group returns with an empty disk before it was missed. The others notice that it is
-// not the same member, elect a leader, and add it as a new member. [JC-95]
+// The leader of a quiesced group restarts with an empty disk before the other servers notice that it was down. They
+// detect that it is not the same member, elect a leader, and add the server as a new member. [JC-95]
 func TestLeaderReturnsAtOnceWithoutItsDisk(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)

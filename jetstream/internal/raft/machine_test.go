@@ -15,7 +15,7 @@ type sum struct {
 	hash  uint64
 }
 
-// add adds an entry.
+// add returns the checksum after one more entry.
 func (s sum) add(entry []byte) sum {
 	h := fnv.New64a()
 	_, _ = h.Write(binary.LittleEndian.AppendUint64(nil, s.hash)) // never fails
@@ -29,20 +29,20 @@ type machineState struct {
 	sum     sum
 }
 
-// state machine is the state machine of the simulation. It checks everything that it applies against the other
-// replicas.
+// machine is the state machine of the simulation. It checks everything that it applies against the other replicas.
 type machine struct {
 	world *world
 	truth *truth
-	at    string // for messages
+	at    string // the names of the server and the group, for error messages
 
-	now         machineState // committed
-	onDisk      machineState // what a power loss leaves
+	now         machineState // the state after the last committed entry
+	onDisk      machineState // the state that survives a power loss
 	uncommitted []machineState
 	reads       []read
 	leads       bool
-	term        uint64 // in which it leads, or did
-	// forgetful skips rollbacks: a planted defect.
+	term        uint64 // the term in which this replica leads or last led
+	// forgetful makes the state machine keep uncommitted entries instead of rolling them back. It is a deliberate
+	// defect, which the simulation must detect.
 	forgetful bool
 	fails     error // returned by every later Apply
 
@@ -50,19 +50,20 @@ type machine struct {
 	installing machineState // the snapshot being installed
 	parts      byte
 	ended      error
-	asked      bool // see later
+	asked      bool // the last Snapshot or InstallSnapshot call returned ErrPending
 }
 
-// truth is what has been committed in one group.
+// truth records what has been committed in one group. Every replica is checked against it.
 type truth struct {
 	name  string
-	sums  []machineState    // after each entry that anybody has applied
-	acked map[uint64]uint64 // the last entry that was acknowledged, by its leader's term
-	// forgiven is set when all servers have lost power while confirming unsynced entries, so losses are allowed.
+	sums  []machineState    // the state after each entry that any replica has applied
+	acked map[uint64]uint64 // by term: the index of the last entry that its leader acknowledged
+	// forgiven is set when all servers have lost power in a simulation that acknowledges entries before they are
+	// synced. Acknowledged entries may then be lost.
 	forgiven bool
 }
 
-// rewind forgets what was committed behind an index.
+// rewind forgets the entries that were committed after index.
 func (t *truth) rewind(index uint64) {
 	t.sums = slices.DeleteFunc(t.sums, func(a machineState) bool { return a.applied > index })
 	for term, acked := range t.acked {
@@ -89,7 +90,7 @@ func (t *truth) top() uint64 {
 	return t.sums[len(t.sums)-1].applied
 }
 
-// snapshotParts is how many parts a state has.
+// snapshotParts is the number of parts in which a snapshot is sent.
 const snapshotParts = 3
 
 func (m *machine) Applied() uint64 { return m.now.applied }
@@ -97,13 +98,13 @@ func (m *machine) Applied() uint64 { return m.now.applied }
 // AcksBeforeSync implements UnsyncedAcker.
 func (m *machine) AcksBeforeSync() bool { return true }
 
-// ServesReads implements Reader: only the replicas of the first group serve reads.
+// ServesReads implements FollowerReader: only the replicas of the first group serve reads.
 func (m *machine) ServesReads() bool { return m.truth.name == groupName(0) }
 
 // commit records the new state, and reports a problem if it differs from that of other replicas.
 func (m *machine) commit(now machineState) error {
 	if m.truth.forgiven && now.applied <= m.truth.top() && now.sum != m.truth.at(now.applied) {
-		m.truth.rewind(m.now.applied) // it has older entries that were never committed, and are now
+		m.truth.rewind(m.now.applied) // older entries that were uncommitted have replaced the lost ones
 	}
 	if now.applied > m.truth.top() {
 		m.truth.sums = append(m.truth.sums, now)
@@ -131,7 +132,7 @@ func (m *machine) Committed(index uint64) error {
 	}
 	now := m.uncommitted[0]
 	m.uncommitted = m.uncommitted[1:]
-	m.truth.acked[m.term] = index // the acknowledgement leaves
+	m.truth.acked[m.term] = index // the entry now counts as acknowledged to the client
 	m.world.stats.acked++
 	return m.commit(now)
 }
@@ -140,7 +141,7 @@ func (m *machine) Lead(term uint64) {
 	m.leads, m.term = true, term
 	m.world.logf("%s leads with %v", m.at, m.now)
 	m.world.stats.leaders++
-	if m.truth.forgiven { // all have lost power: this leader's entries are all that is left
+	if m.truth.forgiven { // all servers lost power, so only this leader's entries survive
 		m.truth.rewind(m.now.applied)
 		m.truth.forgiven = false
 	}
@@ -151,15 +152,15 @@ func (m *machine) Lead(term uint64) {
 	}
 }
 
-// read is a read on a leader, which is served when the request is confirmed.
+// read is a pending read on a leader. It is served when its read index request is confirmed.
 type read struct {
 	request uint64
-	has     uint64 // the last entry that the state machine had then
-	acked   uint64 // the last entry that had been acknowledged then, by anybody
+	has     uint64 // the state machine's applied index when the read began
+	acked   uint64 // the highest index that any leader had acknowledged when the read began
 }
 
-// ReadIndexConfirmed implements ReadIndexer: the reads are served, and must not miss what was acknowledged
-// before them.
+// ReadIndexConfirmed implements ReadIndexer. It serves the confirmed reads, and checks that each sees every entry that
+// was acknowledged before the read began.
 func (m *machine) ReadIndexConfirmed(request uint64) {
 	for ; len(m.reads) > 0 && m.reads[0].request <= request; m.reads = m.reads[1:] {
 		m.world.stats.reads++
@@ -185,7 +186,7 @@ func (m *machine) later() bool {
 }
 
 func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
-	if ask == nil { // the snapshot is of this moment, whenever it is returned
+	if ask == nil { // take the snapshot now, even if it is returned only by a retry
 		m.serving = machineState{index, m.now.sum}
 	}
 	if m.later() {
