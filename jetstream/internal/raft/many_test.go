@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// crowd is many groups on the first three servers, beside those of the simulation.
+// crowd adds many more groups to a simulation. They run on its first three servers.
 type crowd struct {
 	*world
 	t      *testing.T
@@ -16,7 +16,7 @@ type crowd struct {
 	truths map[string]*truth
 }
 
-// newCrowd bootstraps groups on N1, and returns when they are complete and quiesced.
+// newCrowd bootstraps the given number of groups on N1, and returns when all have three members and are quiesced.
 func newCrowd(t *testing.T, groups int) *crowd {
 	t.Helper()
 	c := &crowd{world: newCluster(t), t: t, truths: map[string]*truth{}}
@@ -38,7 +38,7 @@ func newCrowd(t *testing.T, groups int) *crowd {
 			t.Fatal(err)
 		}
 		g.SetDesiredServers([]string{"N1", "N2", "N3"})
-		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // two catch up at a time
+		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // wait after every second group, because two can catch up at a time
 	}
 	c.tickUntil(t, "quiesced", func() bool {
 		return c.settled() && !slices.ContainsFunc(c.servers, func(s *server) bool { return len(s.host.awake) > 0 })
@@ -77,8 +77,8 @@ func (c *crowd) proposeAll() {
 	}
 }
 
-// A server that leads five hundred groups is killed. They all have another leader within a second, as a single
-// one has, and take entries. [JC-43]
+// A server that leads five hundred groups is killed. Like a single group, they all elect another leader within a
+// second, and accept proposals again. [JC-43]
 func TestFailoverOfManyGroups(t *testing.T) {
 	for _, groups := range []int{1, 500} {
 		c := newCrowd(t, groups)
@@ -123,8 +123,8 @@ func countParts(t *testing.T, frames [][]byte, kind partKind) (n int) {
 	return n
 }
 
-// deliverOnce has each server take the frames that are on their way to it now, and write what follows from
-// them.
+// deliverOnce delivers the frames that are in transit now, and has each server write the resulting batches. Frames that
+// are sent in response stay in transit.
 func (w *world) deliverOnce(t *testing.T) {
 	t.Helper()
 	links := w.links
@@ -146,8 +146,8 @@ func (w *world) deliverOnce(t *testing.T) {
 	}
 }
 
-// A server returns over a slow link, and lacks entries that twenty groups have compacted. At most two snapshot
-// parts are in flight at a time, and no entry waits for it meanwhile.
+// A server returns over a slow link, and lacks entries that twenty groups have compacted. At most two snapshot parts
+// are in flight at a time, and new entries are committed meanwhile without waiting for that server.
 func TestReturningServerTakesLittleAtATime(t *testing.T) {
 	c := newCrowd(t, 20)
 	const back = 2
@@ -164,7 +164,7 @@ func TestReturningServerTakesLittleAtATime(t *testing.T) {
 		}
 	}
 	c.cut = [simServers][simServers]bool{}
-	var slow [simServers][][]byte // on their way to the one that is back, by sender
+	var slow [simServers][][]byte // frames in transit to the returning server, by sender
 	c.stats.installed = 0
 	most := 0
 	for tick := 0; c.stats.installed < len(c.names); tick++ {
@@ -182,7 +182,7 @@ func TestReturningServerTakesLittleAtATime(t *testing.T) {
 			c.proposeAll()
 			want += len(c.names)
 		}
-		for range 4 { // there and back between the others
+		for range 4 { // enough for round trips between the other servers
 			c.deliverOnce(t)
 			for from := range slow {
 				slow[from], c.links[from][back] = append(slow[from], c.links[from][back]...), nil

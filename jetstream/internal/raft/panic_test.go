@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A replica is sent an entry that is well formed and makes etcd/raft panic: it removes all members. That ends
-// this replica, with an error. The server's other group continues, and so do the other replicas.
+// A replica is sent a well-formed entry that makes etcd/raft panic, because it removes all members. The panic ends only
+// that replica, with an error. The server's other group continues, and so do the other replicas.
 func TestRaftPanicEndsOneGroup(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -28,7 +28,7 @@ func TestRaftPanicEndsOneGroup(t *testing.T) {
 		Type: pb.MsgApp.Enum(), Term: &last.Term, LogTerm: &last.Term, Index: &last.Index, Commit: &next,
 		Entries: []*pb.Entry{{Type: pb.EntryConfChangeV2.Enum(), Term: &last.Term, Index: &next, Data: data}},
 	}})
-	w.cut[2][0] = true // the leader does not hear of an entry that it has never had
+	w.cut[2][0] = true // keep the leader from getting a response to an entry that it never had
 	w.exchange(t)
 	w.cut[2][0] = false
 	if victim.machines[0].ended == nil || victim.host.Err() != nil {

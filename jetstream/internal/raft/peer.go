@@ -53,7 +53,7 @@ type peer struct {
 	disk         uint64 // the ID of the server's current disk, 0 if unknown
 	run          uint64 // the ID of the server's last accepted run
 	outFrame     []byte // the outgoing frame, which bundles the messages of all groups
-	mustFlush    bool   // the next call of Work must send the frame in out
+	mustFlush    bool   // the next call of Work must send outFrame
 	sentThisTick bool   // a frame was sent since the last tick
 	silentTicks  int    // ticks since the last frame from the server
 	unreachable  bool

@@ -5,8 +5,8 @@ import (
 	"testing/cryptotest"
 )
 
-// An entry has reached all replicas, and only the leader's disk has it. It is acknowledged when a second disk
-// has it too. Then all servers lose power, and it is there without the leader. [JC-80]
+// An entry has reached all replicas, but only the leader has written it to disk. It is acknowledged only once a second
+// server has written it too. It then survives a power loss on all servers, even if the leader does not return. [JC-80]
 func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.settled)
@@ -14,7 +14,7 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	w.deliverOnce(t) // the leader sends and writes it
+	w.deliverOnce(t) // the leader sends and writes the entry
 	for n := 1; n < 3; n++ {
 		s := w.servers[n]
 		for _, frame := range w.links[0][n] {
@@ -22,7 +22,7 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.links[0][n], s.batch = nil, s.host.Work() // its disk is slow
+		w.links[0][n], s.batch = nil, s.host.Work() // leave the batch unwritten, as on a slow disk
 	}
 	if w.exchange(t); w.stats.acked != 0 {
 		t.Fatal("an entry is acknowledged that only one disk has")
@@ -47,8 +47,9 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 	}
 }
 
-// With a sync_interval, N1 and N3 commit an entry. N3 loses power and forgets it, and N1 is cut off. N2 and
-// N3 are a majority that lacks the entry: they elect nobody, and get it when N1 is heard again. [JC-80]
+// With a sync_interval, N1 and N3 commit an entry. N3 loses the entry in a power failure, and N1 is partitioned. N2 and
+// N3 are a majority that lacks the entry, so they must elect no leader. They get the entry when N1 is reachable again.
+// [JC-80]
 func TestForgetfulMajorityElectsNobody(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	w, err := newWorld(1, noDefect, true)
@@ -66,7 +67,7 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 		t.Fatal("the entry is not acknowledged")
 	}
 	w.stop(forgetful, true)
-	forgetful.disk = before.Crash(w.rng) // nothing of the entry has reached it
+	forgetful.disk = before.Crash(w.rng) // no part of the entry has reached the disk
 	for i := range w.servers {
 		w.cut[0][i], w.cut[i][0] = true, true
 	}
@@ -74,7 +75,7 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	ticks := 0
-	w.tickUntil(t, "twenty seconds later", func() bool { ticks++; return ticks > 200 }) // fails if one leads without the entry
+	w.tickUntil(t, "twenty seconds later", func() bool { ticks++; return ticks > 200 }) // fails if a server leads without the entry
 	w.cut = [simServers][simServers]bool{}
 	w.tickUntil(t, "quiesced again", w.settled)
 	if n := forgetful.machines[0].now.sum.count; n != 1 {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// fork gives the state machines of some servers a truth of their own: what they have done without the others
-// is not compared any more.
+// fork starts a new commit history for group i, which keeps only the entries up to the index from. The given servers
+// stay with the old history, so their state machines are no longer compared with those of the other servers.
 func (w *world) fork(i int, from uint64, servers ...*server) {
 	old := w.truths[i]
 	w.truths[i] = &truth{name: old.name, acked: map[uint64]uint64{}}
@@ -24,7 +24,7 @@ func (w *world) fork(i int, from uint64, servers ...*server) {
 	}
 }
 
-// dropEnded abandons the members that were left out, as their servers would.
+// dropEnded calls Host.AbandonMember for each member that a rescue has dropped, as a real server would.
 func (w *world) dropEnded(t *testing.T) {
 	t.Helper()
 	for i := range simGroups {
@@ -39,8 +39,9 @@ func (w *world) dropEnded(t *testing.T) {
 	}
 }
 
-// Two of three servers are lost. The third, which lacks their last committed entries, is rescued. When the two
-// return together, they learn that they are left out before they can elect a leader, and get its data.
+// Two of three servers are lost. The third, which lacks their last committed entries, is rescued. When the two return
+// together, they learn that the rescue has dropped them before they can elect a leader. They then get the rescued
+// server's data.
 func TestRescue(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
@@ -62,7 +63,7 @@ func TestRescue(t *testing.T) {
 	if last == first {
 		t.Fatal("N3 leads")
 	}
-	for i := range w.servers { // and hears nothing more
+	for i := range w.servers { // partition N3 from all other servers
 		w.cut[i][2], w.cut[2][i] = true, true
 	}
 	publish(first, 3)
@@ -81,7 +82,7 @@ func TestRescue(t *testing.T) {
 		t.Errorf("it took %d tenths of a second", ticks)
 	}
 	publish(last, 20)
-	w.stop(last, false) // it is still alone after a restart
+	w.stop(last, false) // N3 must still be the only member after a restart
 	if err := w.start(2); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +99,7 @@ func TestRescue(t *testing.T) {
 		return !slices.ContainsFunc(rest, func(s *server) bool { return s.host.Group(groupName(0)) != nil })
 	}
 	w.tickUntil(t, "told that they are out", kept)
-	for range 30 { // they are not added back with their old state machines
+	for range 30 { // the dropped servers must not be added back with their old state machines
 		w.tickUntil(t, "a tick later", func() func() bool { n := 0; return func() bool { n++; return n > 1 } }())
 		if !kept() {
 			t.Fatal("a replica that was left out is used again")
@@ -118,7 +119,8 @@ func TestRescue(t *testing.T) {
 	}
 }
 
-// Two members that did not hear each other were both rescued. One of them stays when they meet.
+// Two members that cannot reach each other are both rescued. When they reconnect, one of them stays and the other is
+// dropped.
 func TestTwoRescues(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)

@@ -16,12 +16,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The simulation runs several servers with their groups in one goroutine: real journals on disks that lose
-// what was not synced, and a network that drops frames. Each next event is drawn from a seed, so a seed
-// repeats exactly.
+// The simulation runs several servers with their groups on one goroutine. It uses real journals, disks that lose
+// unsynced data, and a network that drops frames. A seeded random generator chooses each event, so a seed always
+// reproduces the same run.
 
 const (
-	simServers = 4 // of which each group is on three
+	simServers = 4 // each group runs on three of them
 	simGroups  = 2
 	simSteps   = 20_000
 )
@@ -30,13 +30,13 @@ const (
 type server struct {
 	name     string
 	disk     *vfs.Mem
-	faults   *vfs.Faults // the running server's view of it
+	faults   *vfs.Faults // wraps disk for the running server, to inject errors
 	machines [simGroups]*machine
 	host     *Host // nil while it is down
 	batch    *Batch
-	paused   int // steps
+	paused   int // how many more of its steps the server skips
 	backup   *backup
-	setBack  bool // it runs on a restored backup, and does not know yet
+	setBack  bool // the server runs on a restored backup, and has not detected that yet
 }
 
 // backup is a backup of a server's disk and state machines.
@@ -45,7 +45,7 @@ type backup struct {
 	machines [simGroups]machineState
 }
 
-// defect is something planted that the simulation must find.
+// defect is a bug that is introduced on purpose, to check that the simulation detects it.
 type defect int
 
 const (
@@ -54,8 +54,8 @@ const (
 	keepsUncommitted            // a leader does not roll back what was not committed
 	compactsTooMuch             // the log is compacted before the state machines have it on disk
 	keepsID                     // an empty disk keeps the member IDs of the lost one
-	votesWhileRecovering        // a server that has forgotten something votes as if it had not
-	readsUnasked                // a leader serves reads without asking whether it still leads
+	votesWhileRecovering        // a server that may have lost entries votes without recovering first
+	readsUnasked                // a leader serves reads without confirming that it still leads
 )
 
 type world struct {
@@ -66,8 +66,8 @@ type world struct {
 	truths  [simGroups]*truth
 	wants   [simGroups][]string
 	plant   defect
-	forgets bool // entries are confirmed before they are synced
-	calm    bool // nothing goes wrong any more
+	forgets bool // entries are acknowledged before they are synced
+	calm    bool // no faults are injected, and no random proposals are made
 	slow    bool // state machines sometimes return ErrPending
 	errs    []error
 	steps   int
@@ -86,7 +86,7 @@ func (w *world) logf(format string, args ...any) {
 
 func (w *world) problem(err error) { w.errs = append(w.errs, err) }
 
-// groupName returns the name of a group. It does not allocate for the simulated ones, which every step needs.
+// groupName returns the name of group i. It avoids allocating for the first simGroups names, which every step uses.
 func groupName(i int) string {
 	if i < simGroups {
 		return [simGroups]string{"group-0", "group-1"}[i]
@@ -189,7 +189,7 @@ func (w *world) start(n int) error {
 	return nil
 }
 
-// stop is kill -9, or a power loss, which may come during a write.
+// stop simulates kill -9 or, if power is set, a power loss. Either may interrupt a write.
 func (w *world) stop(s *server, power bool) {
 	w.logf("stop %s power %v", s.name, power)
 	wreck := (*vfs.Mem)(nil)
@@ -230,7 +230,7 @@ func (w *world) stop(s *server, power bool) {
 	w.forgetFrames(s)
 }
 
-// forgetFrames loses what is on its way to and from a server.
+// forgetFrames drops the frames that are in transit to and from a server.
 func (w *world) forgetFrames(s *server) {
 	n := slices.Index(w.servers, s)
 	for i := range w.servers {
@@ -238,8 +238,8 @@ func (w *world) forgetFrames(s *server) {
 	}
 }
 
-// healthy reports whether all replicas that are wanted are there, and all know the members: only then may one
-// of the disks be lost.
+// healthy reports whether each group has a running, voting replica on each of its desired servers, and all replicas
+// agree on the membership. Only then may the simulation destroy a disk.
 func (w *world) healthy() bool {
 	for i, want := range w.wants {
 		var list []Member
@@ -259,7 +259,7 @@ func (w *world) healthy() bool {
 	return true
 }
 
-// lose takes a server's disk away.
+// lose stops a server and replaces its disk with an empty one. It does nothing unless all groups are healthy.
 func (w *world) lose(s *server) {
 	if !w.healthy() {
 		return
@@ -274,7 +274,8 @@ func (w *world) lose(s *server) {
 	}
 }
 
-// pretend gives an empty disk the identity and the member IDs of a lost one.
+// pretend gives the empty disk of s the disk ID and the member IDs of the lost disk was. It implements the defect
+// keepsID.
 func (w *world) pretend(s *server, was *vfs.Mem) {
 	old, oerr := journal.Open(w.journalOptions(was))
 	j, err := journal.Open(w.journalOptions(s.disk))
@@ -301,7 +302,8 @@ func (w *world) pretend(s *server, was *vfs.Mem) {
 	w.trust(s.disk)
 }
 
-// trust has all others forget what they have heard of a disk.
+// trust makes all running servers forget the journal position that they have recorded for a disk, so that they cannot
+// detect that the disk was reverted.
 func (w *world) trust(disk *vfs.Mem) {
 	old, err := w.marks(disk.Clone())
 	if err != nil {
@@ -315,7 +317,8 @@ func (w *world) trust(disk *vfs.Mem) {
 	}
 }
 
-// marks returns what a journal on a disk says of itself and of others.
+// marks reads the journal on a disk. It returns a Host that contains only the journal's own position and runs, and the
+// positions that it has recorded for other servers.
 func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 	j, err := journal.Open(w.journalOptions(disk))
 	if err != nil {
@@ -328,13 +331,13 @@ func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 		return nil, err
 	}
 	if len(own.State()) == 0 {
-		return h, nil // it has never been up
+		return h, nil // no server has ever run on this disk
 	}
 	return h, errors.Join(h.readIdentity(own.State()), h.readPeerPositions(others.State()))
 }
 
-// restore replaces a disk with its backup, if the other servers have persisted a later mark of it. Otherwise
-// the restore could not be detected.
+// restore replaces a server's disk with its backup. It does so only if the other servers have persisted a journal
+// position for that disk that is later than the backup, because the restore could not be detected otherwise.
 func (w *world) restore(s *server) error {
 	if s.backup == nil || !w.healthy() {
 		return nil
@@ -384,7 +387,7 @@ func (w *world) work(s *server) error {
 		s.batch = b
 	}
 	if err := s.host.Err(); errors.Is(err, ErrJournalReverted) {
-		// It returns as a new member with an empty journal.
+		// The server rejoins as a new member, with an empty journal.
 		w.stop(s, false)
 		s.machines, s.setBack = [simGroups]*machine{}, false
 		_, err := journal.Quarantine(s.disk, "journal")
@@ -539,7 +542,7 @@ func (w *world) injectFault(n int) error {
 	s := w.servers[n]
 	k := w.rng.IntN(100)
 	if w.plant == keepsID && w.rng.IntN(3) == 0 {
-		k = 56 // more of what the defect is about
+		k = 56 // lose the disk more often, because that triggers the defect
 	}
 	switch {
 	case k < 8:
@@ -547,7 +550,7 @@ func (w *world) injectFault(n int) error {
 		w.stop(s, false)
 	case k < 14:
 		if w.forgets && !w.healthy() {
-			return nil // what the others have is all that there is
+			return nil // this server may have the only copy of an acknowledged entry
 		}
 		if w.forgets && w.rng.IntN(3) == 0 { // it shuts down cleanly first
 			if err := s.host.EndRun(); err != nil {
@@ -566,7 +569,7 @@ func (w *world) injectFault(n int) error {
 		for _, t := range w.truths {
 			t.forgiven = w.forgets
 		}
-	case k < 36: // a link, or a whole server
+	case k < 36: // cut or restore a link, in one or both directions
 		to := w.rng.IntN(simServers)
 		w.cut[n][to] = !w.cut[n][to]
 		if w.rng.IntN(2) == 0 {
@@ -596,7 +599,7 @@ func (w *world) injectFault(n int) error {
 	return nil
 }
 
-// want draws the servers that a group should be on.
+// want chooses three random servers as the desired servers of group i. It does nothing unless all groups are healthy.
 func (w *world) want(i int) {
 	if !w.healthy() {
 		return
@@ -607,7 +610,7 @@ func (w *world) want(i int) {
 	}
 }
 
-// tell passes the wanted servers to all replicas, as the meta group does.
+// tell passes each group's desired servers to all its replicas, as the meta group does.
 func (w *world) tell() {
 	for _, s := range w.servers {
 		for i := range simGroups {
@@ -691,8 +694,8 @@ func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
 	return w, nil
 }
 
-// simulate runs one history: faults begin when the groups are complete, and end after steps. Then the groups
-// must settle.
+// simulate runs the simulation for one seed. Faults begin once the groups have all their members, and end after the
+// given number of steps. The groups must then converge and quiesce.
 func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error) {
 	w, err := newWorld(seed, plant, forgets)
 	if err != nil {
@@ -741,15 +744,15 @@ func (w *world) verify() error {
 	return nil
 }
 
-// Whatever happens to servers, disks and the network: what was acknowledged stays, all replicas converge, and
-// idle groups quiesce. [JC-44] [JC-80] [JC-97]
+// Whatever happens to servers, disks and the network, no acknowledged entry is lost, all replicas converge, and idle
+// groups quiesce. [JC-44] [JC-80] [JC-97]
 func TestNothingAcknowledgedIsLost(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	runSeeds(t, from, to, false)
 }
 
-// Where entries are confirmed before they are synced, a server that loses power alone costs nothing, and when
-// all lose it at once they agree on what is left.
+// Even if entries are acknowledged before they are synced, a power loss on a single server loses nothing. If all
+// servers lose power at once, they agree on the entries that remain.
 func TestServersThatForget(t *testing.T) {
 	from, to := testutil.Seeds(10)
 	runSeeds(t, from, to, true)
@@ -761,14 +764,14 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 	for seed := from; seed < to; seed++ {
 		seeds = append(seeds, seed)
 	}
-	if from == 0 && to == 20 && !forgets { // each of these has found a fault, and thousands of others had not
+	if from == 0 && to == 20 && !forgets { // regression seeds: each found a bug that thousands of other seeds missed
 		seeds = append(seeds, 50013279, 50020272, 50034191, 50019328, 64044245, 71022395)
 	} else if from == 0 && to == 10 && forgets {
 		seeds = append(seeds, 64026151)
 	}
 	total := &world{}
 	for _, seed := range seeds {
-		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts there
+		cryptotest.SetGlobalRandom(t, seed) // etcd/raft takes its election timeouts from crypto/rand
 		w, err := simulate(seed, simSteps, noDefect, forgets)
 		if err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d tells how it came to this)%s", seed, err, seed, strings.Join(w.log, ""))
@@ -781,8 +784,7 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 	t.Logf("seeds %d to %d: %+v", from, to-1, total.stats)
 }
 
-// The simulation would notice: each of these defects, planted, is found within a few
-// histories.
+// This test checks the simulation itself: it must detect each of these deliberate defects within a few seeds.
 func TestPlantedDefectsAreFound(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a while with the race detector")
