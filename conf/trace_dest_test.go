@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Every form of an account's trace destination gives it, under both names. [T-12]
+// An account's trace destination is decoded from every form in which it may be written, under both names of the option.
+// [T-12]
 func TestTraceDest(t *testing.T) {
 	for value, want := range map[string]int{
 		`"acct.trace"`: 100, `{ dest: "acct.trace" }`: 100, `{ dest: "acct.trace", sampling: 20 }`: 20, `{ DEST: acct.trace, Sampling: 20% }`: 20,
@@ -22,7 +23,7 @@ func TestTraceDest(t *testing.T) {
 	}
 }
 
-// Invalid trace destinations are refused in nats-server's words. [T-12]
+// Invalid trace destinations are refused with nats-server's error texts. [T-12]
 func TestTraceDestProblems(t *testing.T) {
 	saying(t, [][2]string{
 		{`accounts {A {msg_trace: "foo.*"}}`, `1:13: Trace destination "foo.*" is not valid`},

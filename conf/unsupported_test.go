@@ -18,7 +18,8 @@ const (
 	isSilent  verdict = "accepted"
 )
 
-// judge returns the verdict on options, and the problem that gives it.
+// judge reports whether the options are refused, warned about, noted or accepted, and returns the problem that says so.
+// The err argument is the error from parsing them.
 func judge(t *testing.T, o *Options, err error) (verdict, Problem) {
 	t.Helper()
 	if err == nil {
@@ -39,8 +40,8 @@ func judge(t *testing.T, o *Options, err error) (verdict, Problem) {
 	return isSilent, Problem{}
 }
 
-// verdicts lists every option of a file that midge does not apply. The option stands at the
-// "@", which becomes the second line.
+// verdicts lists every configuration file option that midge does not apply. An "@" precedes the option under test. The
+// test replaces it with a newline, so that the option is on line 2.
 var verdicts = []struct {
 	config string
 	want   verdict
@@ -156,7 +157,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// The same holds for the fields that only a program can set. [C-9]
+// An Options field that only an embedding program can set is also reported if midge does not apply it. [C-9]
 func TestVerdictsOnFields(t *testing.T) {
 	pinned := &TLS{Pinned: []string{"00"}}
 	for _, c := range []struct {
@@ -187,7 +188,7 @@ func TestVerdictsOnFields(t *testing.T) {
 	}
 }
 
-// Permissions in a link's authorization block hold for routes, and are refused for gateways.
+// Permissions inside the authorization block are applied in a cluster block, and refused in a gateway block.
 func TestPermissionsInLinkAuthorization(t *testing.T) {
 	const block = `port: -1, authorization { user: u, password: p, permissions { import: a } } }`
 	o, _, err := Parse("cluster { "+block, "t.conf")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Errors that a start finds and -t does not. [C-8] [C-22]
+// These errors are found by the validation at startup, not by loading the file. [C-8] [C-22]
 func TestStartChecks(t *testing.T) {
 	const op = "trusted_keys: OAFEEYZSYYVI4FXLRXJTMM32PQEI3RGOWZJT7Y3YFM4HB7ACPE4RTJPG\n"
 	for _, c := range [][2]string{
@@ -56,7 +56,7 @@ func TestStartChecks(t *testing.T) {
 	}
 }
 
-// Operators give accounts and users; a file gives none beside them.
+// In operator mode, accounts and users come from JWTs, so the file must not define any.
 func TestOperatorsStandAlone(t *testing.T) {
 	memory := &Resolver{Type: "memory"}
 	for _, c := range []struct {

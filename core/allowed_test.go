@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// A client hears of a refused subscription, and so does the log.
+// A refused subscription is reported to the client and logged.
 func TestRefusedSubscriptionIsLogged(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "", access.Rules{SubscribeAllow: []string{"a"}})
@@ -34,8 +34,8 @@ func TestRegrantForgetsWhatMayBePublished(t *testing.T) {
 	}
 }
 
-// A wildcard over a denied subject is let in and its messages are filtered as
-// they come, in a queue group too. [P-19]
+// A wildcard subscription that covers a denied subject is accepted, and its messages are filtered at delivery. The same
+// applies to queue subscriptions. [P-19]
 func TestDeniedSubjectsAreFiltered(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "", access.Rules{SubscribeDeny: []string{"a.secret", "b.*", "c qd"}})

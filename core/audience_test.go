@@ -2,8 +2,9 @@ package core
 
 import "testing"
 
-// The audience table, row by row: local subscribers, routes, leafnodes of which this server
-// is the hub, leafnodes of which it is the spoke, other clusters.
+// The audience table says which kinds of connection may receive a message from each kind of sender. The columns here
+// are: local subscribers, routes, leafnode connections where this server is the hub, those where it is the spoke, and
+// other clusters.
 func TestAudienceRows(t *testing.T) {
 	for from, want := range map[Kind]struct{ local, route, hub, spoke, gateways bool }{
 		KindClient:    {true, true, true, true, true},
@@ -31,24 +32,24 @@ func TestAudienceRows(t *testing.T) {
 	}
 }
 
-// fakeGateways notes what is offered to other clusters.
+// fakeGateways records the subjects of the messages that are offered to other clusters.
 type fakeGateways struct{ subjects []string }
 
 func (g *fakeGateways) ForwardReply(*Publisher, *Msg) bool { return false }
 
-// HasInterest has seen nobody.
+// HasInterest always returns false.
 func (g *fakeGateways) HasInterest(*Account, []byte) bool { return false }
 
-// HasSubscription has seen nobody.
+// HasSubscription always returns false.
 func (g *fakeGateways) HasSubscription(*Account, []byte, string) bool { return false }
 
-// AddTargets sends nothing anywhere.
+// AddTargets records the subject of m and adds no targets.
 func (g *fakeGateways) AddTargets(_ *Publisher, m *Msg, _ []string) {
 	g.subjects = append(g.subjects, string(m.Subject))
 }
 
-// The table is what delivery follows: from each kind of sender the message
-// arrives where the row says, and is offered to other clusters or not.
+// Delivery follows the audience table. A message from each kind of sender reaches the kinds of receiver that the table
+// allows, and is offered to other clusters only if offeredToGateways says so.
 func TestDeliveryFollowsAudience(t *testing.T) {
 	for from := range kindCount {
 		b := newBench(t)
@@ -87,8 +88,7 @@ func TestAccountsAreIsolated(t *testing.T) {
 	}
 }
 
-// Every kind has a name, a prefix for log lines, and the number of trace
-// events. [T-19]
+// Every kind has a name, a prefix for log lines, and a number that represents it in trace events. [T-19]
 func TestKinds(t *testing.T) {
 	for k, want := range map[Kind]struct {
 		name string

@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// slow returns a consumer of "a" that reads nothing, with a limit of max bytes, of which 75 % are used.
+// slow returns a client that subscribes to "a" and reads nothing. Its max_pending is max bytes, and its queue is
+// already 75 % full.
 func slow(b *bench, max int64) *member {
 	m := b.join(KindClient, "")
 	m.SetLimits(max, 10*time.Second, 0)
@@ -22,9 +23,8 @@ func slow(b *bench, max int64) *member {
 	return m
 }
 
-// A client that publishes to a consumer over 75 % waits a little for each
-// message, ten milliseconds for a batch, and what it wrote to others is on its
-// way meanwhile. [P-24]
+// A client that publishes to a subscriber above 75 % of max_pending is stalled briefly for each message, and for at
+// most ten milliseconds per batch. Its messages to other subscribers are flushed meanwhile. [P-24]
 func TestStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -67,8 +67,8 @@ func TestStall(t *testing.T) {
 	})
 }
 
-// A publisher with a single receiver does not run far ahead of it, and does not wait for one that
-// reads nothing.
+// A publisher with a single receiver pauses when that receiver's backlog is large. It does not pause for a receiver
+// that reads nothing at all.
 func TestPublisherKeepsPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -103,7 +103,7 @@ func TestPublisherKeepsPace(t *testing.T) {
 	})
 }
 
-// Relief comes as soon as the consumer reads, not when the time is over.
+// A stall ends as soon as the subscriber reads, without waiting for the full stall time.
 func TestStallEndsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -122,7 +122,7 @@ func TestStallEndsEarly(t *testing.T) {
 	})
 }
 
-// Nobody but a client is held back, and no client by itself.
+// Only clients are stalled, and a client is never stalled by its own backlog.
 func TestStallClientsOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -140,8 +140,8 @@ func TestStallClientsOnly(t *testing.T) {
 	})
 }
 
-// Without stalling, the message is dropped for the slow consumer alone, and
-// does not count as its last. [P-14]
+// With stalling disabled, a message is dropped only for the slow consumer. The dropped message does not count towards
+// its auto-unsubscribe maximum. [P-14]
 func TestNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -164,13 +164,13 @@ func TestNoStall(t *testing.T) {
 	})
 }
 
-// Publishers that wait for the same consumer do not deliver more than its
-// subscription wants. [P-14]
+// Several publishers that are stalled by the same subscriber do not together exceed its auto-unsubscribe maximum.
+// [P-14]
 func TestStallKeepsMaximum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		consumer := slow(b, 100_000)
-		consumer.UnsubscribeSID([]byte("1"), 2) // the filler was the first
+		consumer.UnsubscribeSID([]byte("1"), 2) // the message that filled the queue counts as the first
 		for range 3 {
 			pub := b.join(KindClient, "")
 			b.group.Go("publish", func() { pub.pub("a", "x") })
@@ -183,8 +183,8 @@ func TestStallKeepsMaximum(t *testing.T) {
 	})
 }
 
-// A client that is too slow is closed for its pending bytes without another byte, not
-// even what is queued; the others go on. [P-24]
+// A client that exceeds max_pending is closed as a slow consumer. Nothing more is written to it, not even the queued
+// data. Other clients are not affected. [P-24]
 func TestSlowConsumerPendingBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -215,9 +215,9 @@ func TestSlowConsumerPendingBytes(t *testing.T) {
 	})
 }
 
-// A link that is behind keeps what is queued for it, and clients wait for it:
-// messages between two servers are not lost because one of them is busy for a
-// moment. Only one that others fill far above its limit is closed.
+// A link that reaches max_pending keeps its queue, and publishing clients wait for it, so that messages are not lost
+// when the other server is briefly busy. The link is closed only if senders that are never stalled fill its queue far
+// above the limit.
 func TestLinkIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -255,8 +255,8 @@ func TestLinkIsWaitedFor(t *testing.T) {
 	})
 }
 
-// Several producers may find a consumer slow at the same moment. It counts and
-// is told once, and closes for the first reason. [P-24]
+// Several publishers may detect the same slow consumer at once. It is counted and logged only once, and is closed with
+// the first reason given. [P-24]
 func TestSlowConsumerCountsOnce(t *testing.T) {
 	b := newBench(t)
 	consumer := b.join(KindClient, "")
@@ -281,8 +281,8 @@ func TestSlowConsumerCountsOnce(t *testing.T) {
 	}
 }
 
-// Responses count like messages: a peer that sends PINGs and never reads is a slow
-// consumer too. [P-24]
+// Protocol responses count towards max_pending like messages, so a peer that sends PINGs and never reads becomes a slow
+// consumer. [P-24]
 func TestSlowConsumerOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -319,14 +319,14 @@ func TestSlowConsumerWriteDeadline(t *testing.T) {
 	})
 }
 
-// resumable is a socket that goes on where a write ended.
+// resumable is a fake socket on which a partial write can be resumed.
 type resumable struct{ *fakeSocket }
 
-// TryWrite leaves it to a write that waits.
+// TryWrite writes nothing, so that all data goes through the blocking Write.
 func (resumable) TryWrite([]byte) (int, error) { return 0, nil }
 
-// A connection that retries writes stays open as long as its peer takes something in
-// time, and gets every byte once. [client.md 8]
+// A connection that retries writes stays open as long as its peer reads something before each deadline. The peer
+// receives each byte exactly once. [client.md 8]
 func TestRetriedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The forms of numbers and dates as regular expressions: what is read by hand
-// must agree with them.
+// These regular expressions define the syntax of numbers and dates. The hand-written parsing functions must agree with
+// them.
 var (
 	integerForm  = regexp.MustCompile(`^(-?\d+)([kKmMgGtTpPeE][iI]?[bB]?)?$`)
 	floatingForm = regexp.MustCompile(`^-?\d+\.\d+`)

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// list is an array as Plain gives it.
+// list is the type that PlainValue returns for an array.
 type list = []any
 
-// Every form of a value gives what it stands for. [C-1] [C-3]
+// Each value syntax is parsed to the expected Go value. [C-1] [C-3]
 func TestValues(t *testing.T) {
 	for text, want := range map[string]any{
 		`v 1`: int64(1), `v=1`: int64(1), `v: 1`: int64(1), `v = 1 # c`: int64(1), `v: 1 // c`: int64(1), `"v": 1`: int64(1), `'v' 1`: int64(1),
@@ -50,7 +50,7 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// Syntax errors have the line and nats-server's words. [C-1]
+// Syntax errors give the line number and use nats-server's texts. [C-1]
 func TestParseErrors(t *testing.T) {
 	const escapes = `Only the following escape characters are allowed: \xXX, \t, \n, \r, \", \\.`
 	for text, want := range map[string]string{
@@ -116,7 +116,7 @@ func TestLookalikes(t *testing.T) {
 	}
 }
 
-// A variable is what was defined before, inside before outside, file before
+// A variable refers to an earlier definition. Inner maps take precedence over outer ones, and the file over the
 // environment. [C-4]
 func TestVariables(t *testing.T) {
 	t.Setenv("MIDGE_NUMBER", "5")
@@ -156,7 +156,8 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// write puts files into a new directory and returns the path of the first.
+// write creates files in a new directory and returns the path of the first. The arguments alternate between file name
+// and content.
 func write(t *testing.T, files ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -172,8 +173,8 @@ func write(t *testing.T, files ...string) string {
 	return filepath.Join(dir, files[0])
 }
 
-// Included entries stand where the include does; the path counts from the file
-// with the include; variables come out of a file and do not go in. [C-1]
+// Included entries take the place of the include directive, whose path is relative to the including file. The including
+// file can use the included file's variables, but not the other way around. [C-1]
 func TestIncludes(t *testing.T) {
 	tr, err := ParseFile(write(t,
 		"main.conf", "include ./sub/a.conf\nv: $X\nm { include 'sub/b.conf', n: 2 }\n",
@@ -196,7 +197,8 @@ func TestIncludes(t *testing.T) {
 	}
 }
 
-// Nothing that a file can say takes more than its share of the machine.
+// Malicious files, such as those with extreme nesting or recursive includes, cause an error instead of exhausting
+// memory or the stack.
 func TestHostileFiles(t *testing.T) {
 	var bomb, chain strings.Builder
 	bomb.WriteString("v0: [a, a]\n")
@@ -226,8 +228,8 @@ func TestHostileFiles(t *testing.T) {
 	}
 }
 
-// The digest is the hash of the sorted JSON with a new line, so the layout does
-// not count and every value does.
+// The digest is the hash of the JSON encoding with sorted keys and a trailing newline. It therefore depends on every
+// value, but not on the layout of the file.
 func TestDigest(t *testing.T) {
 	digest := func(text string) string {
 		t.Helper()

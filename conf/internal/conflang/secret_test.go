@@ -2,7 +2,7 @@ package conflang
 
 import "testing"
 
-// Only a word that is too short to hold a hash is quoted in an error.
+// An error message may quote a bcrypt-like word only if the word is too short to contain a hash.
 func TestBcryptStub(t *testing.T) {
 	for word, want := range map[string]bool{
 		"2b$04$abc": true,
