@@ -24,7 +24,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// collector is one without a network. It responds with its status.
+// collector is a fake OTLP collector, implemented as an http.RoundTripper. It responds to every request with the HTTP
+// status in its status field.
 type collector struct {
 	t *testing.T
 
@@ -101,15 +102,15 @@ func recorded(t *testing.T) (list []Message) {
 	return list
 }
 
-// traceOf returns the trace message of a server where a client published with traceparent.
+// traceOf returns a trace message for a message that a client published with a traceparent header. The header has the
+// trace id n and the given flags. The span argument is extra JSON to add to the trace message.
 func traceOf(n int, flags, span string) Message {
 	return Message{Body: fmt.Appendf(nil, `{"server":{"name":"ONE","id":"N1","seq":%d},"request":{"header":{"traceparent":["00-%032x-00000000000000a1-%s"]},"msgsize":80},
 		"events":[{"type":"in","ts":"2026-12-18T04:33:26.016881108Z","kind":0,"cid":7,"acc":"APP","subj":"orders.new"}]%s}`, n, n, flags, span)}
 }
 
-// Trace messages come in any order. Once a second they are put right, so that each
-// span hangs below one that was sent or below the publisher's, and none has the id of
-// another.
+// Trace messages may arrive in any order. The exporter sorts them once a second, so that the parent of each span is
+// either another exported span or the publisher's span, and all span ids are unique.
 func TestAnyOrderGivesOneTree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := uint64(time.Now().UnixNano())
@@ -147,8 +148,8 @@ func TestAnyOrderGivesOneTree(t *testing.T) {
 	})
 }
 
-// A message in a stream is acknowledged when the collector has its spans, and not
-// before, however long that takes.
+// A trace message that was read from a stream is acknowledged (through Done) only after the collector has accepted its
+// spans, however long that takes.
 func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusServiceUnavailable}
@@ -162,7 +163,7 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 			x.Add(m)
 		}
 		<-time.After(time.Hour)
-		c.respondWith(http.StatusNotFound) // another program on its port
+		c.respondWith(http.StatusNotFound) // as if another program had taken the collector's port
 		<-time.After(time.Hour)
 		if len(settled) > 0 {
 			t.Errorf("%d messages were done without a collector", len(settled))
@@ -179,7 +180,8 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 	})
 }
 
-// More than the limit is left out whole, and that is logged once.
+// Messages beyond the rate limit are skipped entirely. The overload is logged once when it starts and once when it
+// ends.
 func TestLimitOfMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusOK}
@@ -199,7 +201,8 @@ func TestLimitOfMessages(t *testing.T) {
 	})
 }
 
-// Only what nobody else exports, and what its publisher has recorded, becomes a span.
+// A trace message is skipped if its server exports its own spans, if the publisher did not sample the trace, if it is
+// malformed, or if it belongs to an account that is not selected.
 func TestWhatIsLeftOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusOK}
@@ -208,7 +211,7 @@ func TestWhatIsLeftOut(t *testing.T) {
 		other := traceOf(4, "01", "")
 		other.Body = bytes.Replace(other.Body, []byte(`"acc":"APP"`), []byte(`"acc":"B"`), 1)
 		for _, m := range []Message{
-			traceOf(1, "01", `,"span":"4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01"`), // its server exports
+			traceOf(1, "01", `,"span":"4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01"`), // the server exports its own spans
 			traceOf(2, "00", ""), // not sampled
 			{Body: []byte("hello")},
 			{Body: []byte("hello"), Encoding: "gzip"},

@@ -31,14 +31,15 @@ type reply struct {
 	delay      time.Duration
 }
 
-// collector is one without a network. It gives its replies in turn, the last for good.
+// collector is a fake OTLP collector, implemented as an http.RoundTripper. It sends its replies in order, and then
+// keeps repeating the last one.
 type collector struct {
 	t       *testing.T
 	start   time.Time
 	replies []reply
 
 	mu   sync.Mutex
-	seen []string // "time spans" of each request
+	seen []string // for each request, its time and the names of its spans
 	last *http.Request
 }
 
@@ -72,7 +73,7 @@ func (c *collector) requests() string {
 	return strings.Join(c.seen, "; ")
 }
 
-// names returns what the spans of a request are called.
+// names returns the names of the spans in a request.
 func names(t *testing.T, r *http.Request) (list []string) {
 	body := io.Reader(r.Body)
 	if r.Header.Get("Content-Encoding") == "gzip" {
@@ -109,7 +110,7 @@ func spans(names ...string) *tracepb.ResourceSpans {
 	return &tracepb.ResourceSpans{Resource: shared, ScopeSpans: []*tracepb.ScopeSpans{scope}}
 }
 
-// settings returns the defaults with some configured.
+// settings returns the given configuration with defaults filled in.
 func settings(t *testing.T, given conf.OTLP) *Settings {
 	t.Helper()
 	s, _, err := Resolve(&given, func(string) string { return "" })
@@ -119,7 +120,7 @@ func settings(t *testing.T, given conf.OTLP) *Settings {
 	return s
 }
 
-// bench is a sender with its collector and log, in a bubble.
+// bench is a test fixture: a Sender with its fake collector and its log. It is used inside a synctest bubble.
 type bench struct {
 	*Sender
 	*collector
@@ -147,8 +148,7 @@ func partial(rejected int64, words string) []byte {
 	return body
 }
 
-// A batch leaves when its oldest span has waited for the interval, or at once when it
-// is full. [O-30]
+// A batch is sent when its oldest span has waited for the interval, or as soon as the batch is full. [O-30]
 func TestBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, conf.OTLP{Interval: 2 * time.Second, Batch: 3}, reply{status: 200})
@@ -175,13 +175,14 @@ func TestBatches(t *testing.T) {
 	})
 }
 
-// Each response has its consequence, for this batch and the next. [O-31]
+// The collector's response determines the outcome of a batch, whether it is retried, and what is logged. Each case also
+// checks the batch that follows. [O-31]
 func TestResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		replies []reply
-		want    string // counts, after two spans, one a minute and a half after the other
-		tries   int    // requests
-		log     string // a part of the first line
+		want    string // outcome counts after two spans, added 90 seconds apart
+		tries   int    // expected number of requests
+		log     string // expected substring of the first log line
 	}{
 		"taken":                 {[]reply{{status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
 		"accepted":              {[]reply{{status: 202}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
@@ -222,7 +223,7 @@ func TestResponses(t *testing.T) {
 	}
 }
 
-// A dead collector costs a try every 15 to 45 seconds, and one line. [O-32] [O-34]
+// While the collector is unreachable, the sender retries every 15 to 45 seconds, and logs only one line. [O-32] [O-34]
 func TestDeadCollector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, conf.OTLP{Queue: 100, Batch: 10}, reply{})
@@ -255,7 +256,7 @@ func TestDeadCollector(t *testing.T) {
 	})
 }
 
-// The collector says when it wants to hear of us again. [O-31]
+// The sender delays its next request as the collector's Retry-After header asks. [O-31]
 func TestRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		date := time.Now().Add(37 * time.Second).UTC().Format(http.TimeFormat)
@@ -263,7 +264,7 @@ func TestRetryAfter(t *testing.T) {
 			reply{status: 503, retryAfter: "600"}, reply{status: 503, retryAfter: "4000000000"}, reply{status: 200})
 		b.Add(spans("a"), nil)
 		<-time.After(time.Minute)
-		b.Add(spans("b"), nil) // given up at once, and the next has to wait
+		b.Add(spans("b"), nil) // expires, since Retry-After is too long; the next batch has to wait too
 		<-time.After(time.Minute)
 		b.Add(spans("c"), nil)
 		<-time.After(11 * time.Minute)
@@ -277,7 +278,7 @@ func TestRetryAfter(t *testing.T) {
 	})
 }
 
-// A batch that was too large is not sent again, and the next are smaller for ten
+// A batch that the collector rejects as too large is not sent again, and the following batches are smaller for ten
 // minutes. [O-31]
 func TestTooLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -313,7 +314,7 @@ func TestReconfigure(t *testing.T) {
 	})
 }
 
-// The end takes no longer than it may, whatever the collector does. [O-33]
+// Close returns within its timeout, whatever the collector does. [O-33]
 func TestClose(t *testing.T) {
 	for name, c := range map[string]struct {
 		reply reply
@@ -346,8 +347,8 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// Somebody who reads a stream acknowledges what the collector has, however long that
-// takes. [O-42]
+// With RetryForever, the sender never gives up on spans, and reports their outcome once the collector responds. A
+// caller that reads from a stream relies on this to acknowledge its messages. [O-42]
 func TestRetryForeverSenderReportsOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, start: time.Now(), replies: []reply{{}}}
@@ -376,8 +377,8 @@ func added(q *queue, rs *tracepb.ResourceSpans) bool {
 	return taken
 }
 
-// The queue takes all spans of a message or none, and is full for new ones at three
-// quarters. [O-6]
+// The queue accepts either all spans of a message or none. It admits no new messages once it is three quarters full.
+// [O-6]
 func TestQueueIsBounded(t *testing.T) {
 	q := queue{maxSpans: 8}
 	now := time.Now()

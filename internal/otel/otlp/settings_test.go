@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// describeSettings writes them in one line.
+// describeSettings formats the settings as one line.
 func describeSettings(s *Settings) string {
 	if s == nil {
 		return "off"
@@ -32,15 +32,15 @@ func describeSettings(s *Settings) string {
 
 const plain = " gzip 10s 1s 512/4096"
 
-// Configuration precedes the variables for traces, and those the general ones; each
-// key by itself. [O-10] [O-11] [O-12]
+// The configuration takes precedence over the environment variables for traces, which take precedence over the general
+// OTLP variables. Each key is resolved separately. [O-10] [O-11] [O-12]
 func TestResolve(t *testing.T) {
 	on := "OTEL_TRACES_EXPORTER=otlp"
 	for name, c := range map[string]struct {
 		given *conf.OTLP
 		env   []string
 		want  string
-		warns string // what the only warning has in it
+		warns string // expected substring of the only warning
 	}{
 		"nothing":                    {nil, nil, "off", ""},
 		"an address switches not on": {nil, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318"}, "off", ""},

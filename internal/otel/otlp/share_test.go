@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// However some accounts fill the queue, by number or by size, another finds space. [O-36]
+// An account still finds space in the queue when other accounts fill it, whether with many spans or with large ones.
+// [O-36]
 func TestQueueKeepsSpaceForEachAccount(t *testing.T) {
 	for _, name := range []string{"x", strings.Repeat("x", 100_000)} {
 		q, now := queue{maxSpans: 4096}, time.Now()
@@ -30,13 +31,13 @@ func TestQueueKeepsSpaceForEachAccount(t *testing.T) {
 	}
 }
 
-// An account's spans do not wait behind another's backlog, and are not lost with a request that
-// the other has made too large. [O-36]
+// An account's spans do not wait behind another account's backlog. They are also not lost when the collector rejects a
+// request as too large because of the other account's spans. [O-36]
 func TestAccountsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, conf.OTLP{}, reply{status: 503}, reply{status: 200}, reply{status: 413}, reply{status: 200})
 		b.AddForAccount("A", spans("first"), nil)
-		<-time.After(time.Second + time.Millisecond) // it waits for another try
+		<-time.After(time.Second + time.Millisecond) // the first batch has failed and awaits its retry
 		large := strings.Repeat("a", 600_000)
 		for range 3 {
 			b.AddForAccount("A", spans(large), nil)

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// texts returns attributes as a person reads them.
+// texts returns the values of the attributes as strings, by key.
 func texts(list []*commonpb.KeyValue) map[string]string {
 	m := make(map[string]string)
 	for _, kv := range list {
@@ -56,10 +56,10 @@ func mustMake(t testing.TB, k *Maker, r *Registry, m *trace.Message) []*tracepb.
 	return made.ScopeSpans[0].Spans
 }
 
-// Trace messages of real servers, for messages without errors, become spans of routes
-// and stores. [O-23]
+// Recorded trace messages without errors are converted to a "route" span for each server and a "store" span for each
+// stream. [O-23]
 func TestRecordedTraces(t *testing.T) {
-	want := map[string]string{ // names and how many, by the publisher's span
+	want := map[string]string{ // the sorted span names, keyed by the publisher's span id
 		"a1": "route EAST-1 route EAST-2 route EDGE route WEST-1 route WEST-2",
 		"a3": "route EAST-1 route EAST-2 route EDGE route WEST-1 route WEST-2",
 		"a4": "route EAST-1 route EAST-2 route EDGE route WEST-1 route WEST-2 store ORDERS",
@@ -131,7 +131,7 @@ func TestRecordedFaults(t *testing.T) {
 	}
 }
 
-// began is when the messages of these tests came in.
+// began is the ingress time of the messages in these tests.
 var began = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // message returns a trace message of one server with these events after the ingress, a
@@ -199,7 +199,7 @@ store ORDERS +5ms  101 account=APP destination.name=orders.> operation.name=stor
 	}
 }
 
-// A fan-out to thousands keeps what went wrong. [O-28]
+// If a message has too many events for one span, successful deliveries are dropped and the failed ones are kept. [O-28]
 func TestDeliveriesGoFirstWhenEventsAreMany(t *testing.T) {
 	m := message()
 	for i := range 1000 {
@@ -242,7 +242,7 @@ func TestEventBeforeItsIngress(t *testing.T) {
 	}
 }
 
-// A cluster is one service, and no id is ever a name. [O-29]
+// All servers of a cluster share one service name, and a server's id is never used as the service name. [O-29]
 func TestResourceOfAServer(t *testing.T) {
 	for _, c := range []struct {
 		server trace.ServerInfo

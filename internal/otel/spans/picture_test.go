@@ -17,8 +17,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md again")
 
-// pictured is the recorded trace that the documentation shows: two clusters, a
-// leafnode and its stream.
+// pictured is the id of the recorded trace that the documentation shows. The trace covers two clusters, a leafnode and
+// its stream.
 const pictured = "000000000000000000004bf92f3577b7"
 
 // The picture in docs/tutorial/otel.md shows the spans that are made today.
@@ -50,7 +50,7 @@ type row struct {
 	depth   int
 }
 
-// Measures of the picture, in pixels.
+// Dimensions of the picture, in pixels.
 const (
 	rowHeight  = 30
 	nameWidth  = 230
@@ -105,8 +105,7 @@ text { font: 13px system-ui, sans-serif; fill: #1f2933 } .quiet { fill: #69788a 
 	return b.String() + "</svg>\n"
 }
 
-// below returns the spans below a parent, each with its own below it, in the order in
-// which they began.
+// below returns the descendants of a parent span in depth-first order. Siblings are sorted by start time.
 func below(all []row, parent []byte, depth int) (list []row) {
 	var children []row
 	for _, r := range all {

@@ -8,8 +8,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// The vectors were computed from the text of the specification by another program.
-// [O-18] [O-19]
+// Span ids match test vectors that an independent program computed from the specification. [O-18] [O-19]
 func TestIDsFollowTheVectors(t *testing.T) {
 	type want struct {
 		Trace, Anchor, Key, Position, Server, Parent string
