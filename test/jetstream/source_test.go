@@ -26,7 +26,7 @@ func domains(t *testing.T) (hub, leaf *server.Server) {
 	return hub, leaf
 }
 
-// Each side reaches the streams of the other by its domain, and its own without.
+// A hub and its leafnode each reach the other's streams by naming its domain, and their own streams without a domain.
 // [J-122] [L-23]
 func TestDomains(t *testing.T) {
 	t.Parallel()
@@ -130,7 +130,7 @@ func TestSourcingBetweenAccounts(t *testing.T) {
 	must[jetstream.Stream](t)(origin.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"news.>"}}))
 	imported := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{Name: "I", Subjects: []string{"imported.>"}}))
 	const n = 2000
-	fill := nats.Header{"Fill": []string{strings.Repeat("x", 1500)}} // so much that it takes flow control
+	fill := nats.Header{"Fill": []string{strings.Repeat("x", 1500)}} // large enough to trigger flow control
 	for i := range n {
 		must[*jetstream.PubAck](t)(origin.PublishMsg(ctx, &nats.Msg{Subject: fmt.Sprintf("news.%d", i), Data: fmt.Append(nil, i), Header: fill}))
 	}

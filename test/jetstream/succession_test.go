@@ -40,7 +40,7 @@ func (s *jsCluster) awaitQuarantined(server int, name string) {
 	}
 }
 
-// awaitMessages waits until the stream of a name has so many messages.
+// awaitMessages waits until the named stream has the given number of messages.
 func (s *jsCluster) awaitMessages(name string, want uint64) {
 	s.t.Helper()
 	_, js := s.client()

@@ -79,8 +79,8 @@ func newTopology(t *testing.T) *topology {
 	return &w
 }
 
-// client connects to a server and returns both interfaces, with a domain if it is
-// not empty.
+// client connects to a server and returns both JetStream APIs of nats.go, the legacy one and the current one. They use
+// the given domain unless it is empty.
 func client(t *testing.T, s *server.Server, domain string) (nats.JetStreamContext, jetstream.JetStream) {
 	t.Helper()
 	nc := harness.ConnectTo(t, s.ClientURL())
@@ -303,9 +303,8 @@ func TestPushWaitsForItsReceiver(t *testing.T) {
 	}
 }
 
-// What a push consumer sends comes to another account, and to a leafnode of that one,
-// under the subject of the stored message, also where the import changes subjects.
-// [jetstream-consumers.md 8]
+// A push consumer's deliveries reach an importing account, and a leafnode of that account, with the subject of the
+// stored message. That holds even if the import changes subjects. [jetstream-consumers.md 8]
 func TestImportedPushShowsStoredSubject(t *testing.T) {
 	t.Parallel()
 	hub := node(t, "HUB", fmt.Sprintf(`

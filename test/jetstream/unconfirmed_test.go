@@ -84,8 +84,8 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 	}
 }
 
-// A server that is cut off from a stream's leader holds a delete, to which the leader responds. It does not carry
-// that out later, on a new stream of the same name. [JC-23]
+// A server that is cut off from a stream's leader keeps a delete request waiting, while the leader executes it and
+// responds. The cut-off server must not execute the request later, on a new stream of the same name. [JC-23]
 func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
@@ -112,7 +112,8 @@ func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 	create("S", 1, "N1")
 	put(t, c.connect(0).Conn(), "S", "stored")
 
-	// A request that N1 begins to hold afterwards, and for as long as it can, is refused after the first hold.
+	// Wait until N1 has stopped holding the delete. A later request that N1 holds for the maximum time is refused only
+	// after that.
 	c.hold(0, 2)
 	c.awaitLeaderless(0, "OTHER")
 	if m := must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.PURGE.OTHER", nil, timeout)); !strings.Contains(string(m.Data), "10008") {

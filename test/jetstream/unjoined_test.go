@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A replica that is taken back before its group has added it is removed. [JC-39]
+// A new replica is removed if its assignment is withdrawn before the stream's Raft group has added it. [JC-39]
 func TestReplicaThatNeverJoinedIsRemoved(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)

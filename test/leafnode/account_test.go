@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// shops are two accounts of which one has events and a service from the other.
+// shops configures two accounts, one of which imports events and a service from the other.
 const shops = `accounts {
 	SHOP: { users: [{user: s, password: s}], exports: [{stream: "ev.>"}, {service: "buy"}] }
 	APP: { users: [{user: a, password: a}], imports: [{stream: {account: SHOP, subject: "ev.>"}}, {service: {account: SHOP, subject: buy}}] }
@@ -46,8 +46,8 @@ func TestImportsAtBothEnds(t *testing.T) {
 	}
 }
 
-// A reload treats the users of leafnodes as it does clients', in the leafnodes' own block too. One whose permissions
-// have changed reconnects. [C-18]
+// A reload applies to leafnode users as it does to client users, including the users in the leafnodes block. A leafnode
+// whose permissions have changed reconnects. [C-18]
 func TestReloadOfLeafnodeUsers(t *testing.T) {
 	const refused = "-ERR 'Authorization Violation'"
 	clients := func(user string) string {
@@ -59,7 +59,7 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		block func(user string) string
-		more  string // of the user before
+		more  string // further settings of the user before the reload
 		after string
 		want  string
 	}{
@@ -95,8 +95,8 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 	}
 }
 
-// The same where two servers of a cluster are leafnodes of two servers of another one: what
-// happens at one hub comes to the clients of both once. [leafnode.md 7.4]
+// Two servers of one cluster are leafnodes of two servers of another cluster, and all have the same imports. A message
+// that is published at one hub reaches the clients of both hubs exactly once. [leafnode.md 7.4]
 func TestClusterBelowCluster(t *testing.T) {
 	server := func(name, cluster string, join harness.Server, more string) harness.Server {
 		return harness.StartEmbedded(t, fmt.Sprint("server_name: ", name, harness.Cluster{Name: cluster}.Join(join), shops, more))
@@ -114,7 +114,7 @@ func TestClusterBelowCluster(t *testing.T) {
 		harness.Until(t, "both accounts are linked", func() bool { return leafs(t, srv) == 2 })
 	}
 	var shop, app []*nats.Conn
-	var events []*nats.Subscription // of the hubs, then those that have the leafnodes hear it too
+	var events []*nats.Subscription // on the hubs, then on the leafnodes, so that those get the events too
 	for i, srv := range all {
 		shop, app = append(shop, harness.Connect(t, srv, nats.UserInfo("s", "s"))), append(app, harness.Connect(t, srv, nats.UserInfo("a", "a")))
 		events = append(events, harness.Subscribe(t, app[i], "ev.x"))

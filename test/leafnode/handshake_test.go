@@ -149,8 +149,7 @@ func keys(t *testing.T, pair nkeys.KeyPair) (public, seed string) {
 	return public, string(raw)
 }
 
-// A file of credentials lets a spoke into its account where operators sign.
-// [L-5]
+// In operator mode, a spoke logs in to its account with a credentials file. [L-5]
 func TestCredentialsFile(t *testing.T) {
 	operator, signer, person := pairOf(t, nkeys.CreateOperator), pairOf(t, nkeys.CreateAccount), pairOf(t, nkeys.CreateUser)
 	operatorKey, _ := keys(t, operator)
@@ -192,7 +191,7 @@ func pairOf(t *testing.T, make func() (nkeys.KeyPair, error)) nkeys.KeyPair {
 	return pair
 }
 
-// A hub may want its spokes to be of some version. [L-19]
+// A hub can require a minimum version of its spokes. [L-19]
 func TestMinimumVersion(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		low := start(t, hubConfig("LOW", "min_version: \"2.9.0\"", ""))

@@ -57,8 +57,8 @@ func TestImportOverLeafnode(t *testing.T) {
 	}
 }
 
-// Two imports that give a message the same name bring a leafnode one copy; two that give
-// it different ones bring both. [A-9] [R-32]
+// A leafnode gets one copy of a message if two imports map it to the same subject, and two copies if they map it to
+// different subjects. [A-9] [R-32]
 func TestOverlappingImportsOverLeafnode(t *testing.T) {
 	for second, want := range map[string]int{"prefix: in": 1, "prefix: other": 2} {
 		srv := harness.StartEmbedded(t, fmt.Sprintf(`accounts {
@@ -82,9 +82,9 @@ func TestOverlappingImportsOverLeafnode(t *testing.T) {
 	}
 }
 
-// Hub and leafnode have the same accounts, one of which imports from the other, and both
-// are linked. What clients of the hub say to each other comes once, and one request is
-// served once, whatever the leafnode is interested in. [A-9] [L-23]
+// A hub and a leafnode have the same two accounts, both linked, and one imports from the other. Messages between
+// clients of the hub are delivered once, and each request is served once, whatever interest the leafnode has. [A-9]
+// [L-23]
 func TestImportBesideLinkedAccounts(t *testing.T) {
 	const accounts = `accounts {
 		SHOP { users: [{user: s, password: pw}], exports: [{stream: "ev.>"}, {service: "buy"}] }

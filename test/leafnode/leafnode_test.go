@@ -119,7 +119,7 @@ func TestNothingComesBack(t *testing.T) {
 		if err := c1.Publish("a", []byte(text)); err != nil {
 			t.Fatal(err)
 		}
-		asks(t, c1, "ready", "yes") // been at the hub and back
+		asks(t, c1, "ready", "yes") // a round trip through the hub
 	}
 	if n, _, err := sub.Pending(); err != nil || n != 2 {
 		t.Errorf("%d messages pending, want 2; %v", n, err)

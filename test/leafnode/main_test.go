@@ -15,14 +15,14 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// hubConfig returns the configuration of a server with a leafnode port, with more
-// of both.
+// hubConfig returns the configuration of a server with a leafnode port. listener is added to its leafnodes block, and
+// more to the top level.
 func hubConfig(name, listener, more string) string {
 	return fmt.Sprintf("server_name: %s\nleafnodes { listen: \"127.0.0.1:-1\", %s }\n%s\n", name, listener, more)
 }
 
-// spokeConfig returns the configuration of a server that dials a hub, with more of
-// the remote and of the server.
+// spokeConfig returns the configuration of a server that dials a hub. remote is added to the entry for that hub, and
+// more to the top level.
 func spokeConfig(name, url, remote, more string) string {
 	return fmt.Sprintf("server_name: %s\nleafnodes { reconnect: 1, remotes: [ { url: %q, %s } ] }\n%s\n", name, url, remote, more)
 }
@@ -41,8 +41,8 @@ func logs(t *testing.T, srv harness.Server, text string) {
 	harness.Until(t, fmt.Sprintf("the log says %q", text), func() bool { return strings.Contains(srv.Log(), text) })
 }
 
-// silent checks that one client does not get another's message: a later message on another subject arrives, and that
-// one does not.
+// silent checks that a message on subject does not get from one client to the other. It uses the subject other, which
+// must get through, to know that the message is not merely late.
 func silent(t *testing.T, from, to *nats.Conn, subject, other string) {
 	t.Helper()
 	sub := harness.Subscribe(t, to, subject)

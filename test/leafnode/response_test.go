@@ -42,7 +42,7 @@ func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 	})
 }
 
-// A leafnode that takes the hub's part may send what its user may, no more. [L-31]
+// A leafnode that claims the role of the hub may still send only what its user's permissions allow. [L-31]
 func TestRestrictedHubBelow(t *testing.T) {
 	srv := harness.StartEmbedded(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `subscribe: "svc.>", allow_responses: true`)))
 	heard := harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("c", "pw")), ">")

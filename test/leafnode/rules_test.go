@@ -30,7 +30,7 @@ func TestLoop(t *testing.T) {
 		})
 		harness.AwaitDelivery(t, c1, c2, "b")
 		sub := harness.Subscribe(t, c2, "c")
-		harness.AwaitDelivery(t, c1, c2, "d") // wanted now only, and so after c
+		harness.AwaitDelivery(t, c1, c2, "d") // a new subject, so its interest arrives after that in "c"
 		harness.Publish(t, c1, "c", "x")
 		harness.AwaitDelivery(t, c1, c2, "b")
 		if n, _, err := sub.Pending(); n != 1 || err != nil {
@@ -39,8 +39,8 @@ func TestLoop(t *testing.T) {
 	})
 }
 
-// Isolated spokes hear the hub and not each other: by the hub's configuration,
-// by the spoke's wish. [leafnode.md 7.2]
+// An isolated spoke exchanges messages with the hub, but not with other spokes. Isolation can be configured on the hub
+// or requested by the spoke. [leafnode.md 7.2]
 func TestIsolation(t *testing.T) {
 	for name, setup := range map[string]struct{ hub, spoke string }{
 		"hub": {"isolate_leafnode_interest: true", ""}, "spoke": {"", "request_isolation: true"},
@@ -55,8 +55,8 @@ func TestIsolation(t *testing.T) {
 				harness.AwaitDelivery(t, c1, ch, "b")
 				harness.AwaitDelivery(t, ch, c2, "c")
 				sub := harness.Subscribe(t, c2, "secret")
-				harness.AwaitDelivery(t, ch, c2, "secret") // the hub knows of it
-				harness.AwaitDelivery(t, c1, ch, "d")      // and ONE of all that it is told
+				harness.AwaitDelivery(t, ch, c2, "secret") // the hub knows of the subscription
+				harness.AwaitDelivery(t, c1, ch, "d")      // ONE has all interest that the hub has sent it so far
 				harness.Publish(t, c1, "secret", "of ONE")
 				harness.AwaitDelivery(t, c1, ch, "b")
 				harness.AwaitDelivery(t, ch, c2, "c")
@@ -111,7 +111,7 @@ func TestDenials(t *testing.T) {
 	})
 }
 
-// A user's permissions hold the spoke on both sides. [L-14]
+// The permissions of a spoke's user restrict its messages in both directions. [L-14]
 func TestPermissions(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `authorization { users: [
@@ -122,9 +122,9 @@ func TestPermissions(t *testing.T) {
 		harness.AwaitDelivery(t, ch, cs, "down.a")
 		silent(t, cs, ch, "down.a", "ok.a")
 		silent(t, ch, cs, "up.a", "ok.a")
-		// A wildcard brings what is allowed of it.
+		// A wildcard subscription receives only the allowed subjects.
 		all := harness.Subscribe(t, cs, ">")
-		harness.AwaitDelivery(t, ch, cs, "ok.new") // a subject used before may still be wanted from then
+		harness.AwaitDelivery(t, ch, cs, "ok.new") // a subject that was used before may have leftover interest
 		harness.Publish(t, ch, "up.a", "no")
 		harness.Publish(t, ch, "down.z", "yes")
 		harness.AwaitDelivery(t, ch, cs, "ok.a")

@@ -127,7 +127,7 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 	}
 }
 
-// So is its limit of leafnodes. [A-8]
+// An account's limit of leafnodes applies to all servers of a cluster together. [A-8]
 func TestLeafnodeLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
 		accounts { A { users: [{user: a, password: a}], limits: {max_leafnodes: 1} } }

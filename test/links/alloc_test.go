@@ -27,7 +27,7 @@ func TestLinkAllocs(t *testing.T) {
 				}
 				all[who].say(t, text)
 				var hearers []*speaker
-				var bytes []int // that each hears
+				var bytes []int // number of bytes that each receiver gets
 				for _, s := range all {
 					if heard := s.listen(t); heard != "" {
 						hearers, bytes = append(hearers, s), append(bytes, len(crlf.Replace(heard)))
@@ -47,7 +47,7 @@ func TestLinkAllocs(t *testing.T) {
 						}
 					}
 				}
-				for range 20 { // buffers reach their size, caches their content
+				for range 20 { // warm up the buffers and caches
 					run()
 				}
 				n := testing.AllocsPerRun(200, run)

@@ -17,8 +17,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// wishes are the subscriptions of everybody around a server: clients, other servers of its cluster, leafnodes, and a
-// cluster that it dials. Another cluster, g, only sends, and is told once that an account does not exist.
+// wishes holds the subscriptions of each peer of the server under test: clients, routes, leafnodes, and a cluster that
+// the server dials. The peer "g" is an inbound gateway that only sends. Its entry is a message for an unknown account,
+// which the server reports to it only once.
 var wishes = map[string]string{
 	"a":    "SUB x 1|SUB x.* 2|SUB q a 3|",
 	"b":    "SUB * 1|SUB x 2|",
@@ -61,7 +62,7 @@ func firstDifference(a, b string) int {
 	return strings.LastIndex(a[:n], "|") + 1
 }
 
-// surround starts a server with everybody around it.
+// surround starts a server, and connects all the simulated peers to it.
 func surround(t *testing.T) (*server.Server, map[string]*speaker) {
 	t.Helper()
 	far, err := net.Listen("tcp", "127.0.0.1:0")
@@ -110,7 +111,8 @@ func beDialed(t *testing.T, l net.Listener) *speaker {
 	return s
 }
 
-// conversation makes up what somebody sends: mostly the same as before.
+// conversation generates random messages for the given peer to send. Most have the same subject as the previous one, so
+// that they form bursts.
 func conversation(r *rand.Rand, who string) (ops []string) {
 	subject, verb := "x", 0
 	for range 150 {
@@ -126,8 +128,8 @@ func conversation(r *rand.Rand, who string) (ops []string) {
 	return ops
 }
 
-// message writes one as its sender does. A rare one has a reply, an account that is not
-// there, or a header that the server has to look at.
+// message formats a message in the protocol of its sender. For some values of rare, the message has a reply subject, an
+// unknown account, or a header that the server has to inspect.
 func message(who, subject, payload string, verb, rare int) string {
 	header := "NATS/1.0||"
 	if rare == 0 {
@@ -162,8 +164,8 @@ func message(who, subject, payload string, verb, rare int) string {
 	return "RMSG " + account + " " + plain
 }
 
-// overhear returns what everybody hears of a conversation, which is said in those parts, and
-// what the server has counted.
+// overhear makes one peer send the given parts, one at a time. It returns what each peer received, and the server's
+// counters.
 func overhear(t *testing.T, srv *server.Server, all map[string]*speaker, who string, parts []string) map[string]string {
 	t.Helper()
 	count := func() [4]int64 {
@@ -194,7 +196,7 @@ func overhear(t *testing.T, srv *server.Server, all map[string]*speaker, who str
 	return heard
 }
 
-// portsOf returns where everybody comes in.
+// portsOf returns the addresses of the server's listeners.
 func portsOf(srv *server.Server) map[string]string {
 	_, leaf, _ := strings.Cut(srv.PortsInfo(time.Minute).LeafNodes[0], "://")
 	return map[string]string{

@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// rotation is the procedure of docs/how-to/credentials.md: what servers accept, and what their URLs have.
+// rotation lists the steps of the password rotation in docs/how-to/credentials.md. Each step has the credentials that
+// the servers accept, and the password in their URLs.
 var rotation = []struct{ accepted, presented string }{
 	{`user: u, password: old`, "old"},
 	{`users: [{user: u, password: old}, {user: u, password: new}]`, "old"},
@@ -78,8 +79,8 @@ func awaitLogins(t *testing.T, servers ...harness.Server) {
 	awaitLinks(t, len(linkIDs(t, servers[0])), servers...)
 }
 
-// seeded returns the configuration of a server of a cluster that finds itself through a seed, nil
-// for the seed itself.
+// seeded returns the configuration of a server that joins its cluster through a seed server. For the seed server
+// itself, seed is nil.
 func seeded(name string, seed harness.Server, more, accepted, presented string) string {
 	if seed != nil && name != "A" {
 		more += fmt.Sprintf("\nroutes: [\"nats://u:%s@%s\"]", presented, seed.ClusterAddr())

@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// dialing has the configurations by which a server dials one of the cluster FAR, and learns of the other.
+// dialing holds a pair of configurations for each kind of link. The near server dials one server of the cluster FAR,
+// and learns of the other server from it.
 var dialing = map[string]struct{ far, near string }{
 	"gateway": {
 		`gateway { name: FAR, listen: "127.0.0.1:%d" }`,
@@ -49,8 +50,8 @@ func echoes(nc *nats.Conn, size int) bool {
 	return err == nil
 }
 
-// A frozen server does not cut off its whole cluster until the pings give up, which takes 30 s at least.
-// [G-42] [L-37]
+// If the server at the other end of a link freezes, the link moves to another server of that cluster. It does not wait
+// for the pings to time out, which takes at least 30 s. [G-42] [L-37]
 func TestFrozenServerIsLeft(t *testing.T) {
 	t.Parallel()
 	for kind, config := range dialing {
@@ -61,7 +62,7 @@ func TestFrozenServerIsLeft(t *testing.T) {
 			nc := harness.Connect(t, near)
 			harness.Until(t, "a response", func() bool { return echoes(nc, 0) })
 			defer harness.Pause(t, far[0])()
-			harness.Until(t, "a response of the other server", func() bool { return echoes(nc, 1<<19) }) // which fill the socket
+			harness.Until(t, "a response of the other server", func() bool { return echoes(nc, 1<<19) }) // large requests fill the socket buffer
 			if want := `Server "F0" does not respond, connecting to ` + addresses[1]; !strings.Contains(near.Log(), want) {
 				t.Errorf("the log lacks %q", want)
 			}

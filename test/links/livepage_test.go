@@ -52,8 +52,8 @@ func TestLivePageShowsOtherServers(t *testing.T) {
 	})
 }
 
-// Messages that an account has traced are on the page, each with a page of its own. Their headers
-// are not: who sees the page may not receive the message.
+// An account's traced messages are listed on the live page, and each has a page of its own. Their headers are not
+// shown, because a viewer of the page may not be permitted to receive the message.
 func TestLivePageShowsTraces(t *testing.T) {
 	const accounts = `accounts {
 		SYS { users: [ {user: sys, password: s} ] }

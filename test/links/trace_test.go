@@ -20,7 +20,7 @@ func TestRoutePermissionsHoldForTraces(t *testing.T) {
 	here, there := harness.Connect(t, one), harness.Connect(t, two)
 	harness.AwaitDelivery(t, here, there, "a")
 	got := harness.Subscribe(t, there, "a")
-	harness.AwaitDelivery(t, here, there, "b") // and so is the interest above
+	harness.AwaitDelivery(t, here, there, "b") // so the interest in "a" has arrived too
 	for _, dest := range []string{"no.traces", "traces"} {
 		m := nats.NewMsg("a")
 		m.Header.Set("Nats-Trace-Dest", dest)

@@ -13,11 +13,15 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// transcripts are conversations of a server with clients (a), other servers of
-// its cluster (r, s; old knows nothing of headers and origins), of another
-// cluster (g), and leafnodes (l; bare without headers). "x>" is what one says,
-// "x<" all that it has heard since the last time; "|" stands for CRLF, unless it
-// is between blanks.
+// transcripts are protocol exchanges between a server and its peers:
+//
+//   - "a" is a client.
+//   - "r", "s" and "old" are routes; "old" supports neither headers nor origin clusters.
+//   - "g" is a gateway.
+//   - "l" and "bare" are leafnodes; "bare" does not support headers.
+//
+// A line "x>" is what peer x sends, and a line "x<" is all that x has received since the previous such line. "|" stands
+// for CRLF, unless it has a space on both sides.
 var transcripts = map[string]string{
 	"the first and the last are told of, and each change of a group [R-22] [R-23] [R-24]": `
 		a> SUB x 1|SUB x 2|UNSUB 1|

@@ -36,7 +36,8 @@ func trusting(t *testing.T, issuer *harness.Authority, more string, authorities 
 	return fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q, timeout: 20\n%s }", cert, key, file, more)
 }
 
-// dialers are configurations that dial an address (2) with a password (1) and a tls block (3).
+// dialers are configuration templates for each kind of dialed link. Their arguments are a password, the address to dial
+// and a tls block.
 var dialers = map[string]string{
 	"route":          `cluster { name: C, listen: "127.0.0.1:-1", pool_size: -1, routes: ["nats://u:%s@%s"], %s }`,
 	"gateway":        `gateway { name: A, listen: "127.0.0.1:-1", gateways: [{name: B, url: "nats://u:%s@%s"}], %s }`,

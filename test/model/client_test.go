@@ -17,7 +17,7 @@ import (
 // waitTimeout is how long a response may take before the test gives up.
 const waitTimeout = 20 * time.Second
 
-// client is one end of a connection in memory. What comes is collected.
+// client is the client's end of an in-memory connection. It collects everything that it receives.
 type client struct {
 	conn  net.Conn
 	pongs chan struct{}

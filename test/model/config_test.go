@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// maker draws configurations over an alphabet so small that rules meet.
+// maker generates random configurations. Its subjects have so few different tokens that rules often overlap.
 type maker struct{ *rand.Rand }
 
 func (m maker) one(words ...string) string { return words[m.IntN(len(words))] }
 
-// often is true in so many of a hundred cases.
+// often returns true with the given probability in percent.
 func (m maker) often(percent int) bool { return m.IntN(100) < percent }
 
 // base draws a subject without prefix.
@@ -31,7 +31,7 @@ func (m maker) base(wildcards bool) string {
 	return s
 }
 
-// subject draws one that is of interest in an account.
+// subject returns a random subject. In the importing account, it often has the prefix of an import.
 func (m maker) subject(account string, wildcards bool) string {
 	switch {
 	case wildcards && m.often(10):

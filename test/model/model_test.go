@@ -1,9 +1,7 @@
-// Package model_test compares servers of random configurations with an oracle:
-// permissions, queue groups, mappings, imports and the right to respond, all at
-// once, over an alphabet so small that they meet.
+// Package model_test compares servers that have random configurations with an oracle. A configuration combines
+// permissions, queue groups, mappings, imports and response permissions, on so few subjects that they often interact.
 //
-// MIDGE_MODEL_CONFIGS is the number of configurations, for long runs;
-// MIDGE_SEED repeats a run.
+// MIDGE_MODEL_CONFIGS is the number of configurations, for long runs; MIDGE_SEED repeats a run.
 package model_test
 
 import (
@@ -65,7 +63,7 @@ func TestAgainstOracle(t *testing.T) {
 	}
 }
 
-// trial is one configuration under test; the story is what was done.
+// trial is the test of one configuration. Its story is the log of the operations so far.
 type trial struct {
 	*testing.T
 	maker

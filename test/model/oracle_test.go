@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The oracle computes by comparing tokens, one by one, what the server computes with indexes, caches, shadows and
-// frames.
+// The oracle computes the expected deliveries by plain comparison of subject tokens. It shares none of the server's
+// optimizations, such as indexes and caches.
 
 // matches reports whether a subject's tokens fit a pattern's.
 func matches(subj, pattern string) bool {
@@ -64,7 +64,7 @@ func (e entry) about(queue string) bool {
 
 func (r *rules) maySubscribe(pattern, queue string) bool {
 	for _, d := range r.subDeny {
-		if d.about(queue) && matches(pattern, d.subject) { // tokens as they are [P-19]
+		if d.about(queue) && matches(pattern, d.subject) { // the pattern's wildcards count as literal tokens [P-19]
 			return false
 		}
 	}
@@ -86,7 +86,8 @@ func (r *rules) maySubscribe(pattern, queue string) bool {
 	return plain && (queue == "" || !named)
 }
 
-// mayReceive is about messages that a pattern lets in.
+// mayReceive reports whether a message that matches a subscription may be delivered, that is, whether no deny rule
+// matches its subject.
 func (r *rules) mayReceive(subj, queue string) bool {
 	return !slices.ContainsFunc(r.subDeny, func(d entry) bool { return d.about(queue) && matches(subj, d.subject) })
 }
@@ -136,8 +137,7 @@ type user struct {
 // delivery is a message as its subscriber sees it.
 type delivery struct{ user, sid, subject string }
 
-// outcome is what has to come of a publish: all of these messages, and of each
-// group exactly one.
+// outcome is the expected result of a publish: all deliveries in plain, and exactly one from each queue group.
 type outcome struct {
 	plain  []delivery
 	groups [][]delivery
@@ -162,8 +162,8 @@ func (w *world) mapped(account, subj string) string {
 	return subj
 }
 
-// deliver adds what comes of a message in an account. One that came by a service
-// import goes no further by stream imports.
+// deliver adds the deliveries that a message causes in an account to o. A message that arrived through a service import
+// is not passed on through stream imports.
 func (w *world) deliver(o *outcome, account, subj string, imported bool) {
 	groups := make(map[string][]delivery)
 	offer := func(s *subscription, shown string) {
@@ -209,7 +209,7 @@ func (o *outcome) fits(got []delivery) bool {
 	return choose(o.groups, rest)
 }
 
-// choose reports whether the messages are one of each group.
+// choose reports whether rest consists of exactly one delivery from each queue group.
 func choose(groups [][]delivery, rest []delivery) bool {
 	if len(groups) == 0 {
 		return len(rest) == 0

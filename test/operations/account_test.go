@@ -261,7 +261,7 @@ func (w *world) drawExceedLimit() step {
 	s := &stream{name: w.newName("S"), kind: plain, account: acc, replicas: 3, placement: placement{cluster: "east"}}
 	return step{"exceed max_streams of " + acc.name, func() {
 		for _, o := range filter(w.streams, func(o *stream) bool { return o.account == acc && o.wiped }) {
-			w.prepare(o) // an interest stream ends with its memory, which frees its place
+			w.prepare(o) // losing its memory deletes an interest stream, which frees a slot
 		}
 		w.retryRequest(acc, s, "create "+s.name, func(a attempt) error {
 			err := w.requestStream(a.ctx, a.client, s)

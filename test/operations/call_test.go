@@ -131,9 +131,9 @@ func (a attempt) unlessDone(err error, codes ...int) error {
 	return err
 }
 
-// retryRequest repeats a request until it succeeds, and judges each refusal. s is the stream that it needs, or nil.
-// If the trouble is a valid reason for the refusal, it ends the trouble: every step takes effect in the end,
-// so that the model does not depend on timing.
+// retryRequest repeats a request until it succeeds, and checks that each refusal is valid. s is the stream that the
+// request needs, or nil. If the current trouble (a server that is away) explains a refusal, retryRequest ends the
+// trouble. So every step eventually takes effect, and the model does not depend on timing.
 func (w *world) retryRequest(acc *account, s *stream, what string, try func(attempt) error) {
 	w.t.Helper()
 	begin, last := time.Now(), ""

@@ -265,7 +265,7 @@ func (w *world) readAccount(srv *server, acc *account) (map[int]jetstream.Tier, 
 	for _, tier := range tiers {
 		if got := max(tier.Limits.MaxStreams, 0); got != acc.maxStreams || got > 0 && tier.Limits.MaxStore != acc.maxBytes {
 			if w.setup.accounts == cacheResolver || w.setup.accounts == urlResolver {
-				w.pushTo(srv, acc) // these do not ask for a push that they have missed
+				w.pushTo(srv, acc) // these resolvers do not fetch an update that they have missed
 			}
 			return nil, fmt.Errorf("%s has outdated limits on %s: %+v", acc.name, srv.name, tier.Limits)
 		}

@@ -1,9 +1,10 @@
-// Package operations_test plays an operator. A seed draws a set-up of nats-server processes, operations on
-// its streams, accounts and servers, and trouble to go with them. After each round the servers have to agree
-// with a model of what was acknowledged. docs/design/testing.md describes how to run it.
+// Package operations_test simulates an operator at work. A random seed determines a set-up of server processes,
+// operations on its streams, accounts and servers, and the server outages ("trouble") that accompany them. After each
+// round the servers have to agree with a model of what was acknowledged. docs/design/testing.md describes how to run
+// it.
 //
-// The seed decides what is done, and in which order. It does not decide timing or where the servers place a
-// stream, so a failure may need several runs to repeat.
+// The seed decides what is done, and in which order. It does not decide timing or where the servers place a stream, so
+// a failure may need several runs to repeat.
 package operations_test
 
 import (

@@ -27,7 +27,7 @@ func (w *world) publish(ctx context.Context, c *client, stream string, l *ledger
 	return nil
 }
 
-// newPayload returns a payload that begins with 16 random bytes, and has so many more.
+// newPayload returns a payload that begins with 16 random bytes, followed by size more bytes.
 func newPayload(size int) string {
 	return fmt.Sprintf("%016x", rand.Uint64()) + strings.Repeat(".", size)
 }

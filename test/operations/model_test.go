@@ -68,7 +68,7 @@ type stream struct {
 	// Seen while running.
 	config  jetstream.StreamConfig // the last one that the servers accepted
 	peers   []*server              // at the last judgment; nil if they may have changed since
-	fewest  int                    // replicas that it had at any time since the last judgment
+	fewest  int                    // lowest number of replicas since the last check against the model
 	exposed bool                   // the present trouble may cost it its majority
 	wiped   bool                   // it may have been only in the memory of a server that ended
 
@@ -151,7 +151,8 @@ func (d *domain) candidates(p placement) []*server {
 	})
 }
 
-// streamsOf returns the streams that count for the same limits as one of the account with so many replicas.
+// streamsOf returns the streams that count against the same limits as a stream of acc with the given number of
+// replicas.
 func (w *world) streamsOf(acc *account, replicas int) []*stream {
 	return filter(w.streams, func(s *stream) bool { return s.account == acc && (acc.tiers == nil || s.replicas == replicas) })
 }

@@ -26,7 +26,8 @@ type refusal struct {
 // errChanging stands for cluster.desired in stream info.
 var errChanging = errors.New("the stream's replicas are still changing")
 
-// These are valid only for the first stream of an account, and for a repeated restore.
+// These refusals are valid only in one case each: errNewAccount for the first stream of an account, and errRestoring
+// for a repeated restore.
 var (
 	errNewAccount = errors.New("a server does not know the account yet")
 	errRestoring  = errors.New("an earlier attempt still has the name")
