@@ -39,7 +39,7 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 		}
 		l.Start()
 		<-time.After(time.Minute)
-		if n := tries.Load(); n != 13 { // at once, 8 times with a doubled delay, and every 10 s
+		if n := tries.Load(); n != 13 { // the first attempt, 8 retries with a doubling delay, then one every 10 s
 			t.Errorf("%d tries in a minute", n)
 		}
 		if p := l.OutOfSync(); len(p) != 1 || p[0].Key != k || p[0].Reason != "disk full" || !p[0].Since.Equal(began) || !l.IsCaughtUp() {
@@ -53,7 +53,8 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 	})
 }
 
-// An account that waits delays no other, and a change that comes meanwhile is not lost.
+// An account whose reconciliation blocks does not delay other accounts, and a change that is queued meanwhile is not
+// lost.
 func TestLoopKeepsAccountsApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var slow, quick atomic.Int32

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// assign returns the assignment of the stream with the ID "id". N2 bootstraps its group, if it has one.
+// assign returns an assignment for the stream with the ID "id". If the stream has a group, N2 is its bootstrap server.
 func assign(group string, replicas int, servers []string, with ...func(a *meta.Assignment)) *meta.Assignment {
 	a := &meta.Assignment{Record: &meta.Record{ID: "id", Group: group, Members: servers}, StreamConfig: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
 	if group != "" {
@@ -21,7 +21,7 @@ func assign(group string, replicas int, servers []string, with ...func(a *meta.A
 	return a
 }
 
-// Each row is seen from the server N1.
+// In each test case, the local server is N1.
 func TestNext(t *testing.T) {
 	var (
 		here, other = []string{"N1"}, []string{"N2"}

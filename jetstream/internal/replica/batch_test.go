@@ -26,7 +26,7 @@ func TestLargestBatchIsReplicated(t *testing.T) {
 			}
 			b.client.PublishToUserSubject(b.account, []byte("s.x"), reply, nil, []byte(header+"\r\n"), payload)
 			b.client.EndBatch()
-			synctest.Wait() // the inbox holds one such message
+			synctest.Wait() // the stream's inbox has room for only one message of this size
 		}
 		select {
 		case response := <-x.responses:

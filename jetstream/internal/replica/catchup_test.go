@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// No publish waits for a tick while a returning replica fetches a snapshot from the leader. The stream has
-// gaps, so for each part the leader must pause until its entries are committed. Time passes in the bubble only
-// when all goroutines wait.
+// No publish waits for a tick while a returning replica fetches a snapshot from the leader. The stream has gaps, so for
+// each part the leader must pause until its entries are committed. The test detects a stall by the synctest clock,
+// which advances only when all goroutines are blocked.
 func TestCatchingUpStallsNoPublish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := (&trio{t: t, responses: make(chan string, 100), perSubject: 1}).begin()
 		<-time.After(10 * time.Second) // all replicas have joined
 		x.stop(2)
-		<-time.After(2 * time.Second) // the leader keeps no log for it any more
+		<-time.After(2 * time.Second) // until the leader no longer keeps log entries for the stopped server
 		b, large := x.brokers[0], make([]byte, 128<<10)
 		var last uint64
 		for i := range 100 {

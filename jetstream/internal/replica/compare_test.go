@@ -55,7 +55,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 				t.Fatalf("replicas that are equal are replaced: %v", replaced)
 			}
 			altered := []int{1}
-			if odd == 0 { // the leader is the one that differs, though it has done nothing
+			if odd == 0 { // alter both followers, so that the unchanged leader differs from the majority
 				altered = []int{1, 2}
 			}
 			for _, i := range altered {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A leader that is cut off does not know at once that a new leader has stored more. It serves no read from
-// its stale data, and rejects no message because of it. [JC-80] [JC-81]
+// A partitioned leader does not learn at once that a new leader has stored more messages. It must not serve a read, or
+// reject a publish, based on its stale data. [JC-80] [JC-81]
 func TestDeposedLeaderDoesNotRespond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)

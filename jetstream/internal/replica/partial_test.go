@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A stream's bootstrap server was away for long, and is killed while it fetches a snapshot. It starts the
-// transfer over.
+// A stream's bootstrap server returns after a long time offline, and is killed while it fetches a snapshot. After its
+// restart it starts the transfer over.
 func TestKilledWhileCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &trio{t: t, responses: make(chan string, 100)}

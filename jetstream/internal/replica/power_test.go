@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// cutPower has some servers lose power at once, with what their disks have not synced.
+// cutPower simulates a simultaneous power failure on the given servers. Their disks may lose any unsynced data.
 func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
-	x.setLost(func(string) bool { return true }) // nobody hears how they end
+	x.setLost(func(string) bool { return true }) // drop all messages, so that the other servers do not see the shutdown
 	disks := make([]*vfs.Mem, len(servers))
 	for n, i := range servers {
 		disks[n] = x.disks[i].Crash(rng)
@@ -37,7 +37,7 @@ func (x *trio) restart(i int) {
 	}
 }
 
-// texts returns the messages of a server's replica.
+// texts returns the payloads of the messages in the replica on server i.
 func (x *trio) texts(i int) (list []string) {
 	var r store.Record
 	for seq := uint64(1); x.brokers[i].stream.Messages.Load(seq, &r) == nil; seq++ {
@@ -46,8 +46,8 @@ func (x *trio) texts(i int) (list []string) {
 	return list
 }
 
-// With a sync_interval a server that loses power forgets what it has just acknowledged. The others have it, and
-// it gets that back, also if it was the one that leads. [JC-80]
+// With a sync_interval, a server that loses power also loses the messages that it has just acknowledged. It gets them
+// back from the other servers, even if it was the leader. [JC-80]
 func TestServerThatLostPower(t *testing.T) {
 	from, to := testutil.Seeds(6)
 	for seed := from; seed < to; seed++ {
@@ -85,8 +85,8 @@ func TestServerThatLostPower(t *testing.T) {
 	}
 }
 
-// When all servers lose power at once, what was acknowledged in the last seconds may be gone. They agree on
-// what is left, and continue.
+// When all servers lose power at once, the messages that were acknowledged in the last seconds may be lost. The servers
+// agree on the remaining messages, and continue.
 func TestAllServersLosePower(t *testing.T) {
 	from, to := testutil.Seeds(6)
 	for seed := from; seed < to; seed++ {

@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// withTrio runs story on three servers that all have their replica, and then stops those that still run.
+// withTrio starts three servers, waits until each has its replica, and calls the story function. It then stops the
+// servers that are still running.
 func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
@@ -29,11 +30,12 @@ func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
 	})
 }
 
-// watchRequests sets trio.asked.
+// watchRequests installs f to be called for each request from one replica to another. If f returns false, the request
+// is not delivered and gets an empty response.
 func (x *trio) watchRequests(f func(server string, q *catchup.Request) bool) { x.asked.Store(&f) }
 
-// countEnded counts how often the second and the third server tell a pull of the subject that the leader has
-// changed. What the first one says is not heard, as if it were killed.
+// countEnded returns a counter of the "409 Leadership Change" statuses that the second and third servers send to the
+// given reply subject. Statuses from the first server are not counted, as if it had been killed.
 func (x *trio) countEnded(reply string) *atomic.Int64 {
 	x.t.Helper()
 	n := new(atomic.Int64)
@@ -53,8 +55,9 @@ func (x *trio) countEnded(reply string) *atomic.Int64 {
 
 const pullSubject = api.Prefix + api.PullPrefix + "S.PULL"
 
-// Two pulls wait on a leader, and one of them expires. Then the leader is gone: the next one tells the other
-// to ask again, once. It does so too if only the third replica has heard of the pull. [JC-48] [JC-52]
+// Two pull requests wait on a leader, and one of them expires. Then the leader stops. The next leader tells the client
+// of the remaining request, exactly once, to pull again. It does so even if only the third replica knows of that
+// request. [JC-48] [JC-52]
 func TestNextLeaderEndsWaitingPulls(t *testing.T) {
 	for _, deaf := range []string{"nobody", "N1", "N2"} {
 		withTrio(t, func(t *testing.T, x *trio) {
@@ -75,7 +78,8 @@ func TestNextLeaderEndsWaitingPulls(t *testing.T) {
 	}
 }
 
-// Followers that have missed which pulls wait, as after a restart, are reminded. [JC-48]
+// The leader periodically resends its list of waiting pull requests, for followers that have missed the list or lost it
+// in a restart. [JC-48]
 func TestFollowersAreRemindedOfPulls(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
@@ -109,8 +113,8 @@ func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 	})
 }
 
-// Followers hear nothing of pulls that end soon. Those that wait add nothing to the log, and
-// followers hear of a bounded number.
+// Short-lived pull requests are not reported to followers. Long-waiting requests add nothing to the Raft log, and at
+// most maxPulls of them are reported.
 func TestPullsCostLittle(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		var most atomic.Int64

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// The replica of a deleted stream forgets its log before it leaves the registry, and its leader may not know of
-// the deletion yet. The leader's messages must not add it again.
+// The replica of a deleted stream discards its Raft log before it is removed from the registry. Its leader may not know
+// of the deletion yet, and the leader's messages must not make the replica rejoin the group.
 func TestDeletedReplicaDoesNotRejoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)

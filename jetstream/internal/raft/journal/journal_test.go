@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// small returns options with which a short history crosses every size limit.
+// small returns options with size limits so low that even a short test exceeds all of them.
 func small(fs vfs.FS) Options {
 	return Options{
 		Store:       file.Options{FS: fs, Dir: "journal", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000},
@@ -41,7 +41,7 @@ func mustCreate(t *testing.T, j *Journal, name string) *Log {
 	return l
 }
 
-// flush writes what is staged.
+// flush writes and finishes the journal's next batch, if there is one.
 func flush(j *Journal) error {
 	b := j.TakeBatch()
 	if b == nil {
@@ -62,7 +62,7 @@ func entries(first, term uint64, data ...string) []Entry {
 	return list
 }
 
-// text shows a log as its base, its entries and its state.
+// text formats a log's base, entries and state as a string.
 func text(l *Log) string {
 	b := fmt.Appendf(nil, "%d/%d:", l.Base().Index, l.Base().Term)
 	if l.Last().Index > l.Base().Index {
@@ -91,7 +91,7 @@ func TestLogsComeBack(t *testing.T) {
 	b.SetState([]byte("voted"))
 	step(b.Append(nil))
 	step(flush(j))
-	step(a.Append(entries(3, 2, "other", "four"))) // takes the place of three
+	step(a.Append(entries(3, 2, "other", "four"))) // replaces the entry "three"
 	step(a.Compact(1, []byte("cut")))
 	step(flush(j))
 	gone := mustCreate(t, j, "gone")
@@ -213,7 +213,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// Whatever byte is damaged, the journal reports the damage, or has all its records.
+// No matter which byte is damaged, the journal either reports the damage or has all its records.
 func TestDamageIsNoticed(t *testing.T) {
 	disk := vfs.NewMem()
 	j := mustOpen(t, small(disk))
@@ -257,7 +257,7 @@ func TestDamageIsNoticed(t *testing.T) {
 	}
 }
 
-// modelLog is a log as a slice.
+// modelLog is the expected content of a log, with its entries in a plain slice.
 type modelLog struct {
 	base    LogPosition
 	entries []Entry
@@ -316,7 +316,7 @@ func (m model) check(j *Journal) error {
 	return nil
 }
 
-// step does something random to the journal and to the model.
+// step applies the same random operation to the journal and to the model.
 func (m model) step(rng *rand.Rand, j *Journal) error {
 	name := string(rune('a' + rng.IntN(4)))
 	l, err := j.Create(name)
@@ -367,8 +367,8 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 
 var errPower = errors.New("power is off")
 
-// crashOnce runs a random history of several runs, each of which ends with a power loss during some disk
-// operation.
+// crashOnce runs the test for one seed. It opens the same journal several times, applies random operations, and ends
+// each run with a power loss during a random disk operation.
 func crashOnce(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 5))
 	disk := vfs.NewMem()

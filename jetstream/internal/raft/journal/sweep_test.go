@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// An entry leaves the files only together with its record, although nearly all of its file is in use,
-// and also if the journal is closed first. [J-14]
+// An entry can be expunged only once all entries of its record are compacted. It is then removed from the files, even
+// if nearly all of its file is still in use, and even if the journal is closed before the next call of Maintain. [J-14]
 func TestExpunge(t *testing.T) {
 	const secret = "a secret"
 	for _, finish := range []string{"Maintain", "Close"} {
