@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Bytes that were queued before the end are still written, for every reason that leaves
-// the peer able to read it, and for no other.
+// Data that was queued before the close is still written if the close reason leaves the peer able to read it. For all
+// other reasons it is discarded.
 func TestDrainOnClose(t *testing.T) {
 	discards := map[protocol.CloseReason]bool{
 		protocol.SlowConsumerPendingBytes: true, protocol.SlowConsumerWriteDeadline: true,
@@ -33,13 +33,13 @@ func TestDrainOnClose(t *testing.T) {
 	}
 }
 
-// EOF of a peer that still reads: its own messages come back before the end.
+// A peer that has closed only its sending side still receives its queued messages before the connection closes.
 func TestDrainOnEOF(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
 	m.sub("a 1")
 	m.queue("a", "", strings.Repeat("x", 200_000))
-	m.Serve() // the socket says EOF
+	m.Serve() // the fake socket returns EOF
 	if got := m.got(); len(got) != 1 || len(got[0]) != 200_000+len("1 a ") {
 		t.Errorf("%d messages came", len(got))
 	}
@@ -48,8 +48,7 @@ func TestDrainOnEOF(t *testing.T) {
 	}
 }
 
-// The end of a connection that somebody is writing to waits for that writer,
-// and nothing is queued any more.
+// Closing a connection waits for a write that is in progress. No more data is queued in the meantime.
 func TestDrainWaitsForWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -75,8 +74,8 @@ func TestDrainWaitsForWriter(t *testing.T) {
 	})
 }
 
-// A peer that takes its time cannot keep a connection from ending: writing what
-// is left takes no longer than one write may. [client.md 8]
+// A peer that reads slowly cannot keep a closing connection open, because all remaining writes share one write
+// deadline. [client.md 8]
 func TestDrainIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -88,7 +87,7 @@ func TestDrainIsBounded(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		m.Close(protocol.ServerShutdown)
-		b.group.Go("reader", func() { // one block each nine seconds
+		b.group.Go("reader", func() { // reads one block every nine seconds
 			for !m.sock.isClosed() {
 				pass(9 * time.Second)
 				m.sock.hold(blockBytes)
@@ -105,8 +104,7 @@ func TestDrainIsBounded(t *testing.T) {
 	})
 }
 
-// Only the first reason counts, and the peer hears of the end once, when the
-// subscriptions are gone.
+// Only the first close reason is recorded. Peer.Closed is called once, after the subscriptions have been removed.
 func TestCloseOnce(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
@@ -120,16 +118,16 @@ func TestCloseOnce(t *testing.T) {
 	if m.Account().HasInterest([]byte("a")) || b.broker.Conn(m.ID()) != nil {
 		t.Error("something of it is left")
 	}
-	m.sub("b 2") // too late
+	m.sub("b 2") // ignored, because the connection is closed
 
-	// Its interest is still announced.
+	// The late subscription adds no interest. Only the earlier one is still listed on the connection, for monitoring.
 	if m.Account().HasInterest([]byte("b")) || m.SubscriptionCount() != 1 {
 		t.Errorf("a closed connection has %d subscriptions", m.SubscriptionCount())
 	}
 }
 
-// CloseAll ends the connections there are and those that come while it runs and
-// after it. Nothing is left running.
+// CloseAll closes the existing connections, and also those created during or after the call. No goroutine is left
+// running.
 func TestCloseAll(t *testing.T) {
 	b := newBench(t)
 	const n = 200
@@ -165,13 +163,13 @@ func TestCloseAll(t *testing.T) {
 	}
 }
 
-// A client that has closed its side sees the end only when the connection is no longer counted.
+// When a client closes its side, the server closes the socket only after it has stopped counting the connection.
 func TestSocketClosesAfterTheConnectionIsUncounted(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
 	counted := -1
 	m.sock.onClose = func() { counted = m.broker.ConnCount(KindClient) }
-	m.Serve() // the socket says EOF
+	m.Serve() // the fake socket returns EOF
 	if counted != 0 {
 		t.Errorf("%d connections are counted when the socket closes, want 0", counted)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// lost returns an account's ledger.
+// lost returns the account's counts of dropped messages, by reason.
 func lost(acc *Account) map[string]int64 {
 	counts := make(map[string]int64)
 	if l := acc.Drops(); l != nil {
@@ -18,8 +18,8 @@ func lost(acc *Account) map[string]int64 {
 	return counts
 }
 
-// What a connection had not got when it ended is counted, for the reason of its end, and
-// nothing of what was written.
+// Messages that are still queued when a connection closes count as dropped, under a reason derived from the close
+// reason. Messages that were written do not count.
 func TestUnsentMessagesAreCounted(t *testing.T) {
 	for reason, want := range map[protocol.CloseReason]string{
 		protocol.SlowConsumerPendingBytes: "slow_consumer", protocol.ReadError: "client_closed",
@@ -46,7 +46,7 @@ func TestUnsentMessagesAreCounted(t *testing.T) {
 	}
 }
 
-// Of many blocks those count that were not written to their end.
+// If the queue has several blocks, the messages in each block that was not completely written count as dropped.
 func TestUnsentBlocksAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -61,7 +61,7 @@ func TestUnsentBlocksAreCounted(t *testing.T) {
 		o.mu.Unlock()
 		m.flush(true, 0)
 		synctest.Wait()
-		m.sock.hold(blockBytes) // the first block, to its end or nearly
+		m.sock.hold(blockBytes) // let the socket accept about one block
 		synctest.Wait()
 		m.Close(protocol.ReadError)
 		b.settle()
@@ -72,13 +72,14 @@ func TestUnsentBlocksAreCounted(t *testing.T) {
 	})
 }
 
-// A subscription that has just ended is a reason, and so is one that is full.
+// A message counts as dropped if its subscription has just been closed or has reached its auto-unsubscribe maximum.
+// Each case has its own drop reason.
 func TestMessagesForEndedSubscriptions(t *testing.T) {
 	b := newBench(t)
 	m, pub := b.join(KindClient, "A"), b.join(KindClient, "A")
 	m.sub("a 1")
 	sub := m.Subscriptions()[0]
-	sub.closed.Store(true) // as seen by a publisher that found it before
+	sub.closed.Store(true) // as if closed just after a publisher matched it
 	pub.pub("a", "x")
 	sub.closed.Store(false)
 	sub.max, sub.delivered = 1, 1
@@ -88,7 +89,7 @@ func TestMessagesForEndedSubscriptions(t *testing.T) {
 	}
 }
 
-// What the server itself says is for those who listen.
+// The server's own messages, such as events, do not count as dropped when they have no subscriber.
 func TestEventsAreNoLoss(t *testing.T) {
 	b := newBench(t)
 	acc := b.broker.Account("A")

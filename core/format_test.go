@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A client of another protocol gets messages as that protocol writes them, also where
-// many to one subject follow each other.
+// A client with a custom Format receives its messages in that format, including consecutive messages to one subject (a
+// burst).
 func TestFormatOfAnotherProtocol(t *testing.T) {
 	b := newBench(t)
 	from, to := b.join(KindClient, ""), b.join(KindClient, "")

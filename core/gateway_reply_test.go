@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A reply of another cluster has two hashes of six characters before the requester's own
-// subject, which is all that users see. [gateway.md 8.2]
+// A gateway reply subject has two six-character hashes before the requester's own reply subject. Users see only the
+// requester's subject. [gateway.md 8.2]
 func TestMappedReplies(t *testing.T) {
 	for subject, plain := range map[string]string{
 		"_GR_.clustr.server.inbox.1": "inbox.1",
@@ -34,7 +34,8 @@ func TestMappedReplies(t *testing.T) {
 	}
 }
 
-// A response finds the latest request of its subject for a while; then nothing is kept. [G-27]
+// A response gets the gateway prefix of the latest request with the same reply subject. The entry is removed after
+// GatewayReplyLifetime. [G-27]
 func TestRepliesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r gatewayReplies

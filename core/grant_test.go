@@ -10,16 +10,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// fakeEvents notes who came and went.
+// fakeEvents records the connection events that the broker reports.
 type fakeEvents struct{ list []string }
 
-// Opened notes a connection.
+// Opened records "+" and the connection's account.
 func (e *fakeEvents) Opened(c *Conn) { e.list = append(e.list, "+"+c.Account().Name()) }
 
-// LeftAccount notes the account.
+// LeftAccount records "<" and the account.
 func (e *fakeEvents) LeftAccount(acc *Account) { e.list = append(e.list, "<"+acc.Name()) }
 
-// Closed notes the end of one.
+// Closed records "-", the connection's account and the close reason.
 func (e *fakeEvents) Closed(c *Conn, r protocol.CloseReason) {
 	name := ""
 	if acc := c.Account(); acc != nil {
@@ -28,8 +28,8 @@ func (e *fakeEvents) Closed(c *Conn, r protocol.CloseReason) {
 	e.list = append(e.list, "-"+name+" "+r.String())
 }
 
-// A second grant moves the connection to another account without its
-// subscriptions; the counts of both accounts follow. [P-28]
+// Admitting a connection a second time, to another account, removes its subscriptions and updates the counts of both
+// accounts. [P-28]
 func TestAdmitAgain(t *testing.T) {
 	b := newBench(t)
 	ev := new(fakeEvents)
@@ -42,7 +42,7 @@ func TestAdmitAgain(t *testing.T) {
 	if m.SubscriptionCount() != 0 || m.Account().Name() != "TWO" {
 		t.Errorf("%d subscriptions in %s", m.SubscriptionCount(), m.Account().Name())
 	}
-	m.sub("a 1") // the sid is free
+	m.sub("a 1") // the sid can be used again
 	b.join(KindClient, "ONE").pub("a", "x")
 	m.wants()
 	b.join(KindClient, "TWO").pub("a", "y")
@@ -58,8 +58,8 @@ func TestAdmitAgain(t *testing.T) {
 	}
 }
 
-// New permissions take subscriptions away that they do not allow, with a word
-// for each, and filter what the others still get. [P-19]
+// New permissions remove the subscriptions that they do not allow, with an error to the client for each. They also
+// filter the messages of the remaining subscriptions. [P-19]
 func TestRegrant(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
@@ -86,8 +86,7 @@ func TestRegrant(t *testing.T) {
 	m.wants("5 b m")
 }
 
-// Permission changes reach what a subscription gets through an import as well.
-// [P-19]
+// New permissions also apply to the messages that a subscription receives through an import. [P-19]
 func TestRegrantFiltersImports(t *testing.T) {
 	b := newBench(t)
 	exporter, importer := b.broker.Account("EXP"), b.broker.Account("IMP")
@@ -106,8 +105,8 @@ func TestRegrantFiltersImports(t *testing.T) {
 	m.wants("1 ev.b y")
 }
 
-// An account takes as many connections as its limit says, one of them once, and
-// a lowered limit ends the newest.
+// An account accepts connections up to its limit, and a connection that is admitted twice counts once. Lowering the
+// limit closes the newest connections.
 func TestAccountConnectionLimit(t *testing.T) {
 	b := newBench(t)
 	acc := b.broker.Account("A")
@@ -161,7 +160,7 @@ func TestSubscriptionLimit(t *testing.T) {
 	}
 }
 
-// The registry makes an account once, finds it, lists it and forgets it.
+// The broker creates each account only once, finds it by name, and lists it.
 func TestRegistry(t *testing.T) {
 	b := newBench(t)
 	a := b.broker.Account("A")

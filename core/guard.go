@@ -51,7 +51,7 @@ func (p *Publisher) checkpoint() publisherCheckpoint {
 }
 
 // recoverTo recovers from a panic, logs it, and sets *err to ErrInternal. It also discards the delivery state that the
-// publisher has built up since the position was recorded. It calls recover, so it must be deferred directly.
+// publisher has built up since the checkpoint at was taken. It calls recover, so it must be deferred directly.
 func (p *Publisher) recoverTo(at publisherCheckpoint, what, subject string, err *error) {
 	value := recover()
 	if value == nil {

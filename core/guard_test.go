@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
-// A handler that panics does not take the message, and its publisher goes on with all its frames.
+// If a handler panics, the message counts as not delivered. The publisher's message stack is restored, so the publisher
+// can continue.
 func TestPanicInHandler(t *testing.T) {
 	log := new(testutil.Log)
 	b := core.New(new(group.Group), log)
@@ -21,7 +22,7 @@ func TestPanicInHandler(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const rounds = 20 // more than there are frames
+	const rounds = 20 // more than the message stack can hold
 	for range rounds {
 		if p.PublishInternal(acc, []byte("bad"), nil, nil, nil) {
 			t.Fatal("the message counts as delivered")
