@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// fakeLatencies keeps what it is told.
+// fakeLatencies records the measurements and timed responses that the broker reports.
 type fakeLatencies struct {
 	mu    sync.Mutex
 	list  []*Measurement
@@ -36,15 +36,15 @@ func (f *fakeLatencies) take() []*Measurement {
 	return taken
 }
 
-// measures has the bench hear of measured requests.
+// measures installs a fakeLatencies in the broker, and returns a function that yields the measurements made since its
+// last call.
 func (b *bench) measures() func() []*Measurement {
 	f := new(fakeLatencies)
 	b.broker.SetLatencies(f, "servers8")
 	return f.take
 }
 
-// A measured request says when it was sent, how long its response took and who
-// gave it.
+// A measurement records when the request was sent, how long the response took, and which client responded.
 func TestLatencyOfResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -75,7 +75,7 @@ func TestLatencyOfResponse(t *testing.T) {
 	})
 }
 
-// Of many requests only a share is measured.
+// Only the configured percentage of requests is measured.
 func TestLatencyOfSomeRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -126,7 +126,7 @@ func TestLatencyWithoutResponse(t *testing.T) {
 		svc.pub(inbox, "late")
 		expect("after it was too late")
 		inbox, _ = asker.asks(svc, "svc", "inbox")
-		asker.sub("inbo* 3") // no wildcard within a token
+		asker.sub("inbo* 3") // a * within a token is not a wildcard
 		asker.sub("> 4")
 		asker.UnsubscribeSID([]byte("3"), 0)
 		asker.UnsubscribeSID([]byte("2"), 0)
@@ -145,8 +145,8 @@ func TestLatencyWithoutResponse(t *testing.T) {
 	})
 }
 
-// A client that responds to another server's measured request has its time taken: that
-// server is told by the name in the reply subject. Other requests are not.
+// When a client responds to a request that another server measures, this server times the response and reports it for
+// the server named in the reply subject. Responses to other requests are not timed.
 func TestLatencyForAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -171,7 +171,7 @@ func TestLatencyForAnotherServer(t *testing.T) {
 	})
 }
 
-// Only exports that ask for it are measured, and of them the percentage.
+// Requests are measured only for exports with latency tracking, and only at the configured percentage.
 func TestLatencySampling(t *testing.T) {
 	for percent, bounds := range map[int][2]int{1: {1, 60}, 50: {400, 600}, 100: {1000, 1000}} {
 		b := newBench(t)
@@ -180,7 +180,7 @@ func TestLatencySampling(t *testing.T) {
 		b.importInto("OTHER", "EXP", "plain", "", new(Export))
 		asker, other := b.join(KindClient, "IMP"), b.join(KindClient, "OTHER")
 		seed := uint64(time.Now().UnixNano())
-		asker.queue("svc", "", "") // allocates what the publisher needs to publish
+		asker.queue("svc", "", "") // makes the publisher allocate its random number generator
 		measured()
 		asker.Publisher().random.Seed(seed, seed)
 		for range 1000 {

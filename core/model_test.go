@@ -8,15 +8,15 @@ import (
 	"testing"
 )
 
-// modelSub is a subscription as the model keeps it: in a list, matched by
-// comparing tokens.
+// modelSub is a subscription in the reference model. The model keeps subscriptions in a list and matches them token by
+// token.
 type modelSub struct {
 	conn             int
 	pattern, q, sid  string
 	delivered, limit int
 }
 
-// model is Core NATS by linear search.
+// model is a reference implementation of Core NATS that finds subscriptions by linear search.
 type model struct {
 	accounts []string // of each connection
 	subs     []*modelSub
@@ -35,7 +35,7 @@ func (m *model) remove(s *modelSub) {
 	m.subs = slices.DeleteFunc(m.subs, func(o *modelSub) bool { return o == s })
 }
 
-// matching returns the subscriptions of an account that want a subject.
+// matching returns the account's plain subscriptions and queue groups that match subj.
 func (m *model) matching(account, subj string) (plain []*modelSub, groups map[string][]*modelSub) {
 	groups = make(map[string][]*modelSub)
 	for _, s := range m.subs {
@@ -62,7 +62,7 @@ func tokensMatch(subj, pattern []string) bool {
 	return len(subj) == len(pattern)
 }
 
-// count notes a delivery.
+// count records a delivery to s.
 func (m *model) count(s *modelSub) {
 	if s.delivered++; s.delivered == s.limit {
 		m.remove(s)
@@ -79,7 +79,7 @@ type world struct {
 	step    int
 }
 
-// word draws a subject; wild ones have wildcards.
+// word returns a random subject. If wild is true, the subject may contain wildcards.
 func (w *world) word(wild bool) string {
 	tokens := []string{"a", "b", "c"}
 	if wild {
@@ -124,8 +124,8 @@ func (w *world) unsubscribe(conn int) {
 	}
 }
 
-// publish compares who got the message: each plain subscription once, and
-// exactly one member of each group.
+// publish publishes a message and checks who received it: each matching plain subscription once, and exactly one member
+// of each queue group.
 func (w *world) publish(conn int) {
 	subj := w.word(false)
 	plain, groups := w.model.matching(w.model.accounts[conn], subj)
@@ -164,7 +164,7 @@ func (w *world) publish(conn int) {
 	}
 }
 
-// leave ends a connection and lets another take its place, in some account.
+// leave closes a connection and replaces it with a new one in a random account.
 func (w *world) leave(b *bench, conn int) {
 	w.members[conn].Discard(0)
 	w.model.subs = slices.DeleteFunc(w.model.subs, func(s *modelSub) bool { return s.conn == conn })
@@ -172,8 +172,8 @@ func (w *world) leave(b *bench, conn int) {
 	w.members[conn] = b.join(KindClient, w.model.accounts[conn])
 }
 
-// Any mixture of SUB, UNSUB, PUB, coming and going, in two accounts, with
-// wildcards and queue groups, does what a linear search does. [P-14] [P-17]
+// The broker behaves like the reference model for a random sequence of SUB, UNSUB, PUB, connects and disconnects, in
+// two accounts and with wildcards and queue groups. [P-14] [P-17]
 func TestModel(t *testing.T) {
 	steps := 4000
 	if testing.Short() {
@@ -205,8 +205,8 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// The same from many goroutines at once: whatever the order, nothing breaks and
-// nothing is left behind.
+// Random SUB, UNSUB and PUB operations from many goroutines at once produce well-formed output, and no subscription is
+// left after the connections close.
 func TestModelConcurrently(t *testing.T) {
 	b := newBench(t)
 	seed := rand.Uint64()
@@ -233,7 +233,7 @@ func TestModelConcurrently(t *testing.T) {
 	}
 	b.settle()
 	for _, m := range members {
-		messages(t, m.sock.take()) // whole lines only
+		messages(t, m.sock.take()) // fails the test if a message is malformed
 		m.Discard(0)
 	}
 	if n := b.broker.Totals().Subscriptions; n != 0 {

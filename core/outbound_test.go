@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// fill cuts n bytes out of a sea of random ones.
+// fill returns n bytes from a random offset in a buffer of random data.
 func fill(r *rand.Rand, n int) []byte {
 	at := r.IntN(len(sea) - n)
 	return sea[at : at+n]
@@ -22,7 +22,7 @@ var sea = func() []byte {
 	return b
 }()
 
-// size draws sizes about the boundaries of blocks, and some that are huge.
+// size returns a random size. It favors sizes near buffer boundaries, and sizes of several blocks.
 func size(r *rand.Rand) int {
 	switch r.IntN(8) {
 	case 0:
@@ -39,8 +39,8 @@ func size(r *rand.Rand) int {
 	return r.IntN(200)
 }
 
-// Whatever is queued in whatever portions, the same bytes come out in the same
-// order, no block is larger than one write, and pending is what is left.
+// However the data is divided when it is queued, the same bytes come out in the same order. No block is larger than one
+// write, and the pending count equals the bytes that remain.
 func TestOutboundModel(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -53,7 +53,7 @@ func TestOutboundModel(t *testing.T) {
 			b := fill(r, size(r))
 			o.appendLocked(b)
 			model = append(model, b...)
-		case op < 6: // a control line in the block itself, a payload behind it
+		case op < 6: // append a control line directly to the block, then its payload
 			line, wire := fill(r, 1+r.IntN(300)), fill(r, size(r))
 			b := o.reserveLocked(len(line) + len(wire))
 			before := len(b)
@@ -141,8 +141,7 @@ func TestOutboundLongControlLine(t *testing.T) {
 	}
 }
 
-// Writes that come back after everything was discarded leave no negative
-// figure behind.
+// A write that completes after the queue was discarded does not make the pending count negative.
 func TestOutboundWriteAfterDiscard(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// line is a connection over a pipe that is served, seen from the other end.
+// line is the client's end of a pipe whose other end is served by a Conn.
 type line struct {
 	t    *testing.T
 	conn *Conn
@@ -24,7 +24,7 @@ type line struct {
 	done *group.Group
 }
 
-// serve starts a connection in a bubble.
+// serve starts serving a client connection over a pipe. Call it in a synctest bubble.
 func serve(t *testing.T) *line {
 	g := new(group.Group)
 	b := New(g, new(testutil.Log))
@@ -40,7 +40,7 @@ func serve(t *testing.T) *line {
 	return l
 }
 
-// read returns the next line, "EOF" at the end.
+// read returns the next line, or "EOF" if the connection has been closed.
 func (l *line) read() string {
 	s, err := l.r.ReadString('\n')
 	if err == io.EOF {
@@ -55,7 +55,7 @@ func (l *line) write(s string) {
 	}
 }
 
-// end closes the pipe and waits for the server's half.
+// end closes the pipe and waits for the server's goroutines to finish.
 func (l *line) end() {
 	l.nc.Close()
 	l.done.Wait()
@@ -108,9 +108,8 @@ func TestPongResetsUnansweredPings(t *testing.T) {
 	})
 }
 
-// The first PING comes within two seconds and a little, however long the
-// interval; a peer that responds is not pinged again while it sends anything.
-// [P-23]
+// The first PING is sent after two seconds plus jitter, however long the interval is. After responding, a peer is not
+// pinged again as long as it keeps sending data. [P-23]
 func TestPingQuietPeersOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := serve(t)
@@ -169,8 +168,7 @@ func TestPingMeasuresHourly(t *testing.T) {
 	})
 }
 
-// A PING out of turn measures the round trip at once, for as long as it is not
-// known.
+// MeasureRTT sends an extra PING at once, but only while the round-trip time is unknown.
 func TestMeasureRTT(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
@@ -183,8 +181,8 @@ func TestMeasureRTT(t *testing.T) {
 	}
 }
 
-// An interval may change at any time, also to none; a negative one is none,
-// for the configuration takes it. [C-18]
+// The ping interval may change at any time. Zero stops the pinging, and so does a negative interval, which the
+// configuration accepts. [C-18]
 func TestPingIntervalChanges(t *testing.T) {
 	for _, none := range []time.Duration{0, -time.Second} {
 		synctest.Test(t, func(t *testing.T) { pingIntervalChanges(t, none) })
@@ -205,15 +203,15 @@ func pingIntervalChanges(t *testing.T, none time.Duration) {
 		t.Errorf("without an interval %q came after %v", s, time.Since(began))
 	}
 	l.end()
-	l.conn.StartPing(time.Second, 2, false) // too late, and harmless
+	l.conn.StartPing(time.Second, 2, false) // has no effect on a closed connection
 }
 
-// The read loop closes for the reason that an operation, a peer or the parser
-// gives, and sends the peer the error, if there is one.
+// The read loop closes the connection with the reason given by an operation's handler, the peer or the parser. If there
+// is an error text for the peer, it is sent first.
 func TestReadLoopCloses(t *testing.T) {
 	for input, want := range map[string]string{
 		"PING\r\nSUB a 1\r\nPING\r\n":  "PONG\r\n -ERR 'Invalid Subject'\r\n PONG\r\n Client Closed", // an error that does not close
-		"UNSUB 1\r\n":                  "EOF Protocol Violation",                                     // an error that is no protocol error
+		"UNSUB 1\r\n":                  "EOF Protocol Violation",                                     // an error that is not a *protocol.Error
 		"XYZ\r\n":                      "-ERR 'Unknown Protocol Operation'\r\n EOF Protocol Violation",
 		"PUB a 2000000\r\n":            "-ERR 'Maximum Payload Violation'\r\n EOF Maximum Message Payload Exceeded",
 		"PUB a nonsense\r\n":           "EOF Protocol Violation",
@@ -247,8 +245,7 @@ func TestReadLoopCloses(t *testing.T) {
 	}
 }
 
-// Messages arrive whole however large they are and however they are cut, and
-// the read buffer grows and shrinks under them.
+// Messages of any size arrive intact, however they are split across reads, while the read buffer grows and shrinks.
 func TestReadLoopBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := serve(t)

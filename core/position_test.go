@@ -2,8 +2,8 @@ package core
 
 import "testing"
 
-// A connection keeps the latest position of each stream in whatever order they come, and past its
-// limit needs the latest of every other stream. [JC-83]
+// A connection remembers the highest written position of each stream, in whatever order the positions arrive. Once its
+// table has overflowed, a stream that is not in the table requires LatestPosition. [JC-83]
 func TestWrittenPositions(t *testing.T) {
 	t.Parallel()
 	w := &writtenPositions{byStream: make(map[uint64]Position)}
@@ -34,8 +34,8 @@ func TestWrittenPositions(t *testing.T) {
 	}
 }
 
-// A position passes a route and a gateway unchanged and without allocating, and no leafnode in either
-// direction. [JC-83]
+// A stream position crosses a route or gateway unchanged and without an allocation. It is neither sent to nor accepted
+// from a leafnode. [JC-83]
 func TestPositionMark(t *testing.T) {
 	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
 		c := new(Conn)

@@ -20,11 +20,11 @@ type Publisher struct {
 	kind   Kind
 
 	*publishState        // nil until something is published
-	depth         int    // number of messages on the delivery stack, frames
+	depth         int    // number of messages on the message stack, publishState.frames
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
 	currentAccount *accountState // state for the last message's account; nil when a batch begins
-	previous       *accountState // state for the account that was used before current
+	previous       *accountState // state for the account that was used before currentAccount
 	accounts       map[*Account]*accountState
 	active         []*accountState // states of the accounts that were used in this batch
 

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// shares publishes n messages one by one and counts who got them.
+// shares publishes n messages and returns how many each subscription received, keyed by "member index:sid".
 func shares(b *bench, pub *member, n int, members ...*member) map[string]int {
 	b.t.Helper()
 	for range n {
@@ -26,15 +26,15 @@ func shares(b *bench, pub *member, n int, members ...*member) map[string]int {
 	return counts
 }
 
-// fair reports whether n of total is within five standard deviations of a share:
-// once in two million runs it is not.
+// fair reports whether n is within five standard deviations of the expected share of total. A fair distribution fails
+// this check about once in two million runs.
 func fair(n, total int, share float64) bool {
 	mean := float64(total) * share
 	return math.Abs(float64(n)-mean) < 5*math.Sqrt(mean*(1-share))
 }
 
-// A group is its name: members on different patterns share, each subscription
-// gets its part, and a second group gets its own copy. [P-17] [P-18]
+// A queue group is identified by its name alone. Members with different subjects share the messages, each subscription
+// gets its share, and a second group gets its own copy of each message. [P-17] [P-18]
 func TestQueueGroupIsItsName(t *testing.T) {
 	const total = 3000
 	b := newBench(t)
@@ -73,9 +73,8 @@ func TestQueueNamesAreLiteral(t *testing.T) {
 	}
 }
 
-// A member that cannot take the message is passed over, whatever the reason:
-// the publisher itself without echo, a denied subject, a connection that has
-// ended. [P-16]
+// A queue member that cannot accept the message is skipped. That includes the publisher itself with echo disabled, a
+// member that is denied the subject, and a closed connection. [P-16]
 func TestQueuePassesFailingMembersOver(t *testing.T) {
 	const total = 200
 	b := newBench(t)
@@ -99,8 +98,8 @@ func TestQueuePassesFailingMembersOver(t *testing.T) {
 	}
 }
 
-// A message that names groups goes to no other, and one that names none to
-// plain subscriptions only. [P-17]
+// A message from a link goes only to the queue groups that it names. If it names none, it goes only to plain
+// subscriptions. [P-17]
 func TestQueuesNamedByLink(t *testing.T) {
 	b := newBench(t)
 	link, m := b.join(KindRoute, ""), b.join(KindClient, "")

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// countResponses publishes to a subject until it is refused and returns how often it
-// went well, at most 10 times.
+// countResponses returns how many times m may publish to subj before it is refused, up to 10. It uses up those
+// permitted responses.
 func (m *member) countResponses(subj string) int {
 	for n := range 10 {
 		if !m.Publisher().MayPublish([]byte(subj)) {
@@ -20,15 +20,15 @@ func (m *member) countResponses(subj string) int {
 	return 10
 }
 
-// request sends m a message that wants a response.
+// request publishes a request with the given reply subject, and lets m receive it.
 func request(from, m *member, reply string) {
 	from.queue("req", reply, "x")
 	from.Publisher().EndBatch()
 	m.got()
 }
 
-// How many responses a message may get: once by default, as often as allowed, without end when negative; each
-// message counts separately, and nothing else may be published. [P-19]
+// allow_responses permits one response per request by default, otherwise the configured number, or any number if that
+// is negative. Each request is counted separately, and no other subject may be published to. [P-19]
 func TestResponsesMax(t *testing.T) {
 	for _, row := range []struct{ max, want int }{{0, 1}, {1, 1}, {2, 2}, {-1, 10}} {
 		b := newBench(t)
@@ -55,8 +55,8 @@ func TestResponsesMax(t *testing.T) {
 	}
 }
 
-// For how long: two minutes by default, as configured, for ever when negative.
-// [P-19]
+// The permission to respond expires after two minutes by default, otherwise after the configured time, or never if that
+// is negative. [P-19]
 func TestResponsesExpire(t *testing.T) {
 	for _, row := range []struct{ expires, early, late time.Duration }{
 		{0, 2*time.Minute - time.Second, 2*time.Minute + time.Second},
@@ -83,7 +83,7 @@ func TestResponsesExpire(t *testing.T) {
 	}
 }
 
-// Subjects that may be published anyway use nothing up.
+// Publishing to a subject that is allowed anyway does not use up a permitted response.
 func TestAllowedSubjectsNeedNoResponse(t *testing.T) {
 	b := newBench(t)
 	svc := b.join(KindClient, "", access.Rules{PublishAllow: []string{"free"}, Responses: &access.Responses{Max: 1}})
@@ -99,15 +99,15 @@ func TestAllowedSubjectsNeedNoResponse(t *testing.T) {
 	}
 }
 
-// A response is allowed as soon as the request can be written: a client on
-// another processor is fast. [P-19]
+// The permission to respond exists as soon as the request is queued, because a client on another processor may respond
+// immediately. [P-19]
 func TestResponsesAreAllowedInTime(t *testing.T) {
 	b := newBench(t)
 	svc := b.join(KindClient, "", access.Rules{Responses: &access.Responses{Max: 1}})
 	asker := b.join(KindClient, "")
 	svc.sub("req 1")
 	asked := false
-	b.log.OnLine = func(line string) { // the message is queued
+	b.log.OnLine = func(line string) { // called just after the request has been queued
 		if strings.Contains(line, "MSG req 1 rep") {
 			asked = true
 			if svc.countResponses("rep") != 1 {
@@ -122,7 +122,8 @@ func TestResponsesAreAllowedInTime(t *testing.T) {
 	}
 }
 
-// A message that its sender does not get back gives no permission either.
+// A request that is not delivered gives no permission to respond. Here the client sends the request to itself, with
+// echo disabled.
 func TestResponsesNeedADelivery(t *testing.T) {
 	b := newBench(t)
 	svc := b.join(KindClient, "", access.Rules{PublishAllow: []string{"req"}, Responses: &access.Responses{Max: 1}})

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// How many requests of a client are timed at once is limited, and those that get no response are evicted.
+// The number of requests that are timed for one client is limited, and requests that get no response are evicted.
 func TestTimesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c requestTimes
@@ -31,8 +31,8 @@ func TestTimesAreForgotten(t *testing.T) {
 	})
 }
 
-// Whoever waits for several responses at one subject waits until the last has come, and a
-// subscription to a pattern may be theirs.
+// A reply subject with several pending requests stays pending until the last one is removed. Wildcard patterns match it
+// too.
 func TestWaiting(t *testing.T) {
 	var w measuredReplyCounts
 	w.Add([]byte("inbox.1"))

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// share makes an account import the service "svc" from another.
+// share makes importer import the service "svc" from exporter, with the given value of the import's Share option.
 func (b *bench) share(importer, exporter string, share bool) {
 	b.t.Helper()
 	im, err := NewServiceImport(b.broker.Account(exporter), "svc", "", share, &Export{Subject: "svc", IsService: true})
@@ -19,9 +19,9 @@ func (b *bench) share(importer, exporter string, share bool) {
 	}
 }
 
-// Through two imports a service learns who asks only if the asking account shares
-// that, whatever the one between says. Nobody is behind a message of the server's
-// own.
+// In a chain of two imports, the service gets the requester's details only if the requester's account shares them,
+// regardless of the intermediate account's setting. A message from the server itself has no requester to describe.
+//
 func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 	for _, c := range []struct {
 		asking, between bool
@@ -45,8 +45,8 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 	}
 }
 
-// A response that comes back is mapped as a message of the asking account; one that
-// the mapping loses goes nowhere.
+// The mappings of the requester's account apply to a response. If a mapping discards the response, it is not delivered.
+//
 func TestResponseIsMapped(t *testing.T) {
 	b := newBench(t)
 	b.share("IMP", "EXP", false)
