@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// leaderIs returns whom a server stands by for, "" if it leads.
+// leaderIs returns the name of the server that serves the streams while s is a standby, or "" if s is not a standby.
 func (s *Standby) leaderIs() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -21,8 +21,8 @@ func newServer(disk vfs.FS) *Standby {
 	return newSingleLeaderStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), OnClaimChange: func() {}})
 }
 
-// A server stands by for the one that has had streams longest, in whatever order it learns of the others, and
-// also after a restart.
+// A server becomes a standby for the server that has had streams the longest, in whatever order it learns of the other
+// servers. The same holds after a restart.
 func TestLeaderIsTheSameForAll(t *testing.T) {
 	now := time.Now().UTC()
 	claims := map[string]*api.Claim{
@@ -53,8 +53,8 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 	}
 }
 
-// A server with streams leads those that have none, however long they have been there. One that does not stand
-// by soon is reported as a health problem, until it does.
+// A server with streams takes precedence over servers without streams, even if they started earlier. If such a server
+// does not become a standby within competitorTimeout, the leader reports a health problem until it does.
 func TestLeaderComplains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newServer(vfs.NewMem())

@@ -37,7 +37,7 @@ func TestConsumerResumesWhenItCanRead(t *testing.T) {
 		faults.SetHook(failReads)
 		b.send(got[0].reply, "", "", []byte("-NAK"))
 		in := b.request("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":2,"expires":60000000000}`))
-		<-time.After(5500 * time.Millisecond) // between two attempts: during one, only the second message could be read
+		<-time.After(5500 * time.Millisecond) // end between two read attempts; during an attempt, only the second read might succeed
 		if m, ok := in.poll(); ok {
 			t.Errorf("it could not be read, and there is %+v", m)
 		}

@@ -16,7 +16,7 @@ func fill(t *testing.T, b *bench, subjects ...string) {
 	}
 }
 
-// holds checks how many messages a stream has, and which is the first.
+// holds checks the number of messages in stream S, and the stream's first sequence.
 func holds(t *testing.T, b *bench, when string, messages, first uint64) {
 	t.Helper()
 	info, err := b.streamInfo("S")
@@ -26,8 +26,8 @@ func holds(t *testing.T, b *bench, when string, messages, first uint64) {
 	}
 }
 
-// A stream that discards new messages is given lower limits: it keeps all that it has, over a restart too, and
-// refuses more until there is space. [J-12] [J-25]
+// If the limits of a stream with discard policy "new" are lowered, the stream keeps all its messages, even across a
+// restart. It refuses new messages until there is space. [J-12] [J-25]
 func TestLowerLimitsKeepMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -70,8 +70,8 @@ func TestLimitsBecomeInterest(t *testing.T) {
 	holds(t, b, "without the consumer", 1, 3)
 }
 
-// A rollup that no consumer is interested in is not stored, but the messages that it replaces are removed: a
-// later consumer would take them for the current values. [J-27]
+// In an interest stream, a rollup message that no consumer is interested in is not stored. The messages that it
+// replaces are still removed, or a later consumer would mistake them for current values. [J-27]
 func TestUnwantedRollup(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	config := streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_rollup_hdrs": true}
@@ -89,8 +89,8 @@ func TestUnwantedRollup(t *testing.T) {
 	}
 }
 
-// A stream's consumer limit refuses consumers that ask for more, but not those without a limit of their own:
-// they can still be created, and the stream can still be updated. [J-12]
+// A stream's consumer_limits reject consumers that ask for a higher limit, but not consumers that have no limit of
+// their own. Those can still be created, and the stream can still be updated. [J-12]
 func TestConsumerLimitsOfStreams(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	config := streamConfig{"name": "S", "subjects": []string{"a.*"}}
@@ -109,8 +109,8 @@ func TestConsumerLimitsOfStreams(t *testing.T) {
 	}
 }
 
-// A mirror that has become a stream of its own takes an update with the settings that it
-// shows, after a restart too. [J-12] [J-92]
+// A mirror that was promoted to an ordinary stream accepts an update with the configuration that it reports, even after
+// a restart. [J-12] [J-92]
 func TestPromotedMirrorIsUpdated(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -128,8 +128,8 @@ func TestPromotedMirrorIsUpdated(t *testing.T) {
 	}
 }
 
-// first_seq applies only to a new, empty stream. Changing it later moves nothing, and consumers begin where
-// the stream does. [J-34]
+// first_seq applies only to a new, empty stream. Changing it later does not change any sequence, and consumers still
+// start at the stream's actual first message. [J-34]
 func TestFirstSequenceChangedLater(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// A wire connects the accounts of two benches, as a leafnode link does with two servers of different domains:
-// the hub sources streams of the edge, whose API it finds below FAR.API.
+// A wire connects the accounts of two test servers, like a leafnode link between two JetStream domains. The hub sources
+// streams from the edge, and reaches the edge's API under the prefix FAR.API.
 type wire struct {
 	edge, hub     *bench
 	toEdge, toHub *lane
@@ -22,10 +22,10 @@ type wire struct {
 type farInterest struct {
 	mu       sync.Mutex
 	subjects map[string]int32
-	wire     *wire // nil while there is none
+	wire     *wire // nil while disconnected
 }
 
-// carried are the subjects that an edge sends to.
+// carried lists the prefixes of the subjects that are forwarded from the edge to the hub.
 var carried = []string{"$JS.S.", "$JS.M.", "$JSC.R.", "deliver."}
 
 // SubscriptionChanged implements core.SubscriptionObserver.
@@ -46,7 +46,7 @@ func (f *farInterest) SubscriptionChanged(s *core.Subscription, by int32) {
 	}
 }
 
-// connect makes the wire.
+// connect creates a wire between edge and hub, and starts forwarding messages.
 func (f *farInterest) connect(edge, hub *bench) (*wire, error) {
 	w := &wire{edge: edge, hub: hub, toEdge: newLane(edge), toHub: newLane(hub), fromEdge: map[string]*core.Subscription{}}
 	for subj, to := range map[string]string{"FAR.API.>": api.Prefix, "$JS.FC.>": api.FlowPrefix} {
@@ -85,7 +85,7 @@ func (w *wire) interest(subj string, some bool) {
 		return true
 	})
 	if err != nil {
-		panic(err) // the hub has it
+		panic(err) // unreachable: the hub has subscribed to the same subject
 	}
 	w.fromEdge[subj] = sub
 }
@@ -116,7 +116,7 @@ func (f *farInterest) cut() {
 	}
 }
 
-// lane runs, in order, the work that one side of the wire sends to the other.
+// lane is one direction of a wire. It runs queued functions in order, on its own goroutine, on the receiving side.
 type lane struct {
 	publish *core.Publisher
 	more    chan struct{}

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A publisher that waits for each acknowledgement has it at the end of its batch,
-// without waking another goroutine, unless the stream waits for a disk.
+// A publisher that waits for each acknowledgement usually has it as soon as Publisher.EndBatch returns, because the
+// message is stored without waking the stream's goroutine. This does not apply if the stream must wait for the disk.
 func TestFewMessagesAreStoredAtOnce(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), func(o *Options) { o.SyncAlways = false })
 	for _, storage := range []string{"memory", "file"} {

@@ -20,14 +20,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a workbench: an engine with one account on some disk, and a client in the same process, which
-// publishes through the core and receives responses in inboxes.
+// bench is a test server: an engine with one account on a given file system, and a client in the same process. The
+// client publishes through package core, and receives responses in inboxes.
 type bench struct {
 	group   *group.Group
 	broker  *core.Broker
 	account *core.Account
 	engine  *Engine
-	publish *core.Publisher // of the test's goroutine
+	publish *core.Publisher // used only by the test's goroutine
 	off     chan struct{}   // closed when no more responses will arrive
 	logged  *testutil.Log
 	dying   atomic.Bool // errors are due to the engine's shutdown
@@ -45,7 +45,7 @@ type inbox struct {
 
 	mu   sync.Mutex
 	list []message
-	sub  *core.Subscription // nil for one that the bench listens to
+	sub  *core.Subscription // set by bench.listen; nil for a reply inbox
 }
 
 // message is what a client receives.
@@ -53,7 +53,7 @@ type message struct {
 	subject, reply, header, payload string
 }
 
-// status returns the code and text of a message without payload, "" for a message.
+// status returns the code and text of a status message, such as "404 No Messages", or "" for an ordinary message.
 func (m *message) status() string {
 	line, _, _ := strings.Cut(m.header, "\r\n")
 	return strings.TrimPrefix(strings.TrimPrefix(line, api.HeaderVersion), " ")
@@ -106,7 +106,7 @@ func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserv
 	return b, b.engine.Start()
 }
 
-// startBench is newBench for a test that has one engine.
+// startBench is like newBench, but fails the test on an error, and stops the engine when the test ends.
 func startBench(t testing.TB, fs vfs.FS, change func(*Options)) *bench {
 	t.Helper()
 	b, err := newBench(fs, change)
@@ -146,7 +146,7 @@ func (in *inbox) add(m *core.Msg) bool {
 	return true
 }
 
-// inbox makes a reply subject.
+// inbox returns a new inbox with a unique reply subject.
 func (b *bench) inbox() *inbox {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -252,7 +252,8 @@ func (b *bench) request(subj, header string, payload []byte) *inbox {
 	return in
 }
 
-// ack waits for the response to a publish. Its error is that of the stream, or says why there is no response.
+// ack waits for the response to a publish. It returns an error if the stream refused the message or if there is no
+// response.
 func (in *inbox) ack() (pubAck, error) {
 	var a pubAck
 	m, err := in.next()
@@ -264,7 +265,7 @@ func (in *inbox) ack() (pubAck, error) {
 		return a, in.bench.refusal(errors.New("no responders"))
 	}
 	if m.payload == "" {
-		return a, nil // of a message that is staged
+		return a, nil // an empty response means that the message was staged in a batch
 	}
 	if err := json.Unmarshal([]byte(m.payload), &a); err != nil {
 		return a, fmt.Errorf("acknowledgement %q: %w", m.payload, err)
@@ -345,7 +346,7 @@ func (b *bench) streamInfo(name string) (*api.StreamInfo, error) {
 	return &resp.StreamInfo, err
 }
 
-// fetch pulls up to n messages that are there. A status message ends the pull.
+// fetch pulls up to n messages that are available now. A status message ends the pull.
 func (b *bench) fetch(stream, consumer string, n int) ([]message, error) {
 	in := b.inbox()
 	defer in.close()
@@ -376,7 +377,7 @@ func (m *message) seq() uint64 {
 	return t.StreamSeq
 }
 
-// The bench itself: what is published comes out again, and after a restart too.
+// This is a smoke test of the bench: published messages can be read back, even after a restart.
 func TestBench(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// onStream returns what the rules know of a stream with extra JSON fields and subject c.>.
+// onStream returns the ConsumerEnv for a stream with the subject c.> and the given extra JSON fields.
 func onStream(t *testing.T, fields string) *ConsumerEnv {
 	t.Helper()
 	if fields != "" {
@@ -15,7 +15,7 @@ func onStream(t *testing.T, fields string) *ConsumerEnv {
 	return &ConsumerEnv{Stream: prepared(t, `{"name":"C","subjects":["c.>"]`+fields+`}`)}
 }
 
-// prepareConsumer reads a configuration as a create request has it and checks it.
+// prepareConsumer decodes a consumer configuration from JSON, and calls Prepare on it.
 func prepareConsumer(t *testing.T, body string, env *ConsumerEnv, pedantic bool) (*ConsumerConfig, *Error) {
 	t.Helper()
 	c := new(ConsumerConfig)
@@ -25,7 +25,7 @@ func prepareConsumer(t *testing.T, body string, env *ConsumerEnv, pedantic bool)
 	return c, c.Prepare(env, pedantic)
 }
 
-// preparedConsumer is prepareConsumer for a configuration without faults.
+// preparedConsumer is like prepareConsumer, but fails the test if the configuration is invalid.
 func preparedConsumer(t *testing.T, body string) *ConsumerConfig {
 	t.Helper()
 	c, err := prepareConsumer(t, body, onStream(t, ""), false)
@@ -35,7 +35,8 @@ func preparedConsumer(t *testing.T, body string) *ConsumerConfig {
 	return c
 }
 
-// runConsumers checks rows on a stream with extra JSON fields.
+// runConsumers validates each row's consumer configuration against a stream with the given extra JSON fields, and
+// checks for the expected error.
 func runConsumers(t *testing.T, fields string, rows []row) {
 	t.Helper()
 	env := onStream(t, fields)
@@ -149,11 +150,12 @@ func TestConsumerFilters(t *testing.T) {
 		{`{"filter_subjects":["c.2","c.*"]}`, `400/10138 consumer subject filters cannot overlap`},
 		{`{"filter_subjects":["c.2","c.2"]}`, `400/10138 consumer subject filters cannot overlap`},
 		{`{"filter_subjects":["c.1.*","c.*.2"]}`, ``}, // neither is within the other
-		{`{"filter_subject":"elsewhere"}`, ``},        // need not lie within the stream
+		{`{"filter_subject":"elsewhere"}`, ``},        // a filter need not match the stream's subjects
 	})
 }
 
-// [J-34] [jetstream-consumers.md 3] Of two errors, the same one is reported as by nats-server 2.9.10.
+// If a configuration has two errors, the reported one is the same as in nats-server 2.9.10. [J-34]
+// [jetstream-consumers.md 3]
 func TestConsumerStarts(t *testing.T) {
 	const start = `400/10094 consumer delivery policy is deliver `
 	const at = `"opt_start_time":"2026-01-01T00:00:00Z"`
@@ -242,7 +244,8 @@ func TestConsumerDefaults(t *testing.T) {
 			`"durable_name":"D","max_waiting":512`},
 		{limited, `{"ack_policy":"explicit"}`,
 			`"ack_policy":"explicit","ack_wait":30000000000,"max_waiting":512,"max_ack_pending":30,"inactive_threshold":60000000000`},
-		// A consumer without acknowledgements is not refused for the stream's limit.
+		// A push consumer without acknowledgements does not inherit the stream's max_ack_pending, which would make it
+		// invalid.
 		{limited, `{"ack_policy":"none","deliver_subject":"d"}`, `"deliver_subject":"d","inactive_threshold":60000000000`},
 		{limited, `{"durable_name":"D"}`, `"durable_name":"D","max_waiting":512,"max_ack_pending":30,"inactive_threshold":60000000000`},
 	} {
@@ -251,7 +254,7 @@ func TestConsumerDefaults(t *testing.T) {
 			t.Errorf("%s: %v", c.body, err)
 			continue
 		}
-		// Of two fields with the same name JSON takes the last.
+		// The fields in c.want override these defaults, because the last of two JSON fields with the same name wins.
 		sameJSON(t, marshal(t, got), `{"deliver_policy":"all","ack_policy":"none","max_deliver":-1,"replay_policy":"instant","num_replicas":0,`+c.want+`}`)
 	}
 	env := &ConsumerEnv{Stream: onStream(t, "").Stream, MaxAckPending: 20, MaxBatch: 50}
@@ -283,7 +286,8 @@ func TestConsumerChecksPedantic(t *testing.T) {
 	})
 }
 
-// As TestStreamChecksInOrder. [J-31]
+// The test fixes the errors of a consumer configuration one by one, to check the order in which they are reported.
+// [J-31]
 func TestConsumerChecksInOrder(t *testing.T) {
 	c := ConsumerConfig{Name: "a.b", Durable: "D", Replicas: 3, AckPolicy: AckExplicit, AckWait: -1, MaxDeliver: 1, BackOff: []time.Duration{-1, 2},
 		Description: strings.Repeat("d", 5000), RateLimit: 5, MaxAckPending: 99, Direct: true, FilterSubjects: []string{""},
@@ -330,8 +334,8 @@ func TestWorkQueueConsumers(t *testing.T) {
 		{`{"ack_policy":"explicit"}`, ``, ``},
 		{`{"ack_policy":"all"}`, ``, `400/10098 workqueue stream requires explicit ack`},
 		{`{"ack_policy":"none","deliver_subject":"d"}`, ``, `400/10098 workqueue stream requires explicit ack`},
-		{`{"ack_policy":"none","deliver_subject":"d","direct":true}`, ``, ``},                                                        // of a mirror or source
-		{`{"ack_policy":"none","deliver_subject":"d","direct":true,"deliver_policy":"by_start_sequence","opt_start_seq":7}`, ``, ``}, // which resumes
+		{`{"ack_policy":"none","deliver_subject":"d","direct":true}`, ``, ``},                                                        // the consumer of a mirror or source
+		{`{"ack_policy":"none","deliver_subject":"d","direct":true,"deliver_policy":"by_start_sequence","opt_start_seq":7}`, ``, ``}, // a mirror or source that resumes
 		{`{"ack_policy":"explicit","deliver_policy":"last"}`, ``, `400/10101 consumer must be deliver all on workqueue stream`},
 		{`{"ack_policy":"explicit","deliver_policy":"last"}`, `{"ack_policy":"explicit"}`, `400/10101 consumer must be deliver all on workqueue stream`},
 		{`{"ack_policy":"explicit"}`, `{"ack_policy":"explicit"}`, unfiltered},

@@ -45,7 +45,8 @@ func consumer(fields string) string {
 	return `{"durable_name":"D","name":"D","ack_policy":"explicit"` + fields + `}`
 }
 
-// [J-31] [jetstream-consumers.md 4] "create" succeeds for what is there already.
+// Equal decides whether a create request matches an existing consumer, in which case the request succeeds. [J-31]
+// [jetstream-consumers.md 4]
 func TestConsumerEqual(t *testing.T) {
 	for _, c := range []struct {
 		a, b  string

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// [J-4] Texts as recorded from nats-server, where it has them.
+// The error texts were recorded from nats-server, for the cases in which it has one. [J-4]
 func TestDecodeRefuses(t *testing.T) {
 	for _, c := range []struct{ body, want string }{
 		{`{"name":"X",`, `400/10025 invalid JSON: unexpected EOF`},
@@ -54,7 +54,8 @@ func TestDecodeLeniently(t *testing.T) {
 	}
 }
 
-// Words that stand for a default are kept as the default, which is not shown.
+// An alias of an enum's default value, such as "default" or "none", is decoded as that default. The default persist
+// mode and priority policy are omitted when encoded again.
 func TestWordsForDefaults(t *testing.T) {
 	for word, into := range map[string]any{
 		`{"persist_mode":"default"}`: new(StreamConfig), `{"persist_mode":""}`: new(StreamConfig),
@@ -73,8 +74,8 @@ func TestWordsForDefaults(t *testing.T) {
 	}
 }
 
-// However deep a body is, reading it ends with an error. A body is as long as
-// the server's max_payload at most.
+// Decoding a body with very deeply nested JSON returns an error. The length of a body is bounded by the server's
+// max_payload.
 func TestDecodeDeep(t *testing.T) {
 	const depth = 1 << 20
 	for _, c := range []struct{ open, end string }{{"[", "]"}, {`{"a":`, "}"}, {`{"config":[`, "]}"}} {
@@ -128,8 +129,8 @@ func TestCheckLevel(t *testing.T) {
 	}
 }
 
-// FuzzDecode reads hostile bodies: what is accepted is checked without harm and
-// shows as it is read back.
+// FuzzDecode decodes arbitrary request bodies. Validating them must not panic, and every valid configuration must
+// survive a JSON round trip.
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{
 		capturedStream, capturedConsumer, `{"name":"S","subjects":["a.*","b.>"],"sources":[{"name":"O","opt_start_time":"2026-01-01T00:00:00Z",` +
