@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 )
 
-// describe returns an error as the tables of these tests write it.
+// describe formats an error as "code/err_code description", the form that the test tables use. It returns "" for nil.
 func describe(err *Error) string {
 	if err == nil {
 		return ""
@@ -21,7 +21,8 @@ func describe(err *Error) string {
 	return fmt.Sprintf("%d/%d %s", err.Code, err.ErrCode, err.Description)
 }
 
-// [J-3] The table is the specification's, each error under the name of its id.
+// The errors in errors_table.go match those in docs/spec/jetstream-errors.tsv, and each is named after its ID in that
+// file. [J-3]
 func TestErrorsAreThoseOfTheSpecification(t *testing.T) {
 	tsv, err := os.ReadFile("../../docs/spec/jetstream-errors.tsv")
 	if err != nil {
@@ -41,7 +42,8 @@ func TestErrorsAreThoseOfTheSpecification(t *testing.T) {
 	}
 }
 
-// declaredErrors reads errors_table.go: name to what the error says.
+// declaredErrors parses errors_table.go. It maps each error's name, normalized by plainName, to "code/err_code
+// description".
 func declaredErrors(t *testing.T) map[string]string {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), "errors_table.go", nil, 0)
@@ -65,7 +67,8 @@ func declaredErrors(t *testing.T) map[string]string {
 	return have
 }
 
-// plainName returns an id or a name without what only decorates it, in lower case.
+// plainName normalizes an error ID from the specification or a Go variable name, so that the two can be compared. It
+// strips the prefixes JS and Err and the suffixes F and Err, and converts the rest to lower case.
 func plainName(s string) string {
 	s = strings.TrimPrefix(strings.TrimPrefix(s, "JS"), "Err")
 	for _, end := range []string{"F", "Err"} {
@@ -97,7 +100,7 @@ func TestErrorWith(t *testing.T) {
 	}
 }
 
-// Errors quote the request, but not all of it.
+// An error description that quotes a long request is truncated.
 func TestErrorTextIsBounded(t *testing.T) {
 	err := Decode([]byte(`{"`+strings.Repeat("é", 100_000)+`":1}`), new(StreamRequest), true)
 	if n := len(err.Description); n > maxErrorText || n < maxErrorText-utf8.UTFMax || !utf8.ValidString(err.Description) {
@@ -118,7 +121,7 @@ func TestErrorForms(t *testing.T) {
 	}
 }
 
-// A change of leader is no failure of the request, whichever request meets it.
+// Whatever the request, a lost leadership is reported as ErrClusterNotAvail, which tells the client to retry.
 func TestLostLeaderIsTemporary(t *testing.T) {
 	for _, e := range []*Error{ErrStreamUpdate, ErrConsumerCreate, ErrStreamGeneralError, ErrStreamSnapshot} {
 		if got := e.With(errors.Join(ErrLeaderLost)); got != ErrClusterNotAvail {

@@ -79,7 +79,7 @@ func TestSourceChecks(t *testing.T) {
 	}
 }
 
-// [J-96] [jetstream-api.md 5.2] Two texts were observed from nats-server 2.9.10 as well.
+// Two of the expected error texts were also observed from nats-server 2.9.10. [J-96] [jetstream-api.md 5.2]
 func TestExternalChecks(t *testing.T) {
 	rows := []row{
 		{`"$JS.D.API","deliver":"d"`, ``},
@@ -101,8 +101,8 @@ func TestExternalChecks(t *testing.T) {
 		})
 }
 
-// A stream must not source from itself, however long the chain, nor from one that it already sources. A
-// cycle among other streams does not count.
+// A stream must not source from itself, however long the chain. It also must not list a source that in turn reads from
+// an earlier source in the list. A cycle among other streams is not an error.
 func TestCycles(t *testing.T) {
 	const others = 1000
 	streams := []string{`{"name":"last","sources":[{"name":"M"}]}`, `{"name":"X","mirror":{"name":"Y"}}`, `{"name":"Y","mirror":{"name":"X"}}`,

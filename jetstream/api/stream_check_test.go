@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// testEnv returns a server without limits whose account has the given streams.
+// testEnv returns a StreamEnv without limits, for an account that has the given streams. Each stream is a JSON
+// configuration.
 func testEnv(t *testing.T, streams ...string) *StreamEnv {
 	t.Helper()
 	have := map[string]*StreamConfig{}
@@ -22,7 +23,7 @@ func testEnv(t *testing.T, streams ...string) *StreamEnv {
 	return env
 }
 
-// prepare reads a configuration as a create request has it and checks it.
+// prepare decodes the body of a stream create request, and calls Prepare on the configuration.
 func prepare(t *testing.T, body string, env *StreamEnv) (*StreamConfig, *Error) {
 	t.Helper()
 	var q StreamRequest
@@ -32,7 +33,7 @@ func prepare(t *testing.T, body string, env *StreamEnv) (*StreamConfig, *Error) 
 	return &q.StreamConfig, q.Prepare(env, q.Pedantic)
 }
 
-// prepared is prepare for a configuration without faults.
+// prepared is like prepare, but fails the test if the configuration is invalid.
 func prepared(t *testing.T, body string, streams ...string) *StreamConfig {
 	t.Helper()
 	c, err := prepare(t, body, testEnv(t, streams...))
@@ -45,7 +46,7 @@ func prepared(t *testing.T, body string, streams ...string) *StreamConfig {
 // row is a configuration and the expected error, "" for none.
 type row struct{ body, want string }
 
-// run checks rows by a function.
+// run calls check with the body of each row, and compares the resulting error with the expected one.
 func run(t *testing.T, rows []row, check func(body string) *Error) {
 	t.Helper()
 	for _, r := range rows {
@@ -186,7 +187,7 @@ func TestStreamMappings(t *testing.T) {
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.>","dest":"y.>"}`, ``}, // republished below y
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.>","dest":"x.y.>"}`, cycle},
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.*","dest":"{{wildcard(1)}}.y"}`, cycle},
-		{`"republish":{"dest":">"},"subject_transform":{"src":"x.1","dest":"y.1"}`, cycle}, // others stay below x
+		{`"republish":{"dest":">"},"subject_transform":{"src":"x.1","dest":"y.1"}`, cycle}, // subjects other than x.1 are not transformed, so they loop
 		{`"republish":{"src":"y.>","dest":"x.>"},"subject_transform":{"src":"x.>","dest":"y.>"}`, cycle},
 	}, func(fields string) *Error {
 		_, err := prepare(t, `{"name":"X","subjects":["x.>"],`+fields+`}`, testEnv(t))
@@ -239,7 +240,7 @@ func TestStreamDefaults(t *testing.T) {
 			`"subjects":["D"],"duplicate_window":120000000000,"allow_msg_schedules":true,"allow_rollup_hdrs":true`},
 	} {
 		got := prepared(t, c.body, `{"name":"O"}`, `{"name":"L","allow_direct":true}`)
-		// Of two fields with the same name JSON takes the last.
+		// The expected fields override these defaults, because the last of two JSON fields with the same name wins.
 		sameJSON(t, marshal(t, got), `{"name":"D","retention":"limits","max_consumers":-1,"max_msgs":-1,"max_bytes":-1,"max_age":0,
 			"max_msgs_per_subject":-1,"max_msg_size":-1,"discard":"old","storage":"file","num_replicas":1,"compression":"none",
 			"allow_direct":false,"mirror_direct":false,"sealed":false,"deny_delete":false,"deny_purge":false,"allow_rollup_hdrs":false,

@@ -65,8 +65,8 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// [J-11] [J-16] Configurations are the same when users see the same, also after
-// they were stored.
+// Equal ignores differences that users cannot see, such as explicit defaults and the metadata that servers add. That
+// also holds for a configuration that was stored and read back. [J-11] [J-16]
 func TestStreamEqual(t *testing.T) {
 	for _, c := range []struct {
 		a, b  string
