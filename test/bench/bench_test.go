@@ -21,18 +21,18 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// window returns how many messages of a size a publisher sends before it waits:
-// without it a benchmark measures how fast a slow consumer is closed, and with
-// too large a one how the server holds publishers back.
+// window returns how many messages of the given size a publisher sends before it waits for the subscribers. Without a
+// window, a benchmark would measure how fast the server closes a slow consumer. With too large a window, it would
+// measure how the server stalls publishers.
 func window(sizeBytes int) int64 { return int64(max(64, min(4096, (4<<20)/max(sizeBytes, 1)))) }
 
-// wakeEvery is the number of messages between checks of the total.
+// wakeEvery is the number of messages that a counter receives between two wakeups of the goroutine that waits for it.
 const wakeEvery = 16
 
 // benchTimeout is the timeout of a request.
 const benchTimeout = 20 * time.Second
 
-// sizes of payloads, in bytes.
+// sizes lists the payload sizes to benchmark, in bytes.
 var sizes = []int{16, 128, 1024, 16 << 10}
 
 // counter counts the messages on a subject and signals when a number is reached.
@@ -48,7 +48,7 @@ func count(b *testing.B, nc *nats.Conn, subject, queue string) *counter {
 	return c
 }
 
-// join has another subscription counted as well.
+// join subscribes nc to the subject, and adds the messages of that subscription to the count.
 func (c *counter) join(b *testing.B, nc *nats.Conn, subject, queue string) {
 	b.Helper()
 	sub, err := nc.QueueSubscribe(subject, queue, func(*nats.Msg) {
@@ -72,8 +72,8 @@ func (c *counter) wake() {
 	}
 }
 
-// reach waits until n messages have been received. For the last few it keeps the connection busy, since they trigger
-// no signal.
+// reach waits until n messages have been received. The counter signals only every wakeEvery messages, so for the last
+// few reach polls instead, flushing nc between checks.
 func (c *counter) reach(b *testing.B, nc *nats.Conn, n int64) {
 	for c.n.Load() < n {
 		if n-c.n.Load() >= wakeEvery {
@@ -86,8 +86,8 @@ func (c *counter) reach(b *testing.B, nc *nats.Conn, n int64) {
 	}
 }
 
-// publish sends total messages and never runs further ahead of the receivers
-// than two windows; copies is how many of them get each message.
+// publish sends m total times, staying at most two windows ahead of the subscribers; see window. The copies argument is
+// the number of subscribers that receive each message.
 func publish(b *testing.B, nc *nats.Conn, m *nats.Msg, c *counter, total, copies int64) {
 	b.Helper()
 	publishEach(b, nc, []*nats.Msg{m}, c, total, copies)
@@ -109,7 +109,7 @@ func publishEach(b *testing.B, nc *nats.Conn, messages []*nats.Msg, c *counter, 
 	c.reach(b, nc, total*copies)
 }
 
-// perSecond reports messages rather than loops.
+// perSecond reports the throughput in messages per second, since one benchmark iteration may deliver several messages.
 func perSecond(b *testing.B, messages int64) {
 	b.ReportMetric(float64(messages)/b.Elapsed().Seconds(), "msgs/s")
 }
@@ -135,7 +135,7 @@ func BenchmarkOneToOne(b *testing.B) {
 	}
 }
 
-// The cost of headers that nobody reads.
+// BenchmarkHeaders measures the throughput of messages with headers that the server only has to forward.
 func BenchmarkHeaders(b *testing.B) {
 	headers := map[string]nats.Header{
 		"plain":       {"Order": {"7"}, "Customer": {"4711"}},
@@ -155,7 +155,7 @@ func BenchmarkHeaders(b *testing.B) {
 	}
 }
 
-// The cost of tracing one message, and all messages.
+// BenchmarkTraced measures the throughput when every message is traced, with and without Nats-Trace-Only.
 func BenchmarkTraced(b *testing.B) {
 	for _, only := range []string{"false", "true"} {
 		b.Run("only="+only, func(b *testing.B) {
@@ -190,7 +190,7 @@ func BenchmarkFanOut(b *testing.B) {
 	}
 }
 
-// Many publishers, one subscriber or one group.
+// BenchmarkFanIn measures many publishers that send to one queue group, which has either one member or several.
 func BenchmarkFanIn(b *testing.B) {
 	for _, members := range []int{1, 4} {
 		b.Run(fmt.Sprintf("members=%d", members), func(b *testing.B) {
@@ -204,7 +204,7 @@ func BenchmarkFanIn(b *testing.B) {
 			for range publishers {
 				conns = append(conns, harness.Connect(b, srv))
 			}
-			// Each publisher continues only when all are within the window.
+			// Each publisher flushes its connection whenever it has sent its share of the window.
 			each := int64(b.N)/publishers + 1
 			b.ResetTimer()
 			harness.Parallel(b, publishers, publishers, func(i int) error {
@@ -227,7 +227,8 @@ func BenchmarkFanIn(b *testing.B) {
 	}
 }
 
-// One request after the other: latency, and under load.
+// BenchmarkRequest measures the time per request: for one request at a time, for many concurrent requests, and for a
+// request without responders.
 func BenchmarkRequest(b *testing.B) {
 	srv := harness.StartAny(b, "")
 	harness.Respond(b, harness.Connect(b, srv), "bench.request", func(m *nats.Msg) []byte { return m.Data })

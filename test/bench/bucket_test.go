@@ -26,7 +26,7 @@ func BenchmarkReplicatedBucket(b *testing.B) {
 		_, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3})
 		var subsz struct{ Total int }
 		harness.GetJSON(b, servers[0], "/subsz?subs=1&acc=$G&test="+get, &subsz)
-		return err == nil && subsz.Total >= 4 // with the account's own subscription to the whole API
+		return err == nil && subsz.Total >= 4 // 3 replicas, plus the account's subscription to the whole API
 	})
 	harness.Request(b, writer, "$KV.B.k", "value")
 	for _, c := range []struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// importing has one account with a stream and a service, and one that imports
+// importing is a configuration in which the account EXP exports a stream and a service, and the account IMP imports
 // both.
 const importing = `accounts {
   EXP { users: [ {user: exp, password: p} ], exports: [ {service: "bench.service"}, {stream: "bench.stream"} ] }
@@ -20,8 +20,8 @@ const importing = `accounts {
 
 func user(name string) nats.Option { return nats.UserInfo(name, "p") }
 
-// cpuPerOp reports the server's CPU time. That of an embedded server includes its clients', so compare only with the
-// binary.
+// cpuPerOp calls run and reports the server's CPU time per operation. For an embedded server that time includes the
+// clients, so compare only results that were measured with the server binary.
 func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	before := harness.CPU(b, srv)
 	b.ResetTimer()
@@ -30,7 +30,7 @@ func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	b.ReportMetric(float64(harness.CPU(b, srv)-before)/float64(b.N), "cpu-ns/op")
 }
 
-// requests sends requests to a service as clients do, each time with another reply subject.
+// requests returns a list of requests to the given subject. Each has a different reply subject, as with a real client.
 func requests(subject string) []*nats.Msg {
 	list := make([]*nats.Msg, 1<<16)
 	for i := range list {
@@ -40,8 +40,8 @@ func requests(subject string) []*nats.Msg {
 	return list
 }
 
-// The cost of a request through a service import compared with a plain one: not more
-// than 1.6 times as much.
+// BenchmarkServiceImport compares a request through a service import with a request within one account. The goal is
+// that the import costs at most 1.6 times as much.
 func BenchmarkServiceImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.service"}, "import": {"imp", "my.service"}} {
 		b.Run(name, func(b *testing.B) {

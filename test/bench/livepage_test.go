@@ -12,9 +12,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// BenchmarkLivePage measures how much of a core the live page costs a server while it is open, with many clients that
-// talk, and with many streams and consumers. Each round watches the server for half a minute with the page open, and
-// as long with the page closed:  go test -run - -bench LivePage -benchtime 5x ./test/bench
+// BenchmarkLivePage measures the share of a CPU core that a server uses while its live page (/ui/) is open. It runs
+// with many clients, and with many streams and consumers. Each round measures for 30 seconds with the page open, and
+// for 30 seconds with the page closed:
+//
+//	go test -run - -bench LivePage -benchtime 5x ./test/bench
 func BenchmarkLivePage(b *testing.B) {
 	const watched = 30 * time.Second
 	for name, c := range map[string]struct {
@@ -36,7 +38,7 @@ func BenchmarkLivePage(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				go io.Copy(io.Discard, page.Body) // it ends with the page
+				go io.Copy(io.Discard, page.Body) // returns when page.Body is closed
 				open += spent(b, srv, watched)
 				page.Body.Close()
 				closed += spent(b, srv, watched)

@@ -14,16 +14,15 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The memory that a server with file streams may use: docs/reference/streams.md promises the
-// same.
+// The memory budget of a server with file streams, in bytes. docs/reference/streams.md promises the same numbers.
 const (
-	serverBytes   = 64 << 20 // whatever it holds
+	serverBytes   = 64 << 20 // fixed part, independent of the stored data
 	subjectBytes  = 128      // for each subject with messages
 	messageBytes  = 2
 	consumerBytes = 160 << 10
 )
 
-// The load of that promise, and the part of it that CI has.
+// The full load for which the memory budget is promised. By default, as in CI, the test uses 1/ciFraction of this load.
 const (
 	fullMessages  = 5_000_000
 	fullSubjects  = 1_000_000
@@ -79,7 +78,7 @@ func TestStreamMemory(t *testing.T) {
 	within("consumers", consumers, consumerBytes)
 }
 
-// Mirrors that have caught up release the memory that this took, except for 10 MB each.
+// Once a mirror has caught up, it releases the memory that it used for catching up, except for at most 10 MB.
 func TestMirrorsReleaseMemory(t *testing.T) {
 	const messages, mirrors, mirrorBytes = 100_000, 3, 10 << 20
 	srv := harness.StartBinary(t, fmt.Sprintf("jetstream { store_dir: %q, sync_interval: \"2m\" }", t.TempDir()))
@@ -115,8 +114,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// publishMany publishes on so many subjects in turn, and returns when all is
-// acknowledged.
+// publishMany publishes the given number of messages, rotating through the given number of subjects. It returns when
+// all messages have been acknowledged.
 func publishMany(t *testing.T, nc *nats.Conn, messages, subjects int) {
 	t.Helper()
 	waiting := make(chan struct{}, 4096)
@@ -135,7 +134,7 @@ func publishMany(t *testing.T, nc *nats.Conn, messages, subjects int) {
 	check(t, sub.Unsubscribe())
 }
 
-// pullSome makes a consumer that has messages which it does not acknowledge.
+// pullSome creates a consumer and fetches 100 messages from it without acknowledging them.
 func pullSome(ctx context.Context, t *testing.T, stream jetstream.Stream, cfg jetstream.ConsumerConfig) {
 	t.Helper()
 	c, err := stream.CreateConsumer(ctx, cfg)

@@ -47,7 +47,7 @@ func (w *wire) serve() {
 	}
 }
 
-// carry passes on what one end sends, until either has closed.
+// carry copies data from one connection to the other and counts the bytes, until either connection is closed.
 func (w *wire) carry(from, to net.Conn) {
 	defer from.Close()
 	defer to.Close()
@@ -61,15 +61,16 @@ func (w *wire) carry(from, to net.Conn) {
 	}
 }
 
-// order returns a typical, compressible message: text that differs little from the next.
+// order returns a typical, compressible payload: a purchase order in JSON, in which only the numbers vary between
+// calls.
 func order() []byte {
 	return fmt.Appendf(nil, `{"order":"%08x","customer":{"id":%d,"name":"Customer %d","country":"DE"},"state":"paid","items":[`+
 		`{"sku":"A-%d","quantity":%d,"price":"%d.90"},{"sku":"B-%d","quantity":%d,"price":"%d.50"}],"total":"%d.40","currency":"EUR"}`,
 		rand.Uint32(), rand.IntN(1e6), rand.IntN(1e6), rand.IntN(500), rand.IntN(9), rand.IntN(100), rand.IntN(500), rand.IntN(9), rand.IntN(100), rand.IntN(1000))
 }
 
-// The bytes on the wire that compression of a route saves, and the processor time that
-// it costs both servers.
+// BenchmarkCompressedRoute measures how many bytes route compression saves on the wire, and how much CPU time it costs
+// the two servers.
 func BenchmarkCompressedRoute(b *testing.B) {
 	for _, mode := range []string{"off", "s2_auto", "s2_fast", "s2_better", "s2_best"} {
 		b.Run(mode, func(b *testing.B) {

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// BenchmarkSubscriptions and BenchmarkConnections measure what a message costs the server beside
-// others that have nothing to do with it. It goes to one subscriber, on a thousand subjects in turn:
+// BenchmarkSubscriptions and BenchmarkConnections measure the server's CPU time per message while the server has many
+// unrelated subscriptions or connections. The messages rotate through a thousand subjects, and go to one subscriber:
 //
 //	go test -run - -bench 'Subscriptions|Connections' -benchtime 4000000x ./test/bench
 func BenchmarkSubscriptions(b *testing.B) {
@@ -33,13 +33,14 @@ func BenchmarkConnections(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			srv := harness.StartBinary(b, "")
 			harness.Crowd{Clients: n}.Start(b, srv)
-			spent(b, srv, 5*time.Second) // their first pings come soon
+			spent(b, srv, 5*time.Second) // wait until the new connections' first pings are over
 			publishBeside(b, srv)
 		})
 	}
 }
 
-// subscribeMany has a client subscribe to so many subjects, without a library that keeps them all.
+// subscribeMany subscribes one client to n subjects. It uses a raw connection, because a client library would keep
+// state for every subscription.
 func subscribeMany(b *testing.B, srv harness.Server, n int) {
 	b.Helper()
 	c, err := net.Dial("tcp", srv.Addr())
@@ -67,7 +68,7 @@ func subscribeMany(b *testing.B, srv harness.Server, n int) {
 	}
 }
 
-// publishBeside reports the processor time that the server takes for a message.
+// publishBeside publishes b.N messages to one subscriber, and reports the server's CPU time per message.
 func publishBeside(b *testing.B, srv harness.Server) {
 	b.Helper()
 	c := count(b, harness.Connect(b, srv), "bench.*", "")

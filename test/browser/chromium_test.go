@@ -26,14 +26,15 @@ type browser struct {
 	lastID  int
 	loaded  bool
 
-	own      string   // the server that pages may ask for more, "" for none
+	own      string   // URL prefix that pages may send requests to; "" for none
 	problems []string // the page's errors, and its requests to other hosts
 }
 
-// browserLimit ends a browser that does not respond.
+// browserLimit is the time after which the browser process is killed, so that an unresponsive browser cannot hang the
+// test.
 const browserLimit = 5 * time.Minute
 
-// startBrowser starts the browser until the test ends.
+// startBrowser starts a browser, which is closed when the test ends.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
 	path := harness.Tool(t, "chromium")
@@ -50,7 +51,7 @@ func startBrowser(t *testing.T) *browser {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd.ExtraFiles = []*os.File{theirs, replies} // 3 and 4
+	cmd.ExtraFiles = []*os.File{theirs, replies} // file descriptors 3 and 4, the DevTools pipes
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +60,7 @@ func startBrowser(t *testing.T) *browser {
 	b := &browser{t: t, to: ours, from: bufio.NewReader(responses)}
 	t.Cleanup(func() {
 		b.request("Browser.close", nil, nil)
-		cmd.Wait() // its profile is removed after that
+		cmd.Wait() // the browser must exit before its profile directory is removed
 		cancel()
 		ours.Close()
 		responses.Close()
@@ -116,7 +117,7 @@ func (b *browser) request(method string, params, result any) {
 	}
 }
 
-// read takes one message, and keeps what an event says.
+// read reads one DevTools message. If the message is an event, read records its effect in b.loaded or b.problems.
 func (b *browser) read() message {
 	b.t.Helper()
 	line, err := b.from.ReadBytes(0)
@@ -151,13 +152,13 @@ type screen struct {
 	dark          bool
 }
 
-// open loads a file on a screen, and returns when it is there.
+// open shows a local file on the given screen, and returns when the page has loaded.
 func (b *browser) open(file string, s screen) {
 	b.t.Helper()
 	b.visit("file://"+file, s)
 }
 
-// visit is open for a page of a server.
+// visit is like open, but takes a URL.
 func (b *browser) visit(url string, s screen) {
 	b.t.Helper()
 	scheme := "light"
@@ -189,7 +190,8 @@ func eval[T any](b *browser, expression string) T {
 	return response.Result.Value
 }
 
-// screenshot keeps a picture of the page where MIDGE_SCREENSHOTS names a directory.
+// screenshot saves a screenshot of the page in the directory named by MIDGE_SCREENSHOTS. It does nothing if that
+// variable is not set.
 func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("MIDGE_SCREENSHOTS")

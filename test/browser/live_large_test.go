@@ -11,11 +11,12 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// generated is a fake source of responses for clusters of so many servers each. All have routes, and a gateway to the
-// first server of each other cluster.
+// generated is a fake livepage.Survey. It generates the monitoring responses of a supercluster with the given number of
+// clusters, and of servers per cluster. Each server has routes within its cluster, and a gateway to the first server of
+// every other cluster.
 type generated struct {
 	clusters, servers int
-	name              string // before that of each cluster
+	name              string // prefix of each cluster's name
 	receive           func(page string, response []byte)
 }
 
@@ -48,8 +49,9 @@ func (g generated) Ask(map[string]any) error {
 
 func (g generated) Close() {}
 
-// lookAtManyServers opens the page of larger and larger systems. Up to 40 servers are drawn, and the
-// lists have the others. Names are only text, in any script.
+// lookAtManyServers opens the live page for systems of increasing size. The page always lists all servers, but draws
+// them only if there are at most 40. Names must be shown as plain text, even if they contain HTML or are in a
+// right-to-left script.
 func lookAtManyServers(t *testing.T, b *browser) {
 	for _, c := range []struct {
 		clusters, servers, drawn int
@@ -80,7 +82,8 @@ func lookAtManyServers(t *testing.T, b *browser) {
 		if title, outside := eval[string](b, "document.title"), eval[[]string](b, outsideCards); title != "midge: the system" || len(outside) > 0 {
 			t.Errorf("of servers called %q the title is %q, and wider than their cards are %q", c.name, title, outside)
 		}
-		// What was lost with a connection has no subject that one could ask about.
+		// Messages that were dropped together with a connection have no recorded subject, so the page must not offer
+		// the "Why" button for them.
 		if lost := eval[string](b, `document.querySelector("#drops td:nth-child(3) div").innerText`); !strings.Contains(lost, " 50 messages to report, on ") || strings.Contains(lost, "Why") {
 			t.Errorf("of lost messages the page says %q", lost)
 		}
@@ -88,7 +91,7 @@ func lookAtManyServers(t *testing.T, b *browser) {
 	}
 }
 
-// lookAtManyClients opens the page of a server that ten thousand clients talk through.
+// lookAtManyClients opens the live page of a server with ten thousand active clients.
 func lookAtManyClients(t *testing.T, b *browser) {
 	const clients = 10_000
 	harness.NeedFiles(t, clients+100)

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// startDemo leaves the demo running with a message that does not arrive until the test ends, and
-// returns where its live page and its first server are.
+// startDemo runs "midge demo" until the test ends. The fault argument selects the fault that keeps one message from
+// being delivered. startDemo returns the URLs of the demo's live page and of its first server.
 func startDemo(t *testing.T, fault string) (page, server string) {
 	t.Helper()
 	demo := exec.Command(harness.Binary(t), "demo", "--keep", "--fault", fault)
@@ -47,11 +47,13 @@ func startDemo(t *testing.T, fault string) (page, server string) {
 	return "", ""
 }
 
-// outsideCards lists the texts that are wider than their card on the drawing that is shown.
+// outsideCards is a JavaScript expression that lists the texts in the visible drawing that overflow their server's
+// card.
 const outsideCards = `[...document.querySelectorAll(".drawing .card text")].filter(text => text.getBoundingClientRect().width > 0 &&
 	text.getBoundingClientRect().right > text.parentElement.querySelector("rect").getBoundingClientRect().right - 5).map(text => text.textContent)`
 
-// liveLook waits until the page shows all servers with their rates, and returns what it shows.
+// liveLook is a script that waits until the live page shows all servers with their rates, and then returns a summary of
+// the page.
 const liveLook = `(async () => {
 	const rows = id => [...document.querySelectorAll("#" + id + " tr")].map(row => row.innerText);
 	while (rows("servers").length < 6 || !rows("streams").join().includes("INVOICES") || document.querySelector("#servers td:nth-child(2)").innerText === "")
@@ -64,7 +66,8 @@ const liveLook = `(async () => {
 	};
 })()`
 
-// liveAsk fills in the form as a person does, and returns what the response says.
+// liveAsk is a script that fills in and submits the form that asks where a message would be delivered. It returns the
+// verdict in the response.
 const liveAsk = `(async () => {
 	const form = document.querySelector("#where"), frame = document.querySelector("#answer");
 	for (const [name, value] of Object.entries({ subject: "orders.new", user: "shop", password: "demo" })) form.elements[name].value = value;
@@ -75,8 +78,8 @@ const liveAsk = `(async () => {
 	return page.querySelector(".verdict").innerText + (page.documentElement.scrollWidth > page.documentElement.clientWidth ? " (too wide)" : "");
 })()`
 
-// The live page, as an operator opens it: beside the demo's system of two clusters and a leafnode,
-// with messages that are traced, and of systems with many servers.
+// TestLivePage opens the live page in a browser, as an operator would. It covers the demo's system of two clusters and
+// a leafnode, traced messages, dropped messages, and systems with many servers or clients.
 func TestLivePage(t *testing.T) {
 	b := startBrowser(t)
 	for name, look := range map[string]func(*testing.T, *browser){
@@ -85,7 +88,7 @@ func TestLivePage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			look(t, b)
-			b.visit("about:blank", screens[0]) // a page that is open asks its server again and again
+			b.visit("about:blank", screens[0]) // leave the page, or it would keep sending requests to its server
 			if len(b.problems) > 0 {
 				t.Error(strings.Join(b.problems, "\n"))
 				b.problems = nil
@@ -118,8 +121,8 @@ func lookAtDemo(t *testing.T, b *browser) {
 	}
 }
 
-// askWhy clicks on the button beside the lost message, fills in what only its sender knows, and returns what the
-// response says.
+// askWhy is a script that clicks the button next to a dropped message, completes the form with the sender's
+// credentials, and submits it. It returns the name of the field that got the focus, and the verdict in the response.
 const askWhy = `(async user => {
 	const changed = () => new Promise(done => new MutationObserver((_, o) => { o.disconnect(); done(); }).observe(document.body, { subtree: true, childList: true }));
 	while (!document.querySelector("#drops button")) await changed();
@@ -134,8 +137,8 @@ const askWhy = `(async user => {
 	return asks + ": " + frame.contentDocument.querySelector(".verdict").innerText;
 })`
 
-// The five faults of the demo, as somebody meets them who has nothing but the page: a lost message,
-// and a click that leads to why it was lost.
+// lookForFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the page lists a
+// dropped message, and the button next to it leads to the reason.
 func lookForFaults(t *testing.T, b *browser) {
 	for fault, want := range map[string]string{
 		"denied":   `password: Not delivered (permission): user apprentice may not publish to "orders.v2.new": denied by "orders.>".`,
@@ -153,7 +156,8 @@ func lookForFaults(t *testing.T, b *browser) {
 	}
 }
 
-// openTrace clicks on the first message that the page lists, and returns what the frame shows then.
+// openTrace is a script that clicks the first traced message on the page, and returns the heading and the verdict that
+// the iframe then shows.
 const openTrace = `(async () => {
 	while (!document.querySelector("#traces a"))
 		await new Promise(done => new MutationObserver((_, o) => { o.disconnect(); done(); }).observe(document.body, { subtree: true, childList: true }));
@@ -164,7 +168,8 @@ const openTrace = `(async () => {
 	return frame.contentDocument.querySelector("h1").innerText + ": " + frame.contentDocument.querySelector(".verdict").innerText;
 })()`
 
-// filterTraces fills in the filter of the list, and returns how many messages are left.
+// filterTraces is a script that fills in the filter of the trace list, and returns the number of messages that are
+// still listed.
 const filterTraces = `(fields => {
 	const form = document.querySelector("#filter");
 	form.reset();
@@ -176,8 +181,8 @@ const filterTraces = `(fields => {
 	return left;
 })(%s)`
 
-// lookAtTraces has a message traced. It is on the page at once, and a click shows its way. Its subject
-// is only text.
+// lookAtTraces publishes a traced message. The message must appear on the live page immediately, and a click on it must
+// show its path. The subject contains HTML, which must be shown as plain text.
 func lookAtTraces(t *testing.T, b *browser) {
 	srv := harness.StartBinary(t, `accounts { APP { users: [ {user: app, password: a} ], msg_trace: { dest: "trace.app" } } }
 		ui: true`)

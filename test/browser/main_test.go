@@ -1,4 +1,4 @@
-// Package browser_test looks at midge's pages with a real browser, as people do.
+// Package browser_test tests midge's web pages in a real browser.
 package browser_test
 
 import (

@@ -23,7 +23,7 @@ import (
 // readme is the screen that the pictures in the README are taken from.
 var readme = screen{"readme", 1000, 1070, false}
 
-// TestReadmePictures takes the pictures of the README again: see make pictures.
+// TestReadmePictures regenerates the screenshots in the README. Run it with "make pictures".
 func TestReadmePictures(t *testing.T) {
 	dir := os.Getenv("MIDGE_PICTURES")
 	if dir == "" {
@@ -45,7 +45,7 @@ func TestReadmePictures(t *testing.T) {
 		for tick := time.NewTicker(5 * time.Millisecond); ; {
 			select {
 			case <-tick.C:
-				_ = nc.Publish("orders.new", nil) // one that fails is not on the picture
+				_ = nc.Publish("orders.new", nil) // a failed publish is merely missing from the screenshot
 			case <-stop:
 				return
 			}
@@ -61,7 +61,8 @@ func TestReadmePictures(t *testing.T) {
 	b.picture(filepath.Join(dir, "live-page.png"))
 }
 
-// picture writes what is on the screen as a small file.
+// picture saves a screenshot of the visible part of the page as a PNG file, with reduced colours to keep the file
+// small.
 func (b *browser) picture(file string) {
 	b.t.Helper()
 	var picture struct{ Data string }
@@ -83,7 +84,7 @@ func (b *browser) picture(file string) {
 	}
 }
 
-// reduce returns a picture with the 256 colours that it has most of.
+// reduce converts an image to a palette of its 256 most frequent colours.
 func reduce(full image.Image) *image.Paletted {
 	area, count := full.Bounds(), make(map[color.Color]int)
 	for y := area.Min.Y; y < area.Max.Y; y++ {

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// screens are those that a page is made for.
+// screens lists the displays on which the pages are tested.
 var screens = []screen{{"light", 1280, 900, false}, {"dark", 1280, 900, true}, {"phone", 360, 740, false}}
 
-// seen is what a browser shows of a page.
+// seen is a summary of a rendered page, as returned by the scripts look and liveLook.
 type seen struct {
 	Servers, Hops, Rows, Scripts int
-	Wide                         bool     // one has to scroll sideways
+	Wide                         bool     // the page is wider than the screen
 	Outside                      []string // texts that are wider than their card
 }
 
@@ -42,8 +42,8 @@ const look = `(() => {
 	};
 })()`
 
-// focus gives the focus to a server, as the tab key does, and returns the hops and the line that
-// the page then shows.
+// focus is a script that moves the keyboard focus to the server B-2, as the tab key would. It returns the hops and the
+// table row that the page then highlights.
 const focus = `(() => {
 	const drawing = document.querySelector(".drawing.wide");
 	[...drawing.querySelectorAll("a")].find(a => a.ariaLabel === "B-2").focus();
@@ -52,8 +52,8 @@ const focus = `(() => {
 	return hops.join("; ") + " | " + document.querySelector("tr.on th").innerText.trim();
 })()`
 
-// lookAt opens a page on all screens and checks that each shows so many servers, reached by so
-// many hops.
+// lookAt opens a trace page on every screen, and checks that it shows the given numbers of servers and hops without
+// overflowing.
 func lookAt(t *testing.T, b *browser, name, file string, servers, hops int) {
 	t.Helper()
 	for _, s := range screens {
@@ -73,7 +73,8 @@ func lookAt(t *testing.T, b *browser, name, file string, servers, hops int) {
 	}
 }
 
-// A trace as a file, as a colleague opens it: of the demo, of large systems, and with names that contain markup.
+// TestTracePage opens traces that were saved as HTML files. It covers a trace from the demo, traces of large systems,
+// and names that contain markup.
 func TestTracePage(t *testing.T) {
 	midge := harness.Binary(t)
 	b := startBrowser(t)

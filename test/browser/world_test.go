@@ -12,13 +12,14 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// began is when the messages of the pages were published.
+// began is the time at which the messages in the fake traces were published.
 var began = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 
-// after returns a time of the traces.
+// after returns the time that is d after began.
 func after(d time.Duration) time.Time { return began.Add(d) }
 
-// traceMessage returns the trace message of one server. Its hop is "" for the first one.
+// traceMessage returns the trace message of one server. The hop argument is "" for the first server on the message's
+// path.
 func traceMessage(server, cluster, hop string, events ...trace.Event) *trace.Message {
 	m := &trace.Message{
 		Server:  trace.ServerInfo{Name: server, Cluster: cluster, ID: "ID-" + server + cluster},
@@ -31,12 +32,12 @@ func traceMessage(server, cluster, hop string, events ...trace.Event) *trace.Mes
 	return m
 }
 
-// came returns the arrival of a message at a server.
+// came returns the trace event for the arrival of a message at a server.
 func came(at time.Duration, kind trace.Kind, from string) trace.Event {
 	return trace.Event{Type: trace.InType, Time: after(at), Kind: kind, CID: 7, Name: from, Account: "SHOP", Subject: "orders.new"}
 }
 
-// sent returns its way to another server, or to a client if there is no hop.
+// sent returns the trace event for sending a message to another server, or to a client if hop is empty.
 func sent(at time.Duration, kind trace.Kind, to, hop string) trace.Event {
 	e := trace.Event{Type: trace.EgressType, Time: after(at), Kind: kind, CID: 8, Name: to, Hop: hop}
 	if hop == "" {
@@ -45,7 +46,7 @@ func sent(at time.Duration, kind trace.Kind, to, hop string) trace.Event {
 	return e
 }
 
-// write makes a page of trace messages and returns its file.
+// write renders the trace messages as an HTML page in a temporary file, and returns the file's path.
 func write(t *testing.T, subject string, messages ...*trace.Message) string {
 	t.Helper()
 	var c link.Collector
@@ -67,8 +68,8 @@ func write(t *testing.T, subject string, messages ...*trace.Message) string {
 	return file
 }
 
-// superCluster returns the traces of clusters of so many servers each, joined by gateways.
-// Each server has a client.
+// superCluster returns the trace messages of a supercluster with the given number of clusters, and of servers per
+// cluster. Each server has a client.
 func superCluster(clusters, servers int) (list []*trace.Message) {
 	const micro = time.Microsecond
 	first := traceMessage("A-1", "A", "", came(0, trace.Client, "shop"))

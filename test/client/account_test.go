@@ -122,7 +122,7 @@ func TestMappings(t *testing.T) {
 	})
 }
 
-// Mappings also hold without accounts.
+// Subject mappings also work in a configuration without accounts.
 func TestGlobalMappings(t *testing.T) {
 	harness.Everywhere(t, `mappings { "from": "to" }`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
@@ -133,7 +133,7 @@ func TestGlobalMappings(t *testing.T) {
 	})
 }
 
-// An account's limit of connections.
+// The server enforces an account's connection limit.
 func TestAccountConnectionLimit(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], limits: {max_connections: 1} } }`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// refused checks that the credentials do not let a client in, and that the
-// closed connection says why. [P-21]
+// refused checks that a client with the given credentials is rejected, and that monitoring shows "Authentication
+// Failure" as the close reason. [P-21]
 func refused(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
 	t.Helper()
 	nc, err := harness.Dial(srv, append(options, nats.Name("refused "+what))...)
@@ -31,7 +31,8 @@ func refused(t *testing.T, srv harness.Server, what string, options ...nats.Opti
 	}
 }
 
-// admitted checks that the credentials let a client in and that it can talk.
+// admitted checks that a client with the given credentials can connect, publish and subscribe. It returns the
+// connection.
 func admitted(t *testing.T, srv harness.Server, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc := harness.Connect(t, srv, options...)
@@ -78,7 +79,7 @@ func TestUsersAndBcrypt(t *testing.T) {
 	})
 }
 
-// Credentials in the URL, and from a callback.
+// A client can take its credentials from the URL or from a callback.
 func TestUserInURL(t *testing.T) {
 	harness.Everywhere(t, `authorization { user: ann, password: "p@ss/w" }`, func(t *testing.T, srv harness.Server) {
 		u := url.URL{Scheme: "nats", User: url.UserPassword("ann", "p@ss/w"), Host: srv.Addr()}
@@ -151,7 +152,7 @@ func TestNoAuthUser(t *testing.T) {
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		guest := admitted(t, srv)
 		if guest.AuthRequired() {
-			// Only the first INFO leaves it out; the second one says it.
+			// Only the first INFO omits auth_required; the second INFO sets it.
 			t.Log("the client library has adopted auth_required from the second INFO")
 		}
 		if harness.ReadInfo(t, srv).AuthRequired {

@@ -62,7 +62,7 @@ func TestClientKnowsItsAccount(t *testing.T) {
 	})
 }
 
-// A client's name, language and version are seen by operators.
+// Monitoring shows a client's name, language and version.
 func TestNameIsShown(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		harness.Connect(t, srv, nats.Name("billing: worker 7 ü"))
@@ -96,8 +96,8 @@ func TestVerboseAndPedantic(t *testing.T) {
 	})
 }
 
-// A pedantic client is told about a subject with a wildcard, which is published
-// all the same. [P-10]
+// A pedantic client gets an error when it publishes to a subject with a wildcard, but the message is still delivered.
+// [P-10]
 func TestPedanticReportsSubjects(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		errs := make(chan error, 1)
@@ -117,7 +117,7 @@ func TestPedanticReportsSubjects(t *testing.T) {
 	})
 }
 
-// Without echo a client does not hear itself, but others do. [P-16]
+// With echo turned off, a client does not receive its own messages, but other clients do. [P-16]
 func TestNoEcho(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		quiet := harness.Connect(t, srv, nats.NoEcho())

@@ -37,7 +37,7 @@ func TestDrainSubscription(t *testing.T) {
 		if err := sub.Drain(); err != nil {
 			t.Fatal(err)
 		}
-		// The drain's UNSUB is behind the messages and before this PONG.
+		// The server receives the drain's UNSUB after the messages above, and has processed it when this flush returns.
 		harness.Flush(t, nc)
 		harness.Publish(t, sender, "work", "too late")
 		close(hold)

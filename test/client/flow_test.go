@@ -91,7 +91,7 @@ func TestPingPong(t *testing.T) {
 	})
 }
 
-// A client that responds to no PING is stale. [P-23]
+// A client that does not respond to PINGs is closed as a stale connection. [P-23]
 func TestStaleConnection(t *testing.T) {
 	harness.Everywhere(t, `ping_interval: "50ms", ping_max: 2`, func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)

@@ -19,7 +19,7 @@ func TestClientAdvertise(t *testing.T) {
 		if len(info.ConnectURLs) != 0 {
 			t.Errorf("a server alone sends connect_urls %q", info.ConnectURLs)
 		}
-		// The address in INFO is not where the client goes next.
+		// The client does not add the advertised address to its list of discovered servers.
 		nc := harness.Connect(t, srv)
 		if known := nc.DiscoveredServers(); len(known) != 0 {
 			t.Errorf("discovered %q", known)
@@ -50,7 +50,7 @@ func TestClusterOfOne(t *testing.T) {
 	})
 }
 
-// Clients learn of servers that join, and go there when theirs leaves. [P-27]
+// Clients learn of servers that join the cluster, and reconnect to one of them when their own server leaves. [P-27]
 func TestDiscoveredServers(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		const config = `
@@ -74,7 +74,7 @@ func TestDiscoveredServers(t *testing.T) {
 		if nc.ConnectedServerName() != "two" {
 			t.Errorf("connected to %q", nc.ConnectedServerName())
 		}
-		harness.Flush(t, nc) // its subscription is there
+		harness.Flush(t, nc) // ensures that the new server has the client's subscription
 		harness.Publish(t, harness.Connect(t, two), "a", "x")
 		harness.Expect(t, sub, "a", "x")
 	})

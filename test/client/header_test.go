@@ -30,7 +30,7 @@ func TestHeaders(t *testing.T) {
 	})
 }
 
-// A message may be all header, and a header may be all there is to a reply.
+// A message, such as a response, may have headers and no payload.
 func TestHeaderWithoutData(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
@@ -51,7 +51,7 @@ func TestHeaderWithoutData(t *testing.T) {
 	})
 }
 
-// A client without headers gets the payload alone. [P-11]
+// A client that does not support headers receives only the payload. [P-11]
 func TestHeadersAreStripped(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		old := harness.OpenWire(t, srv)

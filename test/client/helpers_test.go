@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// replaceOnce puts a part into a configuration that holds percent signs.
+// replaceOnce replaces the first occurrence of mark in text with part. It is for configurations that contain other
+// percent signs, and so cannot be passed to fmt.Sprintf.
 func replaceOnce(text, mark, part string) string { return strings.Replace(text, mark, part, 1) }
 
 // countLines counts the lines of a log that hold a word.

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A program that embeds the server talks to it without a socket, and with those
-// that use one.
+// A program that embeds the server can connect to it without a socket, and can exchange messages with clients that use
+// sockets.
 func TestInProcessConnection(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		inside, ok := harness.InProcess(srv)

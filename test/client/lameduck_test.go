@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// lameDuckSoon lets clients go at once; the duration's minimum is 30 seconds,
-// but a single client does not wait for it.
+// lameDuckSoon configures lame duck mode to start closing clients almost immediately. The minimum lame_duck_duration is
+// 30 seconds, but with a single client the server does not wait that long.
 const lameDuckSoon = `
 	lame_duck_grace_period: "100ms"
 	lame_duck_duration: "30s"`

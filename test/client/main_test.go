@@ -1,5 +1,5 @@
-// Package client_test holds what users of the client library rely on, one
-// scenario after the other, against the binary and the embedded server.
+// Package client_test tests the behavior that users of the client library rely on. The scenarios run against both the
+// server binary and the embedded server.
 package client_test
 
 import (

@@ -60,7 +60,7 @@ func TestMonitoringPages(t *testing.T) {
 	})
 }
 
-// Pages are served while clients work, and count right when they stop. [M-3]
+// Monitoring pages are served while clients are busy, and show exact counts once the clients have finished. [M-3]
 func TestMonitoringWhileClientsWork(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		const clients, n = 8, 1000
@@ -161,7 +161,7 @@ func TestConnzPages(t *testing.T) {
 	})
 }
 
-// Connections that have ended keep their reason. [M-4]
+// Monitoring lists closed connections together with their close reasons. [M-4]
 func TestClosedConnections(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.Name("gone"))

@@ -25,7 +25,7 @@ func complaints(t *testing.T, srv harness.Server, user string) (*nats.Conn, <-ch
 	return nc, errs
 }
 
-// expectComplaint waits for a violation with this text.
+// expectComplaint waits for the next permissions error, and checks that it contains text.
 func expectComplaint(t *testing.T, errs <-chan string, text string) {
 	t.Helper()
 	if got := harness.Receive(t, text, errs); !strings.Contains(got, strings.ToLower(text)) {
@@ -55,7 +55,8 @@ func TestPublishPermissions(t *testing.T) {
 	})
 }
 
-// A wildcard subscription must be covered by the allow list; what overlaps a deny is filtered. [P-19]
+// A wildcard subscription must be covered by the allow list. If it overlaps the deny list, messages on the denied
+// subjects are filtered out. [P-19]
 func TestSubscribePermissions(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}
@@ -78,7 +79,7 @@ func TestSubscribePermissions(t *testing.T) {
 	})
 }
 
-// The subscription itself can be made to report the refusal.
+// With the client option PermissionErrOnSubscribe, NextMsg on a denied subscription returns the permissions error.
 func TestPermissionErrorOnSubscription(t *testing.T) {
 	const config = `authorization { users: [{user: u, password: pw, permissions: {subscribe: "s"}}] }`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {

@@ -65,7 +65,8 @@ type proxyTLSMode struct {
 	options []nats.Option
 }
 
-// A client has the address in its header, and that of its socket without one. [V-20]
+// A client's address is taken from its PROXY protocol header. If there is no header, or the header has no address, the
+// socket's address is used. [V-20]
 func TestProxyProtocol(t *testing.T) {
 	for name, mode := range proxyTLSModes(t) {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +86,8 @@ func TestProxyProtocol(t *testing.T) {
 	}
 }
 
-// The address is in the log, in events and in the second INFO, but not in the first. [V-20]
+// The address from the PROXY protocol header appears in the log, in events and in the second INFO, but not in the first
+// INFO. [V-20]
 func TestProxyProtocolAddress(t *testing.T) {
 	harness.Everywhere(t, `proxy_protocol: true
 		accounts { "$SYS" { users: [{ user: sys }] }, A { users: [{ user: a }] } }`, func(t *testing.T, srv harness.Server) {
@@ -105,7 +107,8 @@ func TestProxyProtocolAddress(t *testing.T) {
 	})
 }
 
-// Headers count from trusted networks only. A reload changes that for new connections. [V-21]
+// PROXY protocol headers are accepted only from trusted networks. A reload that changes the trusted networks affects
+// only new connections. [V-21]
 func TestProxyProtocolTrust(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, "")
@@ -154,7 +157,7 @@ func TestProxyProtocolLimits(t *testing.T) {
 	}
 }
 
-// WebSocket and in-process clients have no header, and do not wait for one.
+// WebSocket and in-process clients send no PROXY protocol header, and the server does not wait for one from them.
 func TestProxyProtocolLeavesOtherClients(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, `proxy_protocol: true, websocket { listen: "127.0.0.1:-1", no_tls: true }`)
@@ -184,7 +187,7 @@ func TestBehindHAProxy(t *testing.T) {
 	}
 }
 
-// recordingDialer keeps the client's own address.
+// recordingDialer is a dialer that records the local address of the connection it makes.
 type recordingDialer struct{ local string }
 
 func (d *recordingDialer) Dial(network, address string) (net.Conn, error) {
@@ -195,8 +198,8 @@ func (d *recordingDialer) Dial(network, address string) (net.Conn, error) {
 	return nc, err
 }
 
-// startHAProxy runs haproxy in front of a server and returns its address. It inherits a socket
-// that listens already, so there is no start to wait for.
+// startHAProxy runs haproxy in front of a server and returns the proxy's address. The process inherits a socket that is
+// already listening, so the test does not have to wait for it to start.
 func startHAProxy(t *testing.T, backend, options string) string {
 	t.Helper()
 	program := harness.Tool(t, "haproxy")

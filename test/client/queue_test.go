@@ -33,7 +33,7 @@ func TestQueueGroup(t *testing.T) {
 			harness.Flush(t, conns[i])
 			got := pending(t, sub)
 			sum += got
-			// A fair draw leaves a member this far from 500 once in 10^20 runs.
+			// With uniformly random selection, a member's count is this far from 500 only once in 10^20 runs.
 			if got < n/members/2 || got > n/members*2 {
 				t.Errorf("member %d got %d of %d", i, got, n)
 			}
@@ -44,8 +44,8 @@ func TestQueueGroup(t *testing.T) {
 	})
 }
 
-// Groups are independent of each other; the name alone makes a group, also over
-// different patterns. [P-17]
+// Queue groups with different names are independent. Subscriptions with the same queue name form one group, even if
+// they have different subject patterns. [P-17]
 func TestQueueGroupsByName(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 600
@@ -76,7 +76,7 @@ func TestQueueGroupsByName(t *testing.T) {
 	})
 }
 
-// When a member goes the others take all.
+// When a member leaves a queue group, the remaining members receive all messages.
 func TestQueueMemberLeaves(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		sender, leaver, stayer := harness.Connect(t, srv), harness.Connect(t, srv), harness.Connect(t, srv)

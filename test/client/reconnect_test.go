@@ -60,7 +60,7 @@ func TestReconnectKeepsSubscriptions(t *testing.T) {
 	})
 }
 
-// A client may leave and come back by itself.
+// A client can force a reconnect, and keeps its subscriptions.
 func TestForceReconnect(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		back := make(chan struct{}, 1)

@@ -75,15 +75,15 @@ func TestReloadPermissions(t *testing.T) {
 	})
 }
 
-// Limits change without a reconnect; a wrong configuration changes nothing.
-// [C-17] [C-18]
+// A reload changes limits without disconnecting clients. Reloading an invalid configuration changes nothing. [C-17]
+// [C-18]
 func TestReloadLimits(t *testing.T) {
 	harness.Everywhere(t, `max_payload: 100`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		srv.Reload(t, `max_payload: 200`)
 		harness.Until(t, "the new limit is in INFO", func() bool { return harness.ReadInfo(t, srv).MaxPayload == 200 })
 		if srv.Embedded() {
-			return // Reload has told what is wrong with a configuration
+			return // with an embedded server, the harness fails the test if a reload returns an error
 		}
 		srv.Reload(t, `max_payload: {}`)
 		harness.Until(t, "the server complains", func() bool { return countLines(srv.Log(), "[ERR]") > 0 })

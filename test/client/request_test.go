@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// longest is how long a request waits for what is certain to come.
+// longest is the timeout for a response that is expected to arrive.
 const longest = 20 * time.Second
 
 func TestRequest(t *testing.T) {
@@ -95,7 +95,7 @@ func TestRequestMany(t *testing.T) {
 	})
 }
 
-// Responses until a sentinel, an empty message.
+// A requester receives several responses to one request. The last is an empty message, which marks the end.
 func TestRequestManySentinel(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)

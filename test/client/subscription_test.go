@@ -81,7 +81,8 @@ func TestWaysToReceive(t *testing.T) {
 	})
 }
 
-// pump calls next for n messages.
+// pump calls next up to n times on a new goroutine, and sends the messages to the returned channel. It stops at the
+// first error.
 func pump(n int, next func() (*nats.Msg, error)) <-chan *nats.Msg {
 	got := make(chan *nats.Msg, n)
 	go func() {
@@ -103,7 +104,7 @@ func TestAutoUnsubscribe(t *testing.T) {
 		sub := harness.Subscribe(t, nc, "a")
 		harness.Publish(t, sender, "a", "0")
 		harness.Expect(t, sub, "a", "0")
-		// Messages that were delivered before count.
+		// The message that was already delivered counts toward the limit.
 		if err := sub.AutoUnsubscribe(3); err != nil {
 			t.Fatal(err)
 		}
@@ -126,7 +127,7 @@ func TestAutoUnsubscribe(t *testing.T) {
 	})
 }
 
-// subscriptions sums up what connections have.
+// subscriptions returns the total number of subscriptions of the listed connections.
 func subscriptions(list []harness.ConnInfo) (n int) {
 	for _, c := range list {
 		n += c.Subscriptions
@@ -153,7 +154,7 @@ func TestUnsubscribe(t *testing.T) {
 	})
 }
 
-// Which subjects a pattern matches.
+// A wildcard subscription receives exactly the subjects that its pattern matches.
 func TestWildcards(t *testing.T) {
 	subjects := []string{"foo", "foo.bar", "foo.bar.baz", "bar", "foo.baz", "FOO.bar", "*", "foo.*"}
 	want := map[string][]string{
@@ -186,7 +187,7 @@ func TestWildcards(t *testing.T) {
 	})
 }
 
-// One copy for each matching subscription, also of one connection.
+// Each matching subscription gets its own copy of a message, even if the subscriptions are on the same connection.
 func TestOverlappingSubscriptions(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)

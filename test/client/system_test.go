@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// system has an operator's account and one of users.
+// system is a configuration with a system account, SYS, and an application account, APP.
 const system = `
 	server_name: S
 	server_tags: ["dc:one"]
@@ -25,7 +25,8 @@ const system = `
 	}
 	system_account: SYS`
 
-// withAdmin runs a scenario with an operator and a user connected.
+// withAdmin runs a scenario with two connected clients: admin in the system account, and app in the application
+// account.
 func withAdmin(t *testing.T, scenario func(t *testing.T, srv harness.Server, admin, app *nats.Conn)) {
 	harness.Everywhere(t, system, func(t *testing.T, srv harness.Server) {
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"), nats.Name("admin"))
@@ -34,7 +35,7 @@ func withAdmin(t *testing.T, scenario func(t *testing.T, srv harness.Server, adm
 	})
 }
 
-// The requests of "nats server ls" and "ping". [M-6]
+// The server responds to the system requests that "nats server ls" and "nats server ping" send. [M-6]
 func TestSystemPing(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		var got map[string]any
@@ -59,7 +60,8 @@ func TestSystemPing(t *testing.T) {
 	})
 }
 
-// Every page as a request, by ping and by id, in one envelope. [M-6] [M-16]
+// Every monitoring page can be requested in the system account, from all servers (PING) or by server id. All responses
+// use the same JSON envelope. [M-6] [M-16]
 func TestSystemPages(t *testing.T) {
 	pages := map[string]string{
 		"STATSZ": "connections", "VARZ": "server_name", "CONNZ": "connections", "SUBSZ": "num_subscriptions", "ROUTEZ": "routes",
@@ -87,7 +89,7 @@ func TestSystemPages(t *testing.T) {
 	})
 }
 
-// Requests carry options, filters among them. [M-7] [M-21]
+// A monitoring request can carry options, including filters that select the servers that respond. [M-7] [M-21]
 func TestSystemRequestOptions(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		harness.Subscribe(t, app, "orders")
@@ -110,8 +112,8 @@ func TestSystemRequestOptions(t *testing.T) {
 		if bad.Error.Code != 400 {
 			t.Errorf("response to malformed options: %+v", bad)
 		}
-		// Only the named server responds. Its response comes after those that others would
-		// have sent.
+		// Only the last request has a filter that matches the server. A wrong response to an earlier request would
+		// arrive before the expected response, so the test does not have to wait for one.
 		inbox := admin.NewInbox()
 		responses := harness.Subscribe(t, admin, inbox)
 		for _, filter := range []string{`{"server_name":"other"}`, `{"tags":["dc:two"]}`, `{"server_name":"","exact_match":true,"cluster":"X"}`, `{"server_name":"S","exact_match":true}`} {
@@ -224,7 +226,7 @@ func TestConnectionEvents(t *testing.T) {
 		nc := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("visitor"))
 		e := read(connects)
 		if e.Client.Name == "app" {
-			e = read(connects) // that of the first client came late
+			e = read(connects) // skip the late connect event of the earlier client "app"
 		}
 		if e.Type != "io.nats.server.advisory.v1.client_connect" || e.Client.Name != "visitor" || e.Client.Account != "APP" || e.Client.User != "app" {
 			t.Errorf("connect event %+v", e)
@@ -249,7 +251,7 @@ func TestServerEvents(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		id := admin.ConnectedServerId()
 		stats := harness.Subscribe(t, admin, "$SYS.SERVER."+id+".STATSZ")
-		// A channel of ours keeps what came before the connection ended.
+		// Subscribe with a channel, so that the shutdown event can still be read after the connection has closed.
 		shutdown := make(chan *nats.Msg, 1)
 		if _, err := admin.ChanSubscribe("$SYS.SERVER."+id+".SHUTDOWN", shutdown); err != nil {
 			t.Fatal(err)

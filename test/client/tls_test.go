@@ -12,22 +12,22 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// identity returns a certificate for a client.
+// identity issues a client certificate, and returns the option that makes a client present it.
 func identity(a *harness.Authority, t *testing.T, name, email string) nats.Option {
 	t.Helper()
 	cert, key := a.Issue(t, name, email)
 	return nats.ClientCert(cert, key)
 }
 
-// tlsBlock writes a tls block for a server certificate; more are further lines
-// of it.
+// tlsBlock returns a tls configuration block with a newly issued server certificate. The more argument holds additional
+// lines for the block.
 func tlsBlock(t *testing.T, a *harness.Authority, more string) string {
 	t.Helper()
 	cert, key := a.Issue(t, "server", "")
 	return fmt.Sprintf("tls {\n cert_file: %q\n key_file: %q\n ca_file: %q\n %s\n}\n", cert, key, a.File, more)
 }
 
-// rejected checks that a client cannot connect, whatever its library calls it.
+// rejected checks that a client cannot connect. It accepts any error from the client library.
 func rejected(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
 	t.Helper()
 	if nc, err := harness.Dial(srv, options...); err == nil {
@@ -100,8 +100,8 @@ func TestTLSVerifyAndMap(t *testing.T) {
 	})
 }
 
-// A user by certificate stays connected after a reload that does not change the user,
-// and is closed when the user is removed. [C-18]
+// A user who is authenticated by certificate stays connected after a reload that does not change the user, and is
+// disconnected when a reload removes the user. [C-18]
 func TestReloadOfMappedUsers(t *testing.T) {
 	a := harness.NewAuthority(t)
 	block := tlsBlock(t, a, "verify_and_map: true")
@@ -163,7 +163,7 @@ func TestTLSOptional(t *testing.T) {
 	})
 }
 
-// The monitoring port shows new certificates after a reload, as the others do.
+// After a reload, the HTTPS monitoring port presents the new certificate, as the other ports do.
 func TestTLSMonitoringReload(t *testing.T) {
 	first, second := harness.NewAuthority(t), harness.NewAuthority(t)
 	const ports = "http: 0\nhttps: \"127.0.0.1:-1\"\n"

@@ -42,7 +42,7 @@ type traceEvent struct {
 	Error   string `json:"error"`
 }
 
-// String returns an event in one word, for comparing lists.
+// String returns a short form of the event, so that tests can compare lists of events.
 func (e traceEvent) String() string {
 	switch e.Type {
 	case "in":
@@ -65,13 +65,13 @@ func note(s string) string {
 // tracing starts a scenario on a server that traces messages.
 func tracing(t *testing.T, config string, scenario func(t *testing.T, srv harness.Server)) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		// Asked first: an older server does not even read the configuration.
+		// Check the version with an empty configuration first, because an older server cannot parse the real one.
 		harness.NeedVersion(t, start(t, ""), "2.11", "message tracing")
 		scenario(t, start(t, "server_name: T\n"+config))
 	})
 }
 
-// traced makes a message whose trace is to go to "trace".
+// traced returns a message that requests tracing, with the subject "trace" as its trace destination.
 func traced(subject, data string) *nats.Msg {
 	m := nats.NewMsg(subject)
 	m.Data = []byte(data)
@@ -169,8 +169,7 @@ func TestTraceTellsWhyNot(t *testing.T) {
 	})
 }
 
-// A message that nobody wants is traced, too, and its sender gets the usual
-// response.
+// A request without subscribers is traced too, and its sender still gets the "no responders" response.
 func TestTraceOfNoResponders(t *testing.T) {
 	tracing(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
@@ -233,7 +232,7 @@ func TestTraceCompressed(t *testing.T) {
 	})
 }
 
-// Across accounts a trace goes as far as the other side allows.
+// A trace continues into another account only if that account sets allow_trace on its service export or stream import.
 func TestTraceAcrossAccounts(t *testing.T) {
 	const config = `accounts {
 		SHOP {

@@ -60,7 +60,8 @@ func checkWorkload(t *testing.T, w workload, b serverBinary) {
 	}
 }
 
-// The floor has no TLS, so one workload fails: its row stays, and the other one is updated.
+// The test compares midge with the minimal server in ./floor, which has no TLS, so the TLS workload fails. That
+// workload's row in the page must stay unchanged, while the row of a successful workload is updated.
 func TestRunUpdatesOnlyMeasuredRows(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -81,7 +81,8 @@ func (e *env) measureTasks(n int, tasks ...func() error) (figures, error) {
 	return f, nil
 }
 
-// addMemory records how much the servers' memory has grown since the reading before, in units of unitBytes.
+// addMemory records in f[name] how much the servers' memory has grown, compared with the earlier measurement in before.
+// The value is in units of unitBytes.
 func (e *env) addMemory(f figures, name figure, before resources, unitBytes float64) {
 	if now := e.usage().memoryBytes; now > 0 {
 		f[name] = float64(now-before.memoryBytes) / unitBytes

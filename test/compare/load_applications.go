@@ -70,7 +70,8 @@ func withJetStream(run func(e *env, js jetstream.JetStream, n int) (figures, err
 	}
 }
 
-// manyStreams gives each stream a publisher that waits for each acknowledgement.
+// manyStreams returns a workload with up to most streams. Each stream has one publisher, which waits for every
+// acknowledgement.
 func manyStreams(most int) load {
 	return withJetStream(func(e *env, js jetstream.JetStream, n int) (figures, error) {
 		names := make([]string, min(most, n))
@@ -131,7 +132,8 @@ func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int)
 	})
 }
 
-// manyConsumers gives each consumer of one stream a subject of its own.
+// manyConsumers returns a workload with up to most consumers on one stream. Each consumer filters on a different
+// subject.
 func manyConsumers(most int) load {
 	return withJetStream(func(e *env, js jetstream.JetStream, n int) (figures, error) {
 		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})
