@@ -32,7 +32,7 @@ func (f *fakeProcesses) sender() Sender {
 	}
 }
 
-// Which processes a --signal reaches, and what it says otherwise. [C-12]
+// The --signal flag sends its signal to the processes that its target selects, or fails with a suitable error. [C-12]
 func TestSignalTargets(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a.pid": "12", "b.pid": "13\n", "bad.pid": "fish", "zero.pid": "0"} {
@@ -82,8 +82,8 @@ func TestSignalTargets(t *testing.T) {
 	}
 }
 
-// Only servers of this program count: neither this process, nor its tools, nor
-// others.
+// FindServers finds only this program's servers. It skips the calling process, processes that run a tool subcommand,
+// and other programs.
 func TestServerProcesses(t *testing.T) {
 	proc := t.TempDir()
 	add := func(pid, exe string, args ...string) {
@@ -105,10 +105,10 @@ func TestServerProcesses(t *testing.T) {
 	add("4", "/usr/bin/midge (deleted)", "/usr/bin/midge")
 	add("5", "/usr/bin/midge", "midge", "trace", "foo")
 	add("6", "/usr/bin/vi", "midge")
-	add("7", "", "/opt/midge", "-D") // of another user
+	add("7", "", "/opt/midge", "-D") // another user's process, whose executable cannot be read
 	add("8", "/usr/bin/midge", "midge", "--signal", "reload")
 	add("self", "/usr/bin/midge", "midge")
-	if err := os.Mkdir(filepath.Join(proc, "9"), 0o700); err != nil { // ended meanwhile
+	if err := os.Mkdir(filepath.Join(proc, "9"), 0o700); err != nil { // a process that has just exited
 		t.Fatal(err)
 	}
 	isTool := func(word string) bool { return word == "trace" }

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A nats-server that runs is known by the directory that its command line or configuration names, whether it
-// has a file open or not, and in a container too.
+// StoreUsers recognizes a running nats-server by the store directory in its command line or configuration. This works
+// even if the server has no open files, or runs in a container.
 func TestStoreUsers(t *testing.T) {
 	machine, proc := t.TempDir(), t.TempDir()
 	mkdir := func(path ...string) string {
@@ -59,7 +59,7 @@ func TestStoreUsers(t *testing.T) {
 		run(machine, "", exe+" (deleted)", "nats-server --config /etc/nats.conf"),
 		run(machine, "A=b\x00TMPDIR=/var", exe, "/usr/bin/nats-server -js"),
 		run(container, "", exe, "nats-server -js -sd /data"),
-		run("root", "", exe, "nats-server -js -sd "+store), // another user's: its root cannot be seen
+		run("root", "", exe, "nats-server -js -sd "+store), // another user's process, whose root cannot be read
 	}
 	wantUnknown := []string{
 		run(machine, "", exe, "nats-server -c /etc/broken.conf"),
@@ -71,7 +71,7 @@ func TestStoreUsers(t *testing.T) {
 		run(machine, "", exe, line)
 	}
 	run(machine, "", "/usr/bin/vi", "vi -js -sd /var/nats")
-	if err := os.Mkdir(filepath.Join(proc, "9"), 0o700); err != nil { // ended meanwhile
+	if err := os.Mkdir(filepath.Join(proc, "9"), 0o700); err != nil { // a process that has just exited
 		t.Fatal(err)
 	}
 

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// load returns recorded trace messages of nats-server 2.15 by their traces, those of
-// lower positions first.
+// load returns the recorded nats-server 2.15 trace messages in a file, grouped by trace id. Within a trace, the
+// messages of upstream servers come first.
 func load(t testing.TB, file string, want int) map[trace.TraceID][]*trace.Message {
 	t.Helper()
 	data, err := os.ReadFile("testdata/" + file)
@@ -51,15 +51,16 @@ func mustEnter(t *testing.T, r *Registry, m *trace.Message) IDs {
 	return ids
 }
 
-// forwarded reports whether a server sent a copy to another under a hop id.
+// forwarded reports whether a trace message shows that its server forwarded the message to the named server with the
+// given hop id.
 func forwarded(from *trace.Message, hop, to string) bool {
 	return slices.ContainsFunc(from.Events, func(e trace.Event) bool {
 		return e.Type == trace.EgressType && e.Hop == hop && e.Name == to
 	})
 }
 
-// Trace messages, four and eight of them for equal messages, become the way that each
-// message took. [O-20]
+// The spans reproduce the path that each message took, even if four or eight identical messages were published under
+// the same span. [O-20]
 func TestEachMessageTakesItsOwnWay(t *testing.T) {
 	for id, list := range load(t, "captured.jsonl", 7) {
 		var r Registry
@@ -91,8 +92,8 @@ func TestEachMessageTakesItsOwnWay(t *testing.T) {
 	}
 }
 
-// A server from before tracing passes the hop id on as it came, to two leafnodes
-// here: they hang below the server that gave it, each with an id of its own.
+// A server that is too old to support tracing forwards the hop id unchanged, here to two leafnodes. The spans of both
+// leafnodes get distinct ids, and their parent is the span of the server that assigned the hop id.
 func TestServersBehindAnOldOne(t *testing.T) {
 	for _, list := range load(t, "old-between.jsonl", 1) {
 		var r Registry
@@ -118,8 +119,9 @@ func TestServersBehindAnOldOne(t *testing.T) {
 	}
 }
 
-// The trace message of a server between was lost: what is behind it hangs below the
-// server before, unless another exporter may have seen it. [O-21]
+// If the trace message of an intermediate server is lost, the span of the next server becomes a child of the nearest
+// upstream server's span. With SeesPartialTraces it keeps the missing span as its parent, because another exporter may
+// have seen that trace message. [O-21]
 func TestLostTraceMessage(t *testing.T) {
 	for _, list := range load(t, "lost.jsonl", 1) {
 		var alone Registry
@@ -148,8 +150,8 @@ func TestLostTraceMessage(t *testing.T) {
 	}
 }
 
-// A trace message that comes twice, as through two subscriptions, is exported once
-// more at most, and ids are never given twice.
+// A trace message may arrive more than once, for example through two subscriptions. It is then exported at most one
+// more time, and no span id is assigned twice.
 func TestRepeatedTraceMessage(t *testing.T) {
 	for _, list := range load(t, "lost.jsonl", 1) {
 		var r Registry
@@ -181,13 +183,14 @@ func TestRegisterForgets(t *testing.T) {
 	}
 }
 
-// How a server exports its spans.
+// role says how a server's spans are exported: not at all, by the server itself (which announces its span id to the
+// next server), or by an external exporter.
 type role int
 
 const (
 	silent role = iota
 	announces
-	spokenFor // by somebody with a register
+	spokenFor // exported by an external exporter that uses a Registry
 	roles
 )
 
@@ -210,8 +213,8 @@ func divisions(first role, f func(roles map[string]role)) {
 	give(0)
 }
 
-// Whichever servers export, by themselves or through somebody who speaks for them:
-// there is one tree below the publisher's span, and no id twice.
+// The spans form one tree under the publisher's span and have unique ids, no matter which servers export their own
+// spans, use an external exporter, or export nothing.
 func TestAnySubsetIsOneTree(t *testing.T) {
 	traces := load(t, "captured.jsonl", 7)
 	divisions(silent, func(given map[string]role) {
@@ -224,14 +227,15 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 	})
 }
 
-// Where somebody speaks for all servers that do not announce, and the others know
-// it, each server hangs below the one it had the message from. [O-17]
+// Suppose that an external exporter covers every server that does not export its own spans, and that the remaining
+// servers know this. Then the parent of each server's span is the span of the server that forwarded the message to it.
+// [O-17]
 func TestNestingBesideACollector(t *testing.T) {
 	traces := load(t, "captured.jsonl", 7)
 	divisions(announces, func(given map[string]role) {
 		for id, list := range traces {
 			if len(list) > 6 {
-				continue // messages alike can be taken for one another
+				continue // identical messages can be confused with each other
 			}
 			tree, want := play(t, list, given, true)
 			for i := range tree {
@@ -245,13 +249,13 @@ func TestNestingBesideACollector(t *testing.T) {
 
 type node struct{ id, parent trace.SpanID }
 
-// play has servers export one trace. The copies carry the announcement of the last
-// server above that made one, as servers pass it on. The second result is the way
-// that the message really took, in the same ids.
+// play simulates the export of one trace by servers with the given roles. As on real servers, a forwarded message
+// carries the span id announced by the nearest upstream server that announced one. The first result holds the exported
+// spans. The second holds the path that the message really took, with the same span ids.
 func play(t *testing.T, list []*trace.Message, given map[string]role, collector bool) (tree, way []node) {
 	var truth, r Registry
-	carried := make(map[trace.SpanID]string)      // the announcement in a server's copies
-	called := make(map[trace.SpanID]trace.SpanID) // the id of a server's span; both by its true id
+	carried := make(map[trace.SpanID]string)      // the announcement that each server forwards
+	called := make(map[trace.SpanID]trace.SpanID) // each server's exported span id; both maps are keyed by its id in truth
 	for _, m := range list {
 		real := mustEnter(t, &truth, m)
 		self, from := real.Span.SpanID, real.Parent
@@ -280,14 +284,14 @@ func play(t *testing.T, list []*trace.Message, given map[string]role, collector 
 		called[self] = n.id
 		above, ok := called[from]
 		if !ok {
-			above = from // the publisher's
+			above = from // the publisher's span
 		}
 		tree, way = append(tree, n), append(way, node{n.id, above})
 	}
 	return tree, way
 }
 
-// broken returns why spans are not one tree below the publisher's, "" if they are.
+// broken returns the reason why the spans do not form one tree under the publisher's span, or "" if they do.
 func broken(tree []node) string {
 	parent := make(map[trace.SpanID]trace.SpanID)
 	for _, n := range tree {
@@ -302,7 +306,7 @@ func broken(tree []node) string {
 				id = up
 			}
 		}
-		if !strings.HasPrefix(id.String(), "00000000000000a") { // the publishers' in the recordings
+		if !strings.HasPrefix(id.String(), "00000000000000a") { // the prefix of publishers' span ids in the recordings
 			return fmt.Sprintf("a way up ends at %v", id)
 		}
 	}

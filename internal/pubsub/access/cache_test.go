@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The cache of what may be published is bounded, and forgotten when other rules count.
+// The cache of publish permission checks has a bounded size, and is cleared when it is used with different permissions.
 func TestCache(t *testing.T) {
 	var c Cache
 	before, after := compile(t, Rules{PublishAllow: []string{"a.>"}}), compile(t, Rules{PublishAllow: []string{"b"}})

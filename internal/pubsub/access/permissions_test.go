@@ -15,8 +15,8 @@ func compile(t testing.TB, r Rules) *Permissions {
 	return p
 }
 
-// Permissions to publish: no allow list and an empty one allow everything, deny counts
-// over allow, and a response permission alone needs no list. [P-19]
+// A missing or empty publish allow list allows every subject, and deny takes precedence over allow. A response
+// permission without an allow list allows no subject other than responses. [P-19]
 func TestPublishPermissions(t *testing.T) {
 	responses := &Responses{}
 	for _, row := range []struct {
@@ -35,7 +35,7 @@ func TestPublishPermissions(t *testing.T) {
 	} {
 		p := compile(t, row.rules)
 		var remembered Cache
-		for range 2 { // once looked up, once remembered
+		for range 2 { // the second pass is served from the cache
 			for _, s := range strings.Fields(row.allowed) {
 				if !remembered.MayPublish(p, []byte(s)) {
 					t.Errorf("%+v: %s is refused", row.rules, s)
@@ -50,8 +50,8 @@ func TestPublishPermissions(t *testing.T) {
 	}
 }
 
-// Permissions to subscribe, plain or in a queue group: a wildcard must be within an
-// entry that allows it; for a denied one its tokens count as they stand. [P-19]
+// Subscribe permissions apply to both plain and queue subscriptions. A wildcard subscription must be a subset of an
+// allow entry. When it is checked against deny entries, its wildcards are treated as literal tokens. [P-19]
 func TestSubscribePermissions(t *testing.T) {
 	list := func(s string) []string {
 		if s == "" {
@@ -94,8 +94,8 @@ func TestSubscribePermissions(t *testing.T) {
 	}
 }
 
-// A group name that only servers use is refused to those without any rules as
-// well. [client.md 5]
+// The queue group name that is reserved for servers is refused even for users without any permission rules. [client.md
+// 5]
 func TestSysQueueIsRefused(t *testing.T) {
 	var anything *Permissions
 	if err := anything.CheckSubscription([]byte("a"), []byte("_sys_")); err == nil || err.Error() != `Permissions Violation for Subscription to "a" using queue "_sys_"` {
@@ -103,8 +103,7 @@ func TestSysQueueIsRefused(t *testing.T) {
 	}
 }
 
-// Rules with subjects or queues that are none are refused in the words of the
-// configuration's errors. [A-3]
+// Rules with an invalid subject or queue name are refused, with the same texts as the configuration's errors. [A-3]
 func TestBadPermissions(t *testing.T) {
 	for want, r := range map[string]Rules{
 		`subject "a..b" is not a valid subject`:  {PublishAllow: []string{"a..b"}},

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Outdated permissions to respond are thrown away when there are many.
+// Expired permissions to respond are removed once many reply subjects are being tracked.
 func TestRepliesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Replies

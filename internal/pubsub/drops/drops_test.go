@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Each reason has a name of its own, fit for a metric's label, and a row in the manual.
+// Each reason has a unique name that is suitable as a metric label, and has a row in the manual.
 func TestNames(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/reference/drops.md")
 	if err != nil {
@@ -32,7 +32,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// What a trace says of a message is what the ledger counts.
+// Each reason for non-delivery that a trace reports maps to the corresponding Reason in the ledger.
 func TestReasonsOfTraces(t *testing.T) {
 	for text, want := range map[string]Reason{
 		trace.NotDeliveredNoSupport: NoTraceSupport, trace.NotDeliveredNoEcho: NoEcho, trace.NotDeliveredPublishDenied: PublishDenied,
@@ -45,7 +45,7 @@ func TestReasonsOfTraces(t *testing.T) {
 	}
 }
 
-// lose counts a message of each millisecond and keeps examples as they are wanted.
+// lose records n dropped messages, one per millisecond, and stores an example whenever the ledger wants one.
 func lose(l *Ledger, r Reason, from time.Time, n int) {
 	for i := range n {
 		at := from.Add(time.Duration(i) * time.Millisecond)
@@ -56,7 +56,7 @@ func lose(l *Ledger, r Reason, from time.Time, n int) {
 	}
 }
 
-// subjects returns those of an account's examples.
+// subjects returns the subjects of an account's examples for reason r, separated by spaces.
 func subjects(e *Examples, account string, r Reason) string {
 	var list []string
 	for _, x := range e.ByAccount()[account][r.String()] {
@@ -65,8 +65,8 @@ func subjects(e *Examples, account string, r Reason) string {
 	return strings.Join(list, " ")
 }
 
-// However many messages are lost, few become examples: without interest one each second, of
-// others five, of which an account has the last five.
+// However many messages are dropped, only a few are stored as examples: one per second for NoInterest, and five per
+// second for each other reason. An account keeps its last five examples for each reason.
 func TestExamplesAreFew(t *testing.T) {
 	var e Examples
 	l := NewLedger("A", &e)
@@ -86,8 +86,8 @@ func TestExamplesAreFew(t *testing.T) {
 	}
 }
 
-// All accounts share the examples: one that loses much takes none of the others', and the oldest examples go
-// when many accounts lose something.
+// All accounts share the space for examples. An account that drops many messages does not displace the examples of
+// other accounts. When many accounts drop messages, the oldest examples are removed.
 func TestExamplesAreBounded(t *testing.T) {
 	var e Examples
 	now := time.Unix(1000, 0)
@@ -107,7 +107,7 @@ func TestExamplesAreBounded(t *testing.T) {
 	}
 }
 
-// Untrusted texts take no more memory than stated.
+// The subject and the names in an example are truncated to their documented lengths, because clients control them.
 func TestTextsAreCut(t *testing.T) {
 	var e Examples
 	long := strings.Repeat("x", 4000)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// outcomes maps a subject n times and counts what becomes of it; a lost message
-// is "lost", one that no rule touches is "none".
+// outcomes maps a subject n times and counts each resulting subject. A dropped message is counted as "lost", and a
+// message that no rule matches as "none".
 func outcomes(m *Mappings, subj string, n int) map[string]int {
 	counts := make(map[string]int)
 	for range n {
@@ -36,8 +36,8 @@ func mappings(t *testing.T, cluster string, list ...Mapping) *Mappings {
 // to returns a destination without cluster.
 func to(subj string, percent int) MappingDest { return MappingDest{Subject: subj, Percent: percent} }
 
-// Weights are shares; what is missing to 100 % keeps its subject, unless the
-// source itself is a destination: then it is lost.
+// Each destination gets the percentage of messages given by its weight. If the weights total less than 100%, the
+// remaining messages keep their subject. But if the source is itself a destination, they are dropped.
 func TestMappingWeights(t *testing.T) {
 	const total = 10_000
 	for name, row := range map[string]struct {
@@ -65,7 +65,7 @@ func TestMappingWeights(t *testing.T) {
 	}
 }
 
-// Destinations of this cluster count alone, where there are any.
+// If a mapping has destinations for this server's cluster, only those destinations are used.
 func TestMappingClusters(t *testing.T) {
 	list := []Mapping{{"a", []MappingDest{to("all", 100), {"east", 50, "EAST"}, {"east2", 50, "EAST"}, {"west", 100, "WEST"}}}}
 	for cluster, want := range map[string]string{"": "all", "NORTH": "all", "WEST": "west", "EAST": "east east2"} {
@@ -77,8 +77,7 @@ func TestMappingClusters(t *testing.T) {
 	}
 }
 
-// The first rule that matches counts, whether literal or pattern, once.
-//
+// The first matching rule applies, whether its source is a literal or a pattern. The result is not mapped again.
 func TestMappingFirstMatch(t *testing.T) {
 	m := mappings(t, "",
 		Mapping{"a.b", []MappingDest{to("one", 100)}},
@@ -97,7 +96,7 @@ func TestMappingFirstMatch(t *testing.T) {
 	}
 }
 
-// Mappings that cannot be are refused.
+// Invalid mappings are refused.
 func TestBadMappings(t *testing.T) {
 	for _, list := range [][]Mapping{
 		{{"a", []MappingDest{to("b", 60), to("c", 50)}}},
@@ -126,8 +125,8 @@ func TestMappingAllocs(t *testing.T) {
 	}
 }
 
-// fair reports whether n of total is within five standard deviations of a share:
-// once in two million runs it is not.
+// fair reports whether n is within five standard deviations of the expected share of total. A correct result fails this
+// check about once in two million runs.
 func fair(n, total int, share float64) bool {
 	mean := float64(total) * share
 	return math.Abs(float64(n)-mean) < 5*math.Sqrt(mean*(1-share))

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestValidSubjects has the cases of the client protocol. [client protocol: SUB]
+// TestValidSubjects checks which subjects are valid according to the client protocol. [client protocol: SUB]
 func TestValidSubjects(t *testing.T) {
 	for _, c := range []struct {
 		subject              string
@@ -52,7 +52,8 @@ func TestValidSubjects(t *testing.T) {
 	}
 }
 
-// TestPublishedWildcardsAreLiteral has the cases of publishing. [client protocol: PUB]
+// TestPublishedWildcardsAreLiteral checks that wildcards in a published subject are matched as ordinary tokens. [client
+// protocol: PUB]
 func TestPublishedWildcardsAreLiteral(t *testing.T) {
 	for _, c := range []struct {
 		literal, pattern string
@@ -116,7 +117,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// TestNoAllocations pins what runs for each message or subscription.
+// TestNoAllocations checks that the functions that run for each message or subscription do not allocate.
 func TestNoAllocations(t *testing.T) {
 	subj, pattern := []byte("orders.eu.1234.shipped"), "orders.*.*.>"
 	if n := testing.AllocsPerRun(100, func() {
@@ -132,7 +133,7 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// naiveValid and naiveMatches say the rules with token lists.
+// naiveValid and naiveMatches are simple reference implementations of Valid and Matches that work on lists of tokens.
 func naiveValid(s string) bool {
 	tokens := strings.Split(s, ".")
 	for i, token := range tokens {
@@ -209,9 +210,9 @@ func patterns(alphabet []string, depth int) []string {
 	return slices.DeleteFunc(all, func(s string) bool { return !Valid(s) })
 }
 
-// TestSetsAgreeWithEnumeration compares the three relations with sets of literal
-// subjects. One token more than the patterns have, and one letter that none has,
-// make the finite sets tell all differences there are.
+// TestSetsAgreeWithEnumeration checks IsSubset, Overlaps and Intersect against the enumerated sets of literal subjects
+// that the patterns match. The literals may be one token longer than the patterns, and use one letter that no pattern
+// has. That is enough for these finite sets to reveal every difference between two patterns.
 func TestSetsAgreeWithEnumeration(t *testing.T) {
 	all := patterns([]string{"a", "b", "*", ">"}, 4)
 	literals := patterns([]string{"a", "b", "x"}, 5)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestTransformVectors has what nats-server delivers.
+// TestTransformVectors checks that transforms produce the same subjects as in nats-server.
 func TestTransformVectors(t *testing.T) {
 	for _, c := range []struct{ src, dest, subject, want string }{
 		{"m1.*.*", "o1.$2.$1", "m1.x.y", "o1.y.x"},
@@ -96,7 +96,7 @@ func TestRandomStaysBelow(t *testing.T) {
 	}
 }
 
-// TestTransformErrors has the texts that operators see.
+// TestTransformErrors checks the error texts that operators see for invalid transforms.
 func TestTransformErrors(t *testing.T) {
 	const prefix = "invalid mapping destination: "
 	for _, c := range []struct{ src, dest, want string }{
@@ -231,8 +231,8 @@ func TestAppendAllocatesNothing(t *testing.T) {
 	}
 }
 
-// FuzzTransform feeds hostile configuration and subjects: no panic, no blank the
-// subject had not, and imports come back to where they were.
+// FuzzTransform tries arbitrary mappings and subjects. It checks that nothing panics, that a valid subject never gains
+// white space, and that the inverse of an import transform restores the original subject.
 func FuzzTransform(f *testing.F) {
 	f.Add("a.*.*", "b.$2.$1", "a.x.y")
 	f.Add("a.*.>", "b.{{split(1,-)}}.>", "a.x-y.z")

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// subscription is of the kind core will keep, small enough not to be the result.
+// subscription stands in for the subscriptions of package core. It is small, so that it does not dominate the
+// measurements.
 type subscription struct{ subject string }
 
 const (
@@ -44,7 +45,7 @@ func BenchmarkInsertLiterals(b *testing.B) {
 	runtime.KeepAlive(subs)
 }
 
-// BenchmarkInsertPatterns is the same with 100,000 patterns.
+// BenchmarkInsertPatterns is like BenchmarkInsertLiterals, but inserts 100,000 wildcard subscriptions.
 func BenchmarkInsertPatterns(b *testing.B) {
 	subs := make([]*subscription, benchPatterns)
 	for i := range subs {
@@ -95,8 +96,8 @@ func withPatterns(extra ...string) (*Sublist[*subscription], [][]byte) {
 	return s, subjects
 }
 
-// BenchmarkMatchRandom publishes to 100,000 subjects in random order, each
-// matching one pattern: with and without a Cache, and with a `>` beside.
+// BenchmarkMatchRandom matches 100,000 subjects in random order, each of which matches one pattern. It runs without a
+// Cache, with a Cache, and with a Cache and an additional subscription to `>`.
 func BenchmarkMatchRandom(b *testing.B) {
 	for _, c := range []struct {
 		name   string
@@ -107,7 +108,7 @@ func BenchmarkMatchRandom(b *testing.B) {
 			s, subjects := withPatterns(c.extra...)
 			var cache Cache[*subscription]
 			for _, subj := range subjects {
-				s.Match(subj) // make the leaves' results
+				s.Match(subj) // warm up: each leaf builds its result on the first match
 			}
 			b.ReportAllocs()
 			i := 0
@@ -129,7 +130,7 @@ func BenchmarkMatchRandom(b *testing.B) {
 	}
 }
 
-// BenchmarkMatchRandomTrie is BenchmarkMatchRandom with the cached tree of tokens.
+// BenchmarkMatchRandomTrie runs the workload of BenchmarkMatchRandom against a token trie with a cache, for comparison.
 func BenchmarkMatchRandomTrie(b *testing.B) {
 	s, subjects := withPatterns()
 	t := newCachedTrie()
@@ -196,8 +197,8 @@ func BenchmarkInboxChurn(b *testing.B) {
 	}
 }
 
-// BenchmarkRemoveOneOfMany takes a subscription off a subject that 10,000 have,
-// and puts it back, with a match between that lends the list out.
+// BenchmarkRemoveOneOfMany removes one of 10,000 subscriptions to the same subject and inserts it again. One variant
+// also calls Match each time, so that the list of subscriptions is shared with a result.
 func BenchmarkRemoveOneOfMany(b *testing.B) {
 	s := New[*subscription]()
 	subs := make([]*subscription, 10_000)

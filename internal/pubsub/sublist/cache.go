@@ -42,7 +42,7 @@ const (
 type Cache[T comparable] struct {
 	sublist *Sublist[T]
 	last    *slot[T]  // the most recently used element of slots
-	slots   []slot[T] // the table; each set is a run of consecutive slots (see the constant ways)
+	slots   []slot[T] // the table; each set is a run of consecutive slots (see cacheWays)
 
 	// Counters from which resize decides whether to grow the table; resize also resets them. lateHits counts the hits
 	// in the less recently used half of a set, which a table of half the size would have missed.

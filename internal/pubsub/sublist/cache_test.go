@@ -16,8 +16,7 @@ func numbered(n int) [][]byte {
 	return subjects
 }
 
-// hits publishes once to each subject, in the order of next, and returns how
-// many of the results the Cache had.
+// hits matches as many subjects as the list has, in the order that next selects, and returns the number of cache hits.
 func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) int) uint64 {
 	c.flushStats()
 	before := s.Stats().CacheHits
@@ -30,14 +29,14 @@ func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) 
 
 func inTurn(i int) int { return i }
 
-// TestInboxChurnKeepsOtherResults: a literal that comes and goes puts only its
-// share of the results out of date, a pattern all.
+// TestInboxChurnKeepsOtherResults checks that adding a literal subscription invalidates only a small part of the cached
+// results, whereas adding a wildcard subscription invalidates all of them.
 func TestInboxChurnKeepsOtherResults(t *testing.T) {
 	s, v := New[*int](), new(int)
 	mustInsert(t, s, v, "*")
 	var c Cache[*int]
 	subjects := numbered(1000)
-	for range 100 { // until the table has its size
+	for range 100 { // until the table has stopped growing
 		for _, subj := range subjects {
 			c.Match(s, subj)
 		}
@@ -56,8 +55,8 @@ func TestInboxChurnKeepsOtherResults(t *testing.T) {
 	}
 }
 
-// TestCacheGrowsWhenItPays, for subjects in turn as well as at random, and stays
-// small for a publisher whose subjects do not come back.
+// TestCacheGrowsWhenItPays checks that the cache grows if subjects recur, either cyclically or at random, and that it
+// stays small if they do not recur.
 func TestCacheGrowsWhenItPays(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -97,8 +96,8 @@ func TestCacheGrowsWhenItPays(t *testing.T) {
 	}
 }
 
-// TestCacheStaysSmallForLongResults: lists of thousands are not kept by the
-// thousand.
+// TestCacheStaysSmallForLongResults checks that the cache keeps only a few results if each has thousands of
+// subscriptions.
 func TestCacheStaysSmallForLongResults(t *testing.T) {
 	s := New[*int]()
 	for _, v := range pointers(10_000) {
@@ -132,7 +131,7 @@ func TestLongSubjectsAreNotKept(t *testing.T) {
 	}
 }
 
-// TestCacheFollowsItsIndex: the results of one account are not another's.
+// TestCacheFollowsItsIndex checks that results cached for one account's Sublist are not returned for another Sublist.
 func TestCacheFollowsItsIndex(t *testing.T) {
 	one, two := New[*int](), New[*int]()
 	mustInsert(t, one, new(int), "a")
@@ -144,7 +143,7 @@ func TestCacheFollowsItsIndex(t *testing.T) {
 	}
 }
 
-// TestMatchAllocs pins the hot path and what is behind it.
+// TestMatchAllocs checks the number of allocations of a match, both for cache hits and for the slower paths.
 func TestMatchAllocs(t *testing.T) {
 	s, v := New[*int](), new(int)
 	var subjects [][]byte
@@ -172,7 +171,7 @@ func TestMatchAllocs(t *testing.T) {
 		{"random, no cache", func() { i++; s.Match(subjects[i*61%len(subjects)]) }, 0},
 		// A table that grows or sees a longer subject allocates, rarely.
 		{"random", func() { i++; small.Match(s, subjects[i*61%len(subjects)]) }, 0.1},
-		// The leaf, and its result.
+		// Two allocations are expected: the new leaf of the index, and its result.
 		{"inbox", func() {
 			if err := s.Insert("_INBOX.1", "", v); err != nil {
 				t.Error(err)
