@@ -226,7 +226,7 @@ func TestRenameToAnUnknownMember(t *testing.T) {
 		n.start("N4")
 		n.wait(8 * time.Second)
 		if err := n.nodes["N4"].State().NameConflict; err == nil || !strings.Contains(err.Error(), `store of server "N3"`) {
-			t.Errorf("Misnamed = %v", err)
+			t.Errorf("NameConflict = %v", err)
 		}
 		if after := n.nodes["N1"].State().Memberships; !maps.Equal(before, after) {
 			t.Errorf("the records were %v, and are %v", before, after)

@@ -86,7 +86,8 @@ type trio struct {
 	old        atomic.Bool  // some servers do not support comparisons
 	silent     atomic.Bool  // replicas do not respond to each other's requests
 	published  atomic.Int64 // calls of publish
-	// asked is a hook that is called with each request to another replica. The request fails if the hook returns false.
+	// asked is a hook that is called with each request to another replica. If it returns false, the request is
+	// not delivered and the response is empty.
 	asked atomic.Pointer[func(server string, q *catchup.Request) bool]
 
 	firstSeq   uint64
