@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// server is a place in a cluster. Its process, name and disk change; its ports do not.
+// server is one slot in a cluster. Its process, name and disk may change during a run; its ports do not.
 type server struct {
 	slot    string // its first name, which the history and its files keep
 	name    string

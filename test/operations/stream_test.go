@@ -88,8 +88,8 @@ func (w *world) requestStream(ctx context.Context, c *client, s *stream) (err er
 	return c.request(ctx, "STREAM.CREATE."+s.name, config, nil)
 }
 
-// notePlacement records that the servers are about to choose replicas for a stream. With fewer than three they
-// may choose a server that is away and not missed yet.
+// notePlacement records that the servers are about to choose replicas for a stream. If it has fewer than three
+// replicas, it may lack a majority: they may choose a server that is away but not yet known to be offline.
 func (w *world) notePlacement(s *stream) {
 	s.peers, s.fewest = nil, min(s.fewest, s.replicas)
 	if tr := w.trouble; tr != nil && s.replicas <= 2 && s.mayBeOn(tr.server) {
@@ -239,7 +239,7 @@ func (w *world) drawDelete() step {
 func (w *world) delete(s *stream) {
 	w.setLoad(s, false)
 	w.retryRequest(s.account, s, "delete "+s.name, func(a attempt) error {
-		a.repeated = a.repeated || s.wiped // an interest stream ends with its memory
+		a.repeated = a.repeated || s.wiped // losing its memory deletes an interest stream
 		return a.unlessDone(a.request(a.ctx, "STREAM.DELETE."+s.name, nil, nil), 10059)
 	})
 }
@@ -266,7 +266,7 @@ func (w *world) drawRestore() step {
 		w.notePlacement(s)
 		w.retryRequest(s.account, s, "restore "+s.name, func(a attempt) error {
 			err := b.restore(a, s.name)
-			if a.repeated && err != nil && strings.Contains(err.Error(), "10130") { // its own code, or within 10062
+			if a.repeated && err != nil && strings.Contains(err.Error(), "10130") { // as the error code, or nested in error 10062
 				return errors.Join(errRestoring, err)
 			}
 			return err
@@ -311,7 +311,7 @@ func (b *backup) take(a attempt, stream string) error {
 }
 
 func (b *backup) restore(a attempt, stream string) error {
-	if a.repeated { // the earlier attempt may have left all of it, or a beginning
+	if a.repeated { // the earlier attempt may have restored all or part of the stream
 		if err := a.unlessDone(a.request(a.ctx, "STREAM.DELETE."+stream, nil, nil), 10059); err != nil {
 			return err
 		}

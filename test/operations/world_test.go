@@ -83,8 +83,9 @@ func (w *world) await(deadline time.Time, what string, check func() error) {
 	}
 }
 
-// startLoad publishes to the streams in turn until stopLoad is called, so that operations meet traffic. Only
-// its acknowledgements count: the operator's own publishes are those whose refusals are judged.
+// startLoad publishes to the streams in the background until stopLoad is called, so that operations run under traffic.
+// The load's acknowledgements are recorded, but its refusals are ignored. Refusals are checked only for the operator's
+// own publishes.
 func (w *world) startLoad() {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var publishers sync.WaitGroup

@@ -76,7 +76,7 @@ func (s *service) buildResponse(m *nats.Msg) ([]byte, error) {
 	return s.curve.Seal([]byte(token), from)
 }
 
-// byPassword places users by their password, which is the account.
+// byPassword places each user in the account that its password names.
 func byPassword(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string) {
 	if r.ConnectOptions.Password == "bad" {
 		return nil, "bad password"
@@ -178,7 +178,7 @@ func TestCalloutTrustsOnlyItsService(t *testing.T) {
 	refused(t, srv, nats.UserInfo("u", "APP"))
 
 	srv.Reload(t, strings.Replace(config, "APP {}", "APP {}, MORE {}", 1))
-	harness.Flush(t, nc) // a reload is none of its business
+	harness.Flush(t, nc) // the reload does not disconnect the client
 }
 
 // Leafnodes are authorized by the service too, and are closed when their claims expire.

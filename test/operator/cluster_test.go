@@ -9,9 +9,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A server that has had no user of an account yet knows what other servers want in
-// it, also where the account has connections of its own between them, and after a
-// restart.
+// A server knows the other servers' interest in an account before any user of that account has connected to it. That
+// also holds if the account has dedicated route connections, and after a restart.
 func TestInterestComesBeforeTheAccount(t *testing.T) {
 	for _, more := range []string{"", "accounts: [%s]"} {
 		r := newRealm(t)

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A page of an allowed origin connects as the user whose JWT its cookie holds: a
-// bearer's, since a page has no key to sign with. [config.md 2.8]
+// A web page of an allowed origin connects as the user whose JWT is in its cookie. That must be a bearer JWT, since a
+// page has no key to sign with. [config.md 2.8]
 func TestCookieOfAPage(t *testing.T) {
 	r, ca := newRealm(t), harness.NewAuthority(t)
 	cert, key := ca.Issue(t, "server", "")

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// key is a pair with its public half as text.
+// key is an nkey pair, with its encoded public key.
 type key struct {
 	nkeys.KeyPair
 	public string
@@ -38,7 +38,7 @@ func newKey(t testing.TB, create func() (nkeys.KeyPair, error)) key {
 	return key{kp, public}
 }
 
-// realm is an operator with a system account and one more.
+// realm is an operator with two accounts: the system account and an application account.
 type realm struct {
 	operator, system, app key
 	token                 string // of the operator: a reload does not take another one
@@ -162,7 +162,7 @@ func ended() (options []nats.Option, ch chan error) {
 	}, ch
 }
 
-// hears expects an error of the server that holds a text.
+// hears expects ch to deliver a server error that contains text.
 func hears(t testing.TB, ch <-chan error, text string) {
 	t.Helper()
 	if err := harness.Receive(t, text, ch); err == nil || !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(text)) {

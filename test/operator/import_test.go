@@ -113,8 +113,8 @@ func TestActivationExpires(t *testing.T) {
 	})
 }
 
-// An export with a token position is imported with one's own key in its place,
-// and no other.
+// If an export has a token position, an account can import it only with its own public key as the subject token at that
+// position.
 func TestTokenPosition(t *testing.T) {
 	r := newRealm(t)
 	importer := newKey(t, nkeys.CreateAccount)

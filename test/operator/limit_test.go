@@ -54,7 +54,7 @@ func TestBearer(t *testing.T) {
 	token := func(bearer bool) nats.Option {
 		c := jwt.NewUserClaims(u.public)
 		c.BearerToken = bearer
-		return credentials(encode(t, c, r.app), key{newKey(t, nkeys.CreateUser), u.public}) // whose signature is another's
+		return credentials(encode(t, c, r.app), key{newKey(t, nkeys.CreateUser), u.public}) // signs with the wrong key
 	}
 	refused(t, srv, token(false))
 	options, gone := ended()
@@ -99,7 +99,7 @@ func TestLimitsOfClaims(t *testing.T) {
 	refused(t, srv, wide) // the third
 }
 
-// A limit that is lowered below what a connection has ends it.
+// A connection is closed if the subscription limit is lowered below its number of subscriptions.
 func TestLoweredLimitOfSubscriptions(t *testing.T) {
 	r := newRealm(t)
 	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
@@ -187,7 +187,7 @@ func TestTraceOfClaims(t *testing.T) {
 		}
 	}
 
-	// Another destination counts for whoever is connected, and none at all too.
+	// Changing or removing the trace destination also applies to clients that are already connected.
 	elsewhere := harness.Subscribe(t, nc, "other.traces")
 	for _, dest := range []string{"other.traces", ""} {
 		push(t, sys, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// What has too long a subject in an account's claims is left out and logged. The rest works.
+// An entry in an account's claims whose subject is too long is ignored and logged. The rest of the claims works.
 func TestLongSubjectsInClaims(t *testing.T) {
 	t.Parallel()
 	r, long := newRealm(t), jwt.Subject(strings.Repeat("x", 70_000))

@@ -68,7 +68,7 @@ func TestMigrationFromNATSServer(t *testing.T) {
 			}
 		}
 
-		pack(t, streams(t, start(t, config), client), "orders.1") // it does not know that this was done
+		pack(t, streams(t, start(t, config), client), "orders.1") // nats-server does not know that midge consumed this order
 	})
 }
 
@@ -80,7 +80,7 @@ func streams(t *testing.T, srv harness.Server, as nats.Option) jetstream.JetStre
 	return js
 }
 
-// pack takes the next order, which is to be that of a subject.
+// pack consumes and acknowledges the next message of the stream ORDERS, and checks its subject.
 func pack(t *testing.T, js jetstream.JetStream, subject string) {
 	t.Helper()
 	c, err := js.Consumer(t.Context(), "ORDERS", "packer")

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A service that users are shared with learns whose they are, and so does /connz:
-// their token, who signed it, their name and tags. [A-10] [M-3]
+// A service whose import shares client information learns the requesting user's JWT, issuer, name and tags. /connz
+// shows them too. [A-10] [M-3]
 func TestUserIsKnownByItsToken(t *testing.T) {
 	r := newRealm(t)
 	importer, signer := newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateAccount)

@@ -10,8 +10,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A preloaded account that cannot be trusted keeps out its own users, not the
-// server from starting.
+// If a preloaded account cannot be trusted, its users are refused, but the server still starts.
 func TestPreloadedAccountOfAnotherOperator(t *testing.T) {
 	r, before := newRealm(t), newRealm(t)
 	old, swapped := newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateAccount)
@@ -52,8 +51,8 @@ func TestReloadWithoutAccount(t *testing.T) {
 	harness.Connect(t, srv, asOther)
 }
 
-// Once a reload pins other accounts, the users of one that is not among them are closed as
-// well as kept out: clients, those by WebSocket, and leafnodes. The system account's stay. [C-18]
+// After a reload pins a different set of accounts, users of any other account are disconnected and refused. That
+// applies to plain clients, WebSocket clients and leafnodes. Users of the system account stay connected. [C-18]
 func TestReloadPinsAccounts(t *testing.T) {
 	r := newRealm(t)
 	other := newKey(t, nkeys.CreateAccount)

@@ -97,7 +97,7 @@ func TestPushToMemoryResolverIsRefused(t *testing.T) {
 	}
 }
 
-// Claims that have run out are taken like others: they end the account.
+// A push of expired claims is accepted like any other, and makes the account expire.
 func TestPushOfExpiredAccount(t *testing.T) {
 	r := newRealm(t)
 	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))

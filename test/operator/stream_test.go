@@ -145,8 +145,8 @@ func TestClaimedStreamsFromElsewhere(t *testing.T) {
 	})
 }
 
-// After a restart streams are served before anybody of their account connects: who
-// publishes to them may be connected elsewhere. [J-74]
+// After a restart, streams are served before any client of their account connects, because their publishers may be
+// connected to another server. [J-74]
 func TestClaimedStreamsAfterRestart(t *testing.T) {
 	r := newRealm(t)
 	claims := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {

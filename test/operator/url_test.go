@@ -25,7 +25,7 @@ type tokens struct{ sync.Map }
 func (s *tokens) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	id := strings.TrimPrefix(req.URL.Path, "/jwt/v1/accounts/")
 	token, ok := s.Load(id)
-	if !ok && id != "" { // which asks whether anybody is there
+	if !ok && id != "" { // an empty id is a server's probe of the resolver
 		http.NotFound(w, req)
 		return
 	}

@@ -13,9 +13,10 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A nats-server among the others exports nothing. With midge trace export beside it each message is one tree, wherever
-// it enters: at the nats-server, before it, or behind it. As EAST-1 it has the copies that come from the other cluster
-// for a service's account.
+// One server of the system is a nats-server, which exports no spans. With "midge trace export" running beside it, the
+// spans of each message still form one tree, whether the message enters at the nats-server, upstream of it or
+// downstream of it. When the nats-server is EAST-1, it also handles the copies of messages that the other cluster sends
+// for the service's account.
 func TestNATSServerInSystem(t *testing.T) {
 	for _, real := range []string{"EAST-1", "EAST-2"} {
 		t.Run(real, func(t *testing.T) {
@@ -32,7 +33,7 @@ func TestNATSServerInSystem(t *testing.T) {
 			}
 			stop()
 			for _, srv := range s.servers {
-				srv.Shutdown() // sends what waits
+				srv.Shutdown() // flushes the pending spans
 			}
 			for trace, publisher := range publishers {
 				if text := checkTree(s.collector.trace(trace), publisher); text != "" {
@@ -43,8 +44,8 @@ func TestNATSServerInSystem(t *testing.T) {
 	}
 }
 
-// waitForTree waits until a trace has the spans of all servers and of the stream, for each of
-// the messages alike, in one tree.
+// waitForTree waits until the spans of a trace form one tree, and include the spans of the servers and the stream for
+// each of the identical messages. copies is the number of those messages.
 func (s *system) waitForTree(trace, publisher string, copies int) {
 	s.t.Helper()
 	wrong := "nothing came"
@@ -68,9 +69,9 @@ func (s *system) waitForTree(trace, publisher string, copies int) {
 	})
 }
 
-// An order that a consumer in the other cluster refuses, forgets and acknowledges is one tree
-// with all that, though the stream is behind a service of another account. The servers that
-// the deliveries pass export nothing of them. [O-3]
+// A consumer in the other cluster sends a nak for an order, lets its ack wait expire, and finally acknowledges it. All
+// those spans are in the order's tree, although the stream is behind a service of another account. The servers that the
+// deliveries pass through export no spans for them. [O-3]
 func TestStoredMessageInSystem(t *testing.T) {
 	s := startSystem(t, "")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -99,7 +100,7 @@ func TestStoredMessageInSystem(t *testing.T) {
 		}
 	}
 	for _, srv := range s.servers {
-		srv.Shutdown() // sends what waits
+		srv.Shutdown() // flushes the pending spans
 	}
 	for _, trace := range traces {
 		if n := count(s.collector.trace(trace), "route WEST-3"); n != 1 {
@@ -108,7 +109,8 @@ func TestStoredMessageInSystem(t *testing.T) {
 	}
 }
 
-// settle has a message delivered three times: it is refused, forgotten, and acknowledged.
+// settle has a message delivered three times. The first delivery gets a nak, the second times out, and the third is
+// acknowledged.
 func settle(ctx context.Context, t *testing.T, consumer jetstream.Consumer, traceparent string) {
 	t.Helper()
 	for _, respond := range []func(m jetstream.Msg) error{
@@ -126,9 +128,8 @@ func settle(ctx context.Context, t *testing.T, consumer jetstream.Consumer, trac
 	}
 }
 
-// next returns the next message of a consumer, which another cluster may hear of later than
-// who has made it. It passes over those of publisherAt, which may still have been on their way to the
-// stream when the consumer was made.
+// next returns the next message of a consumer. It retries while the client's cluster does not know the consumer yet. It
+// skips the probe messages of publisherAt, which may have reached the stream after the consumer was created.
 func next(t *testing.T, consumer jetstream.Consumer) (m jetstream.Msg) {
 	t.Helper()
 	harness.Until(t, "the consumer is known", func() bool {

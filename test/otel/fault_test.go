@@ -128,7 +128,7 @@ func TestCollectorWithCertificates(t *testing.T) {
 	}
 }
 
-// A server in lame duck mode continues exporting, and sends what waits before it ends. [O-33]
+// A server in lame duck mode continues exporting, and sends its pending spans before it ends. [O-33]
 func TestLameDuckSendsSpans(t *testing.T) {
 	c := newCollector(t)
 	srv := harness.StartBinary(t, fmt.Sprintf("lame_duck_grace_period: 0s\ntrace { otlp { url: %q, interval: 1h } }", c.URL))
@@ -145,8 +145,8 @@ func TestLameDuckSendsSpans(t *testing.T) {
 	}
 }
 
-// BenchmarkFaults is the way of a sampled message to its receiver, with each fault of the
-// collector and without any. [O-32]
+// BenchmarkFaults measures the delivery of a sampled message, with each fault of the collector and with a working
+// collector. [O-32]
 func BenchmarkFaults(b *testing.B) {
 	for name, respond := range faults {
 		b.Run(strings.ReplaceAll(name, " ", "-"), func(b *testing.B) {
@@ -182,8 +182,8 @@ func oneWay(b *testing.B, srv *server.Server) {
 	}
 }
 
-// The command exports without a configuration if the environment says so, tells how it
-// went in /metrics, and sends what waits before it ends. [O-11] [O-33] [O-34]
+// The midge binary exports spans without a configuration file if the environment says so. It reports the results in
+// /metrics, and sends its pending spans before it exits. [O-11] [O-33] [O-34]
 func TestCommandInAContainer(t *testing.T) {
 	c := newCollector(t)
 	t.Setenv("OTEL_TRACES_EXPORTER", "otlp")

@@ -92,8 +92,9 @@ func TestAccountCannotCrowdOutAnother(t *testing.T) {
 	}
 }
 
-// A message that says that it was admitted already counts against the limit all the same if it comes
-// from a leafnode or a client, also on the servers behind the first. [O-6] [O-36]
+// A message whose Midge-Trace-Parent header claims that an upstream server has already admitted it for export still
+// counts against the limit if it comes from a leafnode or a client. That also holds on the servers downstream of the
+// first. [O-6] [O-36]
 func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 	const limit, messages = 5, 300
 	for _, link := range []string{"route", "gateway"} {
@@ -110,7 +111,7 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 				first := startWith(t, c, otlp, fmt.Sprintf("%s\nleafnodes { listen: \"127.0.0.1:%d\" }\nwebsocket { listen: \"127.0.0.1:%d\", no_tls: true }", near, leafs, web))
 				second := startWith(t, c, otlp, far)
 				url := map[string]string{"client": first.ClientURL(), "websocket": fmt.Sprint("ws://127.0.0.1:", web)}[from]
-				if from == "leafnode" { // that admits any number
+				if from == "leafnode" { // the leafnode itself has no limit
 					leaf := startWith(t, newCollector(t), "limit: 0", fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:x@127.0.0.1:%d", account: A}] }`, leafs))
 					url = leaf.ClientURL()
 				}
@@ -133,7 +134,7 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 					got += min(len(harness.Next(t, sub).Data), 1)
 				}
 				allowed := limit + int(time.Since(began).Seconds()*limit) + 1
-				first.Shutdown() // which sends what waits
+				first.Shutdown() // flushes the pending spans
 				second.Shutdown()
 				// The second server exports what the first has admitted, and as many of its own accord.
 				if n := len(c.trace(id)); n < 2*limit || n > 3*allowed {

@@ -54,8 +54,8 @@ func TestStoredMessage(t *testing.T) {
 	checkSettled(t, list, "ORDERS", "delete ORDERS")
 }
 
-// checkSettled checks that below the span of a stream are a delivery that was refused, one
-// that was forgotten, and one that was acknowledged, with nothing else but more.
+// checkSettled checks the children of the span in which a stream stored a message. They must be a delivery that got a
+// nak, one that timed out, one that was acknowledged, and the spans named in more.
 func checkSettled(t *testing.T, list []span, stream string, more ...string) {
 	t.Helper()
 	store, got := spanCalled(list, "store "+stream), make(map[string]int)
@@ -73,8 +73,8 @@ func checkSettled(t *testing.T, list []span, stream string, more ...string) {
 	}
 }
 
-// A stored message remembers the span that stored it, over a restart of the server and in a mirror: below it are the
-// mirroring, what consumers of both streams did, and the end. [O-46]
+// A stored message keeps the id of the span that stored it, across a restart of the server and in a mirror. The spans
+// for the mirroring, for the consumers of both streams and for the message's removal are all below that span. [O-46]
 func TestStoredMessageKeepsItsSpan(t *testing.T) {
 	c := newCollector(t)
 	config := fmt.Sprintf(`url: %q, interval: "5ms" }, jetstream: lifecycle }, jetstream { store_dir: %q`, c.URL, t.TempDir())
@@ -186,7 +186,7 @@ func TestAcknowledgementOfSeveral(t *testing.T) {
 	}
 }
 
-// After a minute what becomes of a message is a trace of its own, with a link to the span
+// Events that happen to a message more than a minute after it was stored form a separate trace, which links to the span
 // that stored it. [O-45]
 func TestLaterAcknowledgementIsATraceOfItsOwn(t *testing.T) {
 	c := newCollector(t)

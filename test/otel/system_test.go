@@ -47,13 +47,13 @@ var names = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-1", "WEST-2", "WEST-3",
 type system struct {
 	t         *testing.T
 	collector *collector
-	servers   map[string]*server.Server // but the nats-server
+	servers   map[string]*server.Server // all except the nats-server
 	options   map[string]*server.Options
 	urls      map[string]string // of all servers, for clients
 	real      string            // the server that is no midge, or ""
 	keeper    string            // the server with streams
 
-	plain, group []*nats.Subscription // each of the first gets every order, one of the others too
+	plain, group []*nats.Subscription // each plain one gets every order, and so does one of the queue group
 
 	clusters      map[string]string // the address of each one's first server
 	gateway, leaf int               // ports of EAST-1 and EAST-2
@@ -228,7 +228,7 @@ func newContext() (trace, span, header string) {
 	return trace, span, "00-" + trace + "-" + span + "-01"
 }
 
-// publishOrders publishes messages alike below one publisher's span.
+// publishOrders publishes the given number of identical messages, all with the same publisher span as their parent.
 func publishOrders(t *testing.T, nc *nats.Conn, copies int) (trace, span string) {
 	trace, span, header := newContext()
 	for range copies {
@@ -240,13 +240,13 @@ func publishOrders(t *testing.T, nc *nats.Conn, copies int) (trace, span string)
 	return trace, span
 }
 
-// always are the spans of servers that every order passes. Which of the packers gets it,
-// and by whom it enters the other cluster, is left to chance.
+// always lists the servers that every order passes through. It is random which queue group member gets an order, and
+// through which server the order enters the other cluster.
 var always = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-3", "EDGE"}
 
-// Whichever servers export, a message becomes one tree below its publisher's span, and
-// several alike one each. The system is that of midge demo: a mapping, a service import,
-// a stream, a queue group, routes, a gateway and a leafnode.
+// Whichever subset of the servers exports spans, each message becomes one tree below its publisher's span, even if
+// several messages are identical. The system is that of midge demo: a mapping, a service import, a stream, a queue
+// group, routes, a gateway and a leafnode.
 func TestAnySubsetIsOneTree(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -259,7 +259,7 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 	nc, publishers := s.publisherAt("EAST-1"), make(map[string]string)
 	for i, which := range subsets {
 		s.export(which)
-		copies := 1 + 3*(i%2) // messages alike by turns
+		copies := 1 + 3*(i%2) // alternate between one message and four identical ones
 		trace, span := publishOrders(t, nc, copies)
 		publishers[trace] = span
 		harness.Until(t, fmt.Sprintf("the spans of %v", which), func() bool {
@@ -281,7 +281,7 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 		}
 	}
 	for _, srv := range s.servers {
-		srv.Shutdown() // sends what waits
+		srv.Shutdown() // flushes the pending spans
 	}
 	if len(s.collector.traces()) > len(subsets) {
 		t.Errorf("%d traces of %d", len(s.collector.traces()), len(subsets))

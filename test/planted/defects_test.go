@@ -1,6 +1,6 @@
 package planted_test
 
-// defects has at least one for each invariant.
+// defects lists the defects to plant, at least one for each invariant in docs/design/replication.md.
 var defects = []defect{
 	{
 		invariant: 1, what: "a member acknowledges entries before they are written",

@@ -13,10 +13,10 @@ import (
 	"testing"
 )
 
-// fault is one that midge has had, and a seed with which the first round of test/operations finds it.
+// fault is a bug that midge once had, with a seed for which the first round of test/operations finds it.
 type fault struct {
 	what  string // in words, as docs/design/replication.md has it
-	edits []edit // take its fix back
+	edits []edit // revert the fix
 	seed  int
 	draws string // a regular expression for the steps of the seed that matter
 	says  string // a regular expression for the verdict

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// invariants is how many docs/design/replication.md has.
+// invariants is the number of invariants in docs/design/replication.md.
 const invariants = 14
 
 // defect is a change of the code that breaks an invariant, and the test that has to notice.
@@ -29,7 +29,7 @@ type defect struct {
 	says      string // a regular expression for how the test fails
 }
 
-// root is that of the repository.
+// root is the path of the repository's root directory.
 const root = "../.."
 
 func read(t *testing.T, file string) string {

@@ -169,7 +169,7 @@ func (c *certificate) response(changes ...func(*draft)) []byte {
 	return must(ocsp.CreateResponse(d.issuer.cert, d.signer.cert, d.Response, d.signer.key))
 }
 
-// says returns the response with such a response.
+// says returns a responseFunc that sends a good OCSP response, modified by changes.
 func says(changes ...func(*draft)) responseFunc {
 	return func(c *certificate, w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(c.response(changes...)) }
 }

@@ -25,7 +25,7 @@ func TestCacheOutlastsRestart(t *testing.T) {
 	expectAdmitted(t, srv, lost, false)
 	expectAdmitted(t, neighbor, valid, true)
 	srv.Stop(t)
-	neighbor.Stop(t) // keeps what the first has saved
+	neighbor.Stop(t) // must keep the entries that srv has saved
 
 	lost.set(down)
 	srv = harness.StartEmbedded(t, config)

@@ -127,8 +127,8 @@ func TestLinksRequireStaples(t *testing.T) {
 	})
 }
 
-// Without the ocsp option, a Must-Staple certificate does not cut a server off from those
-// whose certificates are not.
+// Without the ocsp option, a server with a Must-Staple certificate stays linked to servers whose certificates are not
+// Must-Staple.
 func TestDefaultKeepsMixedCertificatesLinked(t *testing.T) {
 	eachLinkKind(t, func(t *testing.T, k linkKind, a *authority) {
 		x, y := k.pair(t, a.issue("one", mustStaple).block(""), a.issue("two").block(""))

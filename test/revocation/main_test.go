@@ -107,8 +107,8 @@ func writeConfig(t *testing.T, file, config string) {
 	}
 }
 
-// embed makes a server that is not started yet. Its log is its own, with which Start
-// would end the process for any other error than a revocation.
+// embed creates a server without starting it. The server uses its own logger, so Start would exit the process on any
+// error other than a revocation.
 func embed(t *testing.T, config string) (*program, error) {
 	t.Helper()
 	p := &program{file: filepath.Join(t.TempDir(), "server.conf")}

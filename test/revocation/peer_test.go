@@ -60,7 +60,7 @@ func TestResponses(t *testing.T) {
 			d.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 2, 3}, Value: make([]byte, n)}}
 		})
 	}
-	const valid, invalid, unreachable = "++++", "---+", "--++" // admitted, by option
+	const valid, invalid, unreachable = "++++", "---+", "--++" // one character per option; "+" means admitted
 	for name, c := range map[string]struct {
 		respond responseFunc
 		want    string

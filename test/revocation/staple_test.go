@@ -130,8 +130,9 @@ func TestRenewal(t *testing.T) {
 	harness.Until(t, "a new staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
 }
 
-// With always and must a revocation ends the command with status 1, and shuts an embedded server down. With auto the
-// server continues and presents it. [V-11]
+// In the modes "always" and "must", revocation of the server's own certificate makes the binary exit with status 1, and
+// shuts an embedded server down. In the mode "auto" the server continues, and staples the response that reports the
+// revocation. [V-11]
 func TestOwnCertificateIsRevoked(t *testing.T) {
 	t.Parallel()
 	own := newAuthority(t).issue("server", mustStaple).set(shortLived)

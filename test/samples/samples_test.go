@@ -21,7 +21,7 @@ func TestSamplesAreOfTheirKind(t *testing.T) {
 	}, Store, Cluster, Backup)
 }
 
-// Every clone carries the samples.
+// The samples must stay small, because every clone of the repository contains them.
 func TestSamplesStaySmall(t *testing.T) {
 	const limitBytes = 3_000_000
 	names, err := fs.Glob(archives, "testdata/*")
