@@ -198,11 +198,7 @@ func TestImportResumesAfterAStop(t *testing.T) {
 	for ; attempts < 50; attempts++ {
 		stop := make(chan struct{})
 		root := &countingFS{FS: original()}
-		base := int64(0)
 		root.hook = func(n int64) { // each block is first opened to compute the fingerprint and the size
-			if base == 0 {
-				base = n
-			}
 			if n == 50 {
 				close(stop)
 			}
