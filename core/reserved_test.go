@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Each of the server's own messages reaches only the reserved subjects that its intent needs,
-// also behind a gateway's reply prefix. [P-31]
+// A message that the server itself publishes reaches only the reserved subjects that its Intent allows, even if the
+// subject has a gateway reply prefix. [P-31]
 func TestOwnMessagesReachByIntent(t *testing.T) {
 	all := []Intent{IntentUserSubject, IntentFlowControl, IntentSourcing, IntentServer}
 	server := []Intent{IntentServer}
@@ -72,7 +72,8 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 	}
 }
 
-// Replication is taken from routes and gateways only, and servers' events from no client. [P-32]
+// Replication messages are accepted only from routes and gateways. Server events are accepted from any link, but not
+// from clients. [P-32]
 func TestServerTrafficBySender(t *testing.T) {
 	links := []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke}
 	for subject, want := range map[string][]Kind{

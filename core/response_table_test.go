@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/token"
 )
 
-// crossings returns a function that sends a request through an import to a handler,
-// and its response back to another one.
+// crossings returns a function that performs one round trip through a service import. It sends a request with the
+// header block hdr to one internal handler, and the response to another.
 func crossings(t testing.TB, hdr string) (round func()) {
 	b := newBench(t)
 	b.imports("svc.*", "my.*", new(Export))
@@ -73,8 +73,8 @@ func BenchmarkServiceRequest(b *testing.B) {
 	}
 }
 
-// Whatever the table's size, a response finds the request that it belongs to, once,
-// however many are open and in whatever order they come.
+// Each response finds its own request exactly once, regardless of the table's size, the number of pending requests and
+// the order of the responses.
 func TestManyRequestsAreOpen(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc", "", new(Export))
@@ -86,7 +86,7 @@ func TestManyRequestsAreOpen(t *testing.T) {
 	im := asker.Account().ServiceImports()[0]
 	open := make(map[string]token.Token) // by the requester's reply subject
 	p := asker.Publisher()
-	if p.Push() == nil { // allocates what the publisher needs to publish
+	if p.Push() == nil { // makes the publisher allocate its publishState
 		t.Fatal("no frame")
 	}
 	p.Pop()
@@ -112,7 +112,7 @@ func TestManyRequestsAreOpen(t *testing.T) {
 	}
 }
 
-// When the last request has been given up, the memory of all goes.
+// When the last pending request has expired, the response table frees its slots.
 func TestResponsesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -137,8 +137,8 @@ func TestResponsesAreForgotten(t *testing.T) {
 	})
 }
 
-// Responses are seen by everybody who listens to them: to all, or to a single one as
-// some servers behind leafnodes do. [leafnode.md 7.1]
+// A service response also reaches any matching subscription in the exporting account. The subscription may cover all
+// responses, or only one, as those of some servers behind leafnodes do. [leafnode.md 7.1]
 func TestResponsesAreOverheard(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc", "", new(Export))

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The headers of tracing systems decide about a sample, as nats-server reads them. [A-14] [ADR-3]
+// The headers of tracing systems decide whether a request is sampled, with the same rules as in nats-server.
+// [ADR-3]
 func TestMatch(t *testing.T) {
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-"
 	for hdr, want := range map[string]string{
@@ -25,7 +26,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// Header blocks may be anything.
+// FindSamplingHeaders must handle arbitrary header blocks.
 func FuzzMatch(f *testing.F) {
 	f.Add([]byte("NATS/1.0\r\nB3: t-s-1\r\n\r\n"))
 	f.Add([]byte("NATS/1.0\r\nUber-Trace-Id:1:2:3:4\r\n"))

@@ -26,8 +26,8 @@ func (b *bench) importInto(importer, exporter, subj, local string, e *Export) {
 	}
 }
 
-// asks sends a request and returns its reply subject as the service sees it, and
-// the request as "subject header payload".
+// asks sends a request and returns it as the client svc received it: its reply subject, and the request in the form
+// "subject header payload".
 func (m *member) asks(svc *member, subj, reply string) (inbox, request string) {
 	m.bench.t.Helper()
 	m.queue(subj, reply, "ask")
@@ -45,8 +45,8 @@ func (m *member) asks(svc *member, subj, reply string) (inbox, request string) {
 	return inbox, f[1] + " " + strings.ReplaceAll(strings.TrimSuffix(body, crlf), crlf, "|")
 }
 
-// A request crosses under the service's subject with a reply subject of the
-// exporter's; the response comes back under the requester's, once.
+// A request arrives in the exporting account with the service's subject and a generated reply subject. The response is
+// delivered once, to the requester's own reply subject.
 func TestServiceRequest(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc.*", "my.*", new(Export))
@@ -72,8 +72,7 @@ func TestServiceRequest(t *testing.T) {
 	}
 }
 
-// Nobody serves: the request counts as not delivered and no response is awaited.
-//
+// If the service has no subscriber, the request counts as not delivered and no response is awaited.
 func TestServiceWithoutResponder(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc", "", new(Export))
@@ -86,8 +85,7 @@ func TestServiceWithoutResponder(t *testing.T) {
 	}
 }
 
-// A stream of responses goes on until an empty message, and each puts the end off.
-//
+// A streamed response continues until an empty message arrives. Each message restarts the response threshold.
 func TestServiceStreamOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -118,8 +116,8 @@ func TestServiceStreamOfResponses(t *testing.T) {
 	})
 }
 
-// A response that is too late is nobody's: two minutes, or the export's
-// threshold, whatever other exports wait for.
+// A response is not delivered after the export's response threshold, two minutes by default. Each export's threshold
+// applies independently of the others.
 func TestServiceThreshold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
@@ -144,8 +142,8 @@ func TestServiceThreshold(t *testing.T) {
 	})
 }
 
-// Acknowledgements keep their reply, and what a client says of itself in the
-// header is not believed.
+// A JetStream ack subject is kept as the reply subject across the import. A Nats-Request-Info header that the client
+// has set is overwritten.
 func TestServiceHeaders(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc", "", new(Export))
@@ -166,8 +164,8 @@ func TestServiceHeaders(t *testing.T) {
 	}
 }
 
-// A chain of imports carries the request through and the response back; the last
-// service learns who asked first and who passed it on.
+// A chain of imports forwards the request and returns the response. The final service learns the requester's account
+// and the account that forwarded the request.
 func TestServiceChain(t *testing.T) {
 	b := newBench(t)
 	b.importInto("B", "A", "svc.a", "svc.b", new(Export))
@@ -190,8 +188,8 @@ func TestServiceChain(t *testing.T) {
 	}
 }
 
-// Imports that form a circle end where they began, and deliver on the way.
-//
+// If imports form a cycle, a request is delivered in each account on the way, and stops when it returns to where it
+// began.
 func TestServiceCycle(t *testing.T) {
 	b := newBench(t)
 	b.importInto("A", "B", "x", "", new(Export))
@@ -210,7 +208,8 @@ func TestServiceCycle(t *testing.T) {
 	}
 }
 
-// Requests that came by a route or gateway have crossed on their own server.
+// A service import is not applied to a request from a route or gateway, because the server that first received the
+// request has already applied it.
 func TestServiceCrossesAtOrigin(t *testing.T) {
 	for from := range kindCount {
 		b := newBench(t)
@@ -224,7 +223,7 @@ func TestServiceCrossesAtOrigin(t *testing.T) {
 	}
 }
 
-// Imports that stay are the same ones after a reload; the others go and come.
+// A reload keeps unchanged service imports as they are, and removes or adds the others.
 func TestServiceImportsChange(t *testing.T) {
 	b := newBench(t)
 	acc, exp := b.broker.Account("IMP"), b.broker.Account("EXP")

@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// tracedRequest sends a traced request from asker through a service import.
+// tracedRequest makes m send a request to subj with the trace destination "my.traces".
 func (m *member) tracedRequest(subj string) {
 	m.bench.t.Helper()
 	m.tracedBy(subj, "Nats-Trace-Dest: my.traces")
 }
 
-// tracedBy is tracedRequest with a header of the caller's.
+// tracedBy is like tracedRequest, but the caller supplies the header line that asks for tracing.
 func (m *member) tracedBy(subj, header string) {
 	m.bench.t.Helper()
 	hdr := []byte("NATS/1.0\r\n" + header + "\r\n\r\n")
@@ -34,7 +34,8 @@ func (m *member) tracedBy(subj, header string) {
 	m.bench.settle()
 }
 
-// server joins another server that holds a subscription in an account.
+// server adds a route to a fake server that subscribes to subj in the account. The traces argument says whether that
+// server supports tracing.
 func (b *bench) server(account, subj string, traces bool) *member {
 	b.t.Helper()
 	m := b.stranger(KindRoute)
@@ -48,8 +49,8 @@ func (b *bench) server(account, subj string, traces bool) *member {
 	return m
 }
 
-// traceOf returns what a server behind publishes about a copy with a hop id, which it
-// forwarded with the ids in more.
+// traceOf returns the trace message of a downstream server that received the message with the given hop id, and
+// forwarded it with the hop ids in more.
 func traceOf(hop string, more ...string) string {
 	text := `{"request":{"header":{"Nats-Trace-Hop":["` + hop + `"]}},"events":[{"type":"in","ts":"2026-11-22T03:34:16Z","kind":1,"cid":2}`
 	for _, id := range more {
@@ -58,8 +59,8 @@ func traceOf(hop string, more ...string) string {
 	return text + "]}"
 }
 
-// The way back of traces stays until every server that got a copy has sent its
-// own, those behind them included, and not longer. [T-44] [T-46]
+// The response table entry that routes trace messages back to the requester is kept until every server that received
+// the request, directly or indirectly, has sent its trace message. Then it is removed. [T-44] [T-46]
 func TestTracesOfAllServersComeBack(t *testing.T) {
 	b := newBench(t)
 	b.broker.SetServer(&trace.Server{Name: "one"})
@@ -90,7 +91,8 @@ func TestTracesOfAllServersComeBack(t *testing.T) {
 	asker.wants("1 my.traces garbage", "1 my.traces "+traceOf("1", "1.1"), "1 my.traces "+traceOf("1.1"))
 }
 
-// No way back is kept when no server behind traces, or there is none. [T-46]
+// No response table entry for trace messages is kept if the request goes to no other server, or only to one that does
+// not support tracing. [T-46]
 func TestNoTracesComeBack(t *testing.T) {
 	for _, there := range []bool{false, true} {
 		b := newBench(t)
@@ -105,8 +107,8 @@ func TestNoTracesComeBack(t *testing.T) {
 	}
 }
 
-// A message that is only exported has no traces that could come back: servers behind the
-// import are not asked to publish any. [O-2]
+// A request that is traced only for the export of spans has no trace destination, so the servers that receive it after
+// the import are not asked to publish trace messages. [O-2]
 func TestExportedRequestWantsNoTraces(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc", "", &Export{AllowTrace: true})
@@ -120,8 +122,8 @@ func TestExportedRequestWantsNoTraces(t *testing.T) {
 	}
 }
 
-// Other servers know where traces are to go before there are any: one that is told by the
-// first traced message, by another way than the message, may not know in time.
+// If an export allows tracing, the subscription for returning trace messages exists before the first traced request.
+// Otherwise the subscription could travel by a different path than the request, and reach another server too late.
 func TestTracesAreExpectedBeforeTheFirst(t *testing.T) {
 	for _, traced := range []bool{false, true} {
 		b := newBench(t)
@@ -133,7 +135,7 @@ func TestTracesAreExpectedBeforeTheFirst(t *testing.T) {
 	}
 }
 
-// queueIn publishes in an account, as what comes by a link does.
+// queueIn publishes a message in the given account, as a link does with the messages that it receives.
 func (m *member) queueIn(acc *Account, subj, payload string) {
 	p := m.Publisher()
 	msg := p.Push()

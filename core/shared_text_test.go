@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A message of the server's own says its right size to everybody, whoever had it
-// before: some clients and links take no headers, and get another size. [P-11]
-//
+// A message that the server itself publishes has the correct size fields for every receiver, regardless of which
+// receivers got it earlier. Clients and links without header support get only the payload, and so a different size.
+// [P-11]
 func TestOwnMessageAfterOneWithoutHeaders(t *testing.T) {
 	header, payload := []byte("NATS/1.0\r\nContent-Encoding: gzip\r\n\r\n"), bytes.Repeat([]byte("x"), 200)
 	publish := map[string]func(p *Publisher, acc *Account){
@@ -71,8 +71,8 @@ func TestHandlerPublishesMeanwhile(t *testing.T) {
 	far.checkOne("hello")
 }
 
-// linkTo joins another server that has a subscription in an account, and takes
-// headers or not.
+// linkTo adds a route to a fake server that subscribes to subj in the account. The headers argument says whether that
+// server supports headers.
 func (b *bench) linkTo(account, subj string, headers bool) *member {
 	b.t.Helper()
 	m := b.server(account, subj, true)
@@ -80,8 +80,8 @@ func (b *bench) linkTo(account, subj string, headers bool) *member {
 	return m
 }
 
-// checkOne checks that one message was written and that its control line has
-// the sizes of exactly what follows.
+// checkOne checks that exactly one message was written, with the content want, and that the size fields of its control
+// line match that content.
 func (m *member) checkOne(want string) {
 	m.bench.t.Helper()
 	m.bench.settle()

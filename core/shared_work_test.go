@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// A short batch is done alone; of a long one other processors take their share. The clock of the
-// bubble counts the work alone, so this holds for machines larger than the one that runs it.
+// The owner processes a short batch alone, and helpers share a long one. The synctest clock counts only the simulated
+// work, so the test can model more processors than the machine has.
 func TestLongBatchesAreShared(t *testing.T) {
 	for _, c := range []struct {
 		processors, items int
 		each              time.Duration
-		atLeast, atMost   float64 // times as fast as one processor
+		atLeast, atMost   float64 // bounds for the speedup over one processor
 	}{
 		{1, 1000, 10 * time.Microsecond, 1, 1},
-		{2, 90, 10 * time.Microsecond, 1, 1}, // the other processor has the receivers to run
+		{2, 90, 10 * time.Microsecond, 1, 1}, // no helper: the second processor is left for the receivers
 		{2, 1000, 10 * time.Microsecond, 1.7, 2},
 		{4, 1000, 10 * time.Microsecond, 3, 4},
-		{16, 10, 3 * time.Microsecond, 1, 1},  // over before anybody would have come
-		{16, 8, 100 * time.Microsecond, 2, 8}, // few, but large
+		{16, 10, 3 * time.Microsecond, 1, 1},  // finished before a helper would be started
+		{16, 8, 100 * time.Microsecond, 2, 8}, // few items, but slow ones
 		{16, 1000, 10 * time.Microsecond, 10, 16},
 	} {
 		t.Run(fmt.Sprintf("%d processors, %d of %v", c.processors, c.items, c.each), func(t *testing.T) {

@@ -2,8 +2,8 @@ package core
 
 import "testing"
 
-// No server may have traces sent to the replies of other clusters, and the message
-// does not go on without its trace. [T-14] [T-15]
+// No sender, not even another server, may use a gateway reply subject as a trace destination. Such a message is
+// dropped. [T-14] [T-15]
 func TestReservedTraceDestinations(t *testing.T) {
 	b := newBench(t)
 	for _, kind := range []Kind{KindClient, KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A message that came by a link shows clients the subject in its reply, if it is a
-// stream's reply, also in one of another cluster. [R-39] [G-35]
+// If a message from a link has a JetStream ack subject as its reply, the part after "@" becomes the subject that
+// clients see. This also holds if the reply has a gateway prefix. [R-39] [G-35]
 func TestReplyOfStreamNamesTheSubject(t *testing.T) {
 	const ack = "$JS.ACK.S.D.1.2.3.4.5"
 	for reply, want := range map[string][2]string{
@@ -32,8 +32,8 @@ func TestReplyOfStreamNamesTheSubject(t *testing.T) {
 	}
 }
 
-// A stream's message travels on under the deliver subject and says in its reply
-// what to show; clients here are shown it. [R-39] [route.md 12.6]
+// A JetStream delivery is sent over a link on the consumer's deliver subject, with the stored subject appended to its
+// reply. Local clients see the stored subject. [R-39] [route.md 12.6]
 func TestStreamMessageOnLinks(t *testing.T) {
 	b := newBench(t)
 	client, route := b.join(KindClient, ""), b.join(KindRoute, "")

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// streams makes account IMP import subjects of EXP, each "subject local".
+// streams sets the stream imports of account IMP from account EXP. Each argument is a pair of exported subject and
+// local subject.
 func (b *bench) streams(list ...[2]string) {
 	b.t.Helper()
 	var ims []*StreamImport
@@ -20,8 +21,8 @@ func (b *bench) streams(list ...[2]string) {
 	b.broker.Account("IMP").SetStreamImports(ims)
 }
 
-// Subscriptions that touch an import get the exporter's messages under their
-// local subjects, and no more of them than they asked for.
+// A subscription that overlaps a stream import receives the exporter's messages under their local subjects, but only
+// those that match the subscription.
 func TestStreamImport(t *testing.T) {
 	for _, row := range []struct{ subj, local, sub, want string }{
 		{"ev.>", "", "ev.a", "[1 ev.a m]"},
@@ -50,8 +51,8 @@ func TestStreamImport(t *testing.T) {
 	}
 }
 
-// An importer's queue members are in the exporter's groups; a maximum counts
-// what came from either account. [P-14] [P-17]
+// Queue members in the importing account belong to the exporter's queue group of the same name. An auto-unsubscribe
+// maximum counts messages from both accounts. [P-14] [P-17]
 func TestStreamImportCounts(t *testing.T) {
 	b := newBench(t)
 	b.streams([2]string{"str.>", "imp.str.>"})
@@ -79,7 +80,7 @@ func TestStreamImportCounts(t *testing.T) {
 	}
 }
 
-// Live subscriptions follow a change of imports.
+// Existing subscriptions are updated when the stream imports change.
 func TestStreamImportsChange(t *testing.T) {
 	b := newBench(t)
 	b.streams([2]string{"a", ""})

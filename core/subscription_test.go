@@ -5,8 +5,8 @@ import (
 	"unsafe"
 )
 
-// Servers hold hundreds of thousands of subscriptions, and memory comes in steps:
-// one byte more than this is 16 bytes more for each.
+// A Subscription must not grow, because servers hold hundreds of thousands of them. One more byte would move it to the
+// allocator's next size class, which costs 16 bytes more for each.
 func TestSubscriptionIsSmall(t *testing.T) {
 	const step = 176
 	if size := unsafe.Sizeof(Subscription{}); size > step {
