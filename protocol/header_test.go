@@ -48,8 +48,7 @@ func TestAppendWithHeader(t *testing.T) {
 	}
 }
 
-// AppendReplacingHeader replaces only the first line with the given name. In contrast, AppendWithIdentity (see the next
-// test) replaces every line that a lenient parser could mistake for that header, and keeps the other lines.
+// AppendReplacingHeader replaces only the first line with the given name.
 func TestAppendReplacingHeader(t *testing.T) {
 	for hdr, want := range map[string]string{
 		"":                         "NATS/1.0\r\nA: new\r\n\r\n",
@@ -64,6 +63,8 @@ func TestAppendReplacingHeader(t *testing.T) {
 	}
 }
 
+// AppendWithIdentity replaces every line that a lenient parser could mistake for the identity header, and keeps the
+// other lines.
 func TestAppendWithIdentity(t *testing.T) {
 	const end = "Who: me\r\n\r\n"
 	for hdr, want := range map[string]string{

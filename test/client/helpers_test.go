@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// replaceOnce replaces the first occurrence of mark in text with part. It is for configurations that contain other
-// percent signs, and so cannot be passed to fmt.Sprintf.
+// replaceOnce replaces the first occurrence of mark in text with part.
 func replaceOnce(text, mark, part string) string { return strings.Replace(text, mark, part, 1) }
 
 // countLines counts the lines of a log that hold a word.

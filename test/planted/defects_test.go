@@ -44,7 +44,7 @@ var defects = []defect{
 		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", seeds: 30, says: `(?m:N\d has$)|was stored as`,
 	},
 	{
-		invariant: 4, what: "a follower takes any totals for equal to its own",
+		invariant: 4, what: "a follower does not compare its totals with those of the leader",
 		file: "jetstream/internal/stream/totals.go", old: "own != metadata[i].Totals", new: "false",
 		pkg: "jetstream/internal/replica", test: "TestReplicaThatDiffersIsReplaced", says: `differs, replaced are \[false false false\]`,
 	},

@@ -67,7 +67,7 @@ var faults = []fault{
 		seed:  20332, draws: `create stream.*R3`, says: `its replica of .*Consumers:0`,
 	},
 	{
-		what:  "a restore is checked in the tier of one replica",
+		what:  "the restore of a replicated stream is checked against the R1 limits",
 		edits: []edit{{"jetstream/api_restore.go", "if !r.engine.clustered() {", "if true {"}},
 		seed:  3712, draws: `tiers \[3\](.|\n)*back up`, says: `restore S\d+ is refused.*10120`,
 	},
