@@ -9,8 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// The wire structs say the same as the tables of the specification, for
-// encoding/json. [trace.md 3 to 5]
+// The wire structs restate the tables of the specification as types for encoding/json. [trace.md 3 to 5]
 type (
 	wireMessage struct {
 		Server  wireServer  `json:"server"`

@@ -8,6 +8,7 @@ import (
 	"time"
 )
 
+// A truncated trace message keeps the egresses to other servers, and counts the events and headers that it omits.
 // [T-59]
 func TestCutKeepsLinksAndCounts(t *testing.T) {
 	r := record(t, Ingress{Kind: Route, Account: "A", Subject: "s"}, "Big: "+strings.Repeat("<", 50_000), "Small: 1", "Nats-Trace-Hop: 7")

@@ -103,7 +103,8 @@ func (c *canaries) record(source string, text []byte) {
 	c.output[source] = append(append(c.output[source], text...), '\n')
 }
 
-// await waits until a source has said something. It shows that the search has something to look at.
+// await waits until the recorded output of a source contains each of the texts. That proves that the search for secrets
+// has real output to look at.
 func (c *canaries) await(source string, texts ...string) {
 	c.t.Helper()
 	for _, text := range texts {
@@ -124,7 +125,7 @@ func (c *canaries) search() {
 	for source, text := range c.output {
 		all := bytes.Clone(text)
 		for _, run := range base64Run.FindAll(text, -1) {
-			plain, _ := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_").Replace(string(run))) // as far as it goes
+			plain, _ := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_").Replace(string(run))) // keep what decodes before an error
 			all = append(all, plain...)
 		}
 		for secret, name := range c.secrets {

@@ -109,8 +109,8 @@ func TestCredentialsComeFirst(t *testing.T) {
 	}
 }
 
-// A leafnode that is not sent a message does not take it from other members of
-// the group. [L-14] [P-17]
+// A leafnode that may not receive a message is never chosen from its queue group, so another member gets the message.
+// [L-14] [P-17]
 func TestDeniedLeafnodesTakeNothing(t *testing.T) {
 	all, w := leaf(t, `subscribe: {deny: ["no", "jobs bad"]}`)
 	w.Send(t, "LS+ > bad 9|")

@@ -29,7 +29,7 @@ func command(t *testing.T, config string, args ...string) (output string, status
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, append(args, "s.conf")...)
 	cmd.Dir = dir
-	out, _ := cmd.CombinedOutput() // the status tells
+	out, _ := cmd.CombinedOutput() // the exit status is returned instead
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
@@ -125,7 +125,7 @@ func TestProxyRequiredForToken(t *testing.T) {
 	}
 }
 
-// The default permissions and the accounts of leafnode users that a program sets hold.
+// Default permissions and the accounts of leafnode users are enforced when a program sets them in Options.
 func TestFieldsOfPrograms(t *testing.T) {
 	t.Parallel()
 	onlyOK := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"ok"}}}

@@ -44,8 +44,8 @@ func (c *canaries) privateKey() (certFile, key string) {
 	return certFile, key
 }
 
-// checkFaultyConfigurations has midge check explain mistakes at and beside secrets. It shows the
-// errors that a start, -t and a reload do, and the lines too.
+// checkFaultyConfigurations runs "midge check" on configurations that have a mistake in or next to a secret. That
+// command shows the same errors as a start, -t and a reload, and also quotes the faulty lines.
 func checkFaultyConfigurations(c *canaries) {
 	op, account, user := c.key(nkeys.CreateOperator), c.key(nkeys.CreateAccount), c.key(nkeys.CreateUser)
 	certFile, key := c.privateKey()

@@ -87,8 +87,8 @@ func TestPublishToPatterns(t *testing.T) {
 	harness.ExpectNothing(t, all, got)
 }
 
-// A mapping is no way around permissions, neither to publish nor to hear: they
-// are about the subject that it leads to. [A-18] [P-19]
+// A mapping cannot be used to bypass publish or subscribe permissions, because they are checked against the mapped
+// subject. [A-18] [P-19]
 func TestMappedSubjectsAreChecked(t *testing.T) {
 	all, u, _ := two(t, `publish: {deny: "to.no"}, subscribe: {deny: ["to.no", "to.q g"]}`, `mappings { "from.*": "to.$1" }`)
 	got := harness.Subscribe(t, all, "to.>")
@@ -106,8 +106,8 @@ func TestMappedSubjectsAreChecked(t *testing.T) {
 	harness.ExpectNothing(t, u, group)
 }
 
-// Imports are no way around permissions either: those of the importer count for
-// local subjects. [A-9] [P-19]
+// An import cannot be used to bypass permissions: the permissions of the importing user apply to the local subjects.
+// [A-9] [P-19]
 func TestImportedSubjectsAreChecked(t *testing.T) {
 	srv := harness.StartEmbedded(t, `accounts {
 		X { users: [{user: x, password: pw}], exports: [{stream: "ev.>"}, {service: "svc.*"}] }
@@ -136,8 +136,8 @@ func TestImportedSubjectsAreChecked(t *testing.T) {
 	harness.ExpectNothing(t, x, served)
 }
 
-// Nobody imports what is not exported to them: not of the system account, not
-// with another's name in the token's place, not more than is exported. [A-12]
+// An account can import only what is exported to it. It cannot import from the system account, put another account's
+// name at the export's token position, or import more subjects than are exported. [A-12]
 func TestImportsNotAuthorized(t *testing.T) {
 	const text = `system_account: SYS
 	accounts {

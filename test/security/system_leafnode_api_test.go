@@ -239,7 +239,8 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 			}
 			harness.AwaitDelivery(t, atEdge, atHub, "subscribed")
 
-			// A midge hub keeps a response from its own users, so its statistics have to show it.
+			// A midge hub would hide a leaked response from its own users, so look for the response in the link's byte
+			// count.
 			received := func() (bytes int64) {
 				var leafz struct {
 					Leafs []struct {
@@ -302,7 +303,7 @@ func announceJetStream(t *testing.T, w *harness.Wire, domain string, srv harness
 	})
 }
 
-// A server stands by only for one that can get its API requests.
+// A server becomes a standby only for another server that is allowed to receive its API requests.
 func TestDeniedServerIsNoRival(t *testing.T) {
 	for _, c := range []struct {
 		domain, connect, interest string
@@ -326,7 +327,8 @@ func TestDeniedServerIsNoRival(t *testing.T) {
 	}
 }
 
-// The server that has the link marks the statistics for those behind it.
+// A server does not become a standby for a server that is denied the API, even if a third server is between them. That
+// third server has the link, and marks the statistics that it forwards.
 func TestDeniedServerIsNoRivalOfOthers(t *testing.T) {
 	srv := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), ""))
 	between := harness.StartEmbedded(t, systemConfig(withoutJetStream, "", systemRemote(srv, "sys", "")))
@@ -338,7 +340,7 @@ func TestDeniedServerIsNoRivalOfOthers(t *testing.T) {
 	createStream(t, srv)
 }
 
-// A server that serves the same requests is a health problem only until it is gone.
+// Another server that serves the same API requests makes the health check fail, but only until that server is gone.
 func TestRivalIsForgottenWhenGone(t *testing.T) {
 	srv := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), ""))
 	createStream(t, srv)

@@ -118,10 +118,10 @@ func (c *client) readLoop(r *bufio.Reader) {
 	}
 }
 
-// receive reads a message behind its line: MSG subject sid [reply] size, and
-// HMSG with the size of the header before that.
+// receive reads the payload that follows a control line, whose fields are f: MSG subject sid [reply] size. HMSG also
+// has the header size before the total size.
 func (c *client) receive(f []string, r io.Reader) bool {
-	size, _ := strconv.Atoi(f[len(f)-1]) // the parser's tests look at numbers
+	size, _ := strconv.Atoi(f[len(f)-1]) // malformed numbers are covered by the parser's tests
 	body := make([]byte, size+2)
 	if _, err := io.ReadFull(r, body); err != nil {
 		return false

@@ -19,9 +19,8 @@ const (
 	byHub   // this server is the spoke
 )
 
-// reach is which servers a message comes to, if all of them want it, each with
-// the one that it comes from. It knows the rules of the protocols and the cuts,
-// and nothing of interest.
+// reach models which servers a message would reach if all of them had interest, and from which server each would get
+// it. It accounts for the forwarding rules of the protocols and for network partitions, but not for interest.
 type reach struct {
 	world    *world
 	account  string
@@ -73,9 +72,8 @@ func (r *reach) path(n *node) (path []*node) {
 	return path
 }
 
-// gatewaysOut asks the servers whom their gateways are connected to: they
-// choose any server of a cluster. Whether they are connected to each cluster
-// that can be reached is checked here too.
+// gatewaysOut asks each server which remote server its outbound gateways are connected to, since it may choose any
+// server of a cluster. It also checks that each server has a gateway to every reachable cluster.
 func (w *world) gatewaysOut() (map[*node]map[string]*node, error) {
 	all := make(map[*node]map[string]*node)
 	for _, n := range w.running() {
@@ -137,7 +135,7 @@ func (r *reach) expect(subj string) *expected {
 	return e
 }
 
-// check compares what came with what was to come.
+// check compares the subscriptions that got a message with the expected ones.
 func (e *expected) check(got []*subscription) error {
 	count := make(map[*subscription]int)
 	for _, s := range got {

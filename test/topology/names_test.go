@@ -86,8 +86,8 @@ func TestServersBehindOneName(t *testing.T) {
 	})
 }
 
-// Servers that take connections and say nothing, as frozen ones do, do not keep another
-// cluster or a new server for long from the others behind the same name. [G-7]
+// Some servers behind a host name accept connections but never send anything, as frozen servers do. They only briefly
+// delay another cluster or a new server in reaching the other servers behind that name. [G-7]
 func TestMuteServersAreLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{net: newNetwork()}
@@ -143,8 +143,8 @@ func TestMuteServersAreLeft(t *testing.T) {
 	})
 }
 
-// The servers of a cluster are behind a balancer with one address, which leads the first
-// of them to itself until there are others.
+// The servers of a cluster are behind a load balancer with one address. Until other servers start, the balancer
+// connects the first server to itself.
 func TestServersBehindOneAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{net: newNetwork()}

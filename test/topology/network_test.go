@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// network is a network of hosts, which are IP addresses, with cuts between two
-// of them. Everything in it waits on channels and conditions only, so that a
-// bubble of fake time knows when nothing moves any more.
+// network is a simulated network of hosts, identified by IP address, in which any two hosts can be partitioned ("cut").
+// It blocks only on channels and condition variables, so that synctest can tell when all goroutines are idle.
 type network struct {
 	mu        sync.Mutex // guards the fields below
 	listeners map[string]*listener
@@ -112,7 +111,7 @@ func (h host) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	return ours, nil
 }
 
-// balance returns the address of the next host that listens, and gives the others their turn.
+// balance returns the address of the next host that listens, in round-robin order.
 func (n *network) balance(hosts []string, port int) (addr string) {
 	for range hosts {
 		addr = fmt.Sprintf("%s:%d", hosts[0], port)

@@ -1,9 +1,9 @@
-// Package topology starts random systems of clusters, gateways and leafnodes on
-// a network of its own, lets things happen to them, and checks after each quiet
-// point who gets a message, how often, and what its trace says.
+// Package topology starts random systems of clusters, gateways and leafnodes on a simulated network, and subjects them
+// to random events and faults. Each time the system is idle, it checks who gets a message, how often, and what the
+// message's trace says.
 //
-// Time is a bubble's: nothing waits for anything real, and the point where
-// nothing moves any more is known exactly. See testing/synctest.
+// The tests run on the fake time of testing/synctest, so nothing waits in real time, and it is known exactly when the
+// system is idle.
 package topology
 
 import (
@@ -29,12 +29,11 @@ const (
 )
 
 const (
-	// pingInterval is that of gateways, for all links: with the default of two
-	// minutes most of the work would be the statistics that servers exchange
-	// while they find out that nobody responds. [G-37]
+	// pingInterval is the ping interval of gateways, used here for all links. With the default of two minutes, most of
+	// the test's work would be the statistics that servers exchange while they wait to detect a dead peer. [G-37]
 	pingInterval = 15 * time.Second
-	// settle is longer than the pings need for that, and then any pause before a
-	// server dials again. [R-50] [L-22]
+	// settle is longer than the pings take to detect a dead peer, plus the longest pause before a server dials again.
+	// [R-50] [L-22]
 	settle = 3 * time.Minute
 )
 
@@ -74,7 +73,7 @@ func (w *world) live() error {
 				return err
 			}
 		}
-		if round == rounds-1 { // the last one is of a system that is whole
+		if round == rounds-1 { // the last round checks a system without faults
 			for p := range maps.Clone(w.net.cuts) {
 				w.heal(p)
 			}
@@ -97,7 +96,7 @@ func (w *world) live() error {
 // pick returns one of a list.
 func pick[T any](r *rand.Rand, list []T) T { return list[r.IntN(len(list))] }
 
-// subjects and patterns are few, so that they meet.
+// There are few subjects and patterns, so that they often match each other.
 var (
 	subjects = []string{"m.a", "m.b", "m.a.a", "m.a.b", "m.b.b"}
 	patterns = []string{"m.a", "m.b", "m.a.a", "m.a.b", "m.*", "m.*.b", "m.a.*", "m.a.>", "m.>"}
@@ -205,7 +204,7 @@ func (w *world) leave() {
 		return
 	}
 	w.note("%s leaves", c.name)
-	_ = c.nc.Close() // a pipe's does not fail
+	_ = c.nc.Close() // closing a pipe does not fail
 	c.node.clients = slices.DeleteFunc(c.node.clients, func(o *client) bool { return o == c })
 }
 
@@ -245,7 +244,7 @@ func (w *world) deliver(c *client, subj, payload string, r *reach) error {
 		return fmt.Errorf("the model says that it comes to %s twice", r.twice[0].name)
 	}
 	dest := ""
-	if len(w.net.cuts) == 0 { // traces find back only where all can reach all
+	if len(w.net.cuts) == 0 { // trace messages are sure to return only if there is no partition
 		dest = "trace." + c.name
 		c.subscribe(dest, "")
 		synctest.Wait()

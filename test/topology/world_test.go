@@ -111,7 +111,7 @@ func (w *world) options(n *node) *server.Options {
 	for _, h := range n.hubs {
 		o.LeafNode.Remotes = append(o.LeafNode.Remotes, &conf.RemoteLeafOpts{
 			LocalAccount: h.account, URLs: []*url.URL{address(h.node, leafPort, h.account)},
-			IgnoreDiscovered: true, // the model knows the one hub
+			IgnoreDiscovered: true, // the model knows only the configured hub
 		})
 	}
 	if n.routed {
@@ -170,7 +170,7 @@ func (n *node) page(path string, into any) error {
 	return json.Unmarshal(rec.Body.Bytes(), into)
 }
 
-// note remembers a step for whoever reads of a failure.
+// note records a step for the failure report.
 func (w *world) note(format string, v ...any) { w.story = append(w.story, fmt.Sprintf(format, v...)) }
 
 // describe draws the topology in words.

@@ -73,7 +73,7 @@ func TestLeafnodes(t *testing.T) {
 	}
 }
 
-// A path of a proxy stays in front.
+// A leafnode can connect to a WebSocket URL that has a path prefix, as it would behind a proxy.
 func TestLeafnodeBehindAPath(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, "server_name: HUB\n"+leafs+plain)
@@ -82,7 +82,7 @@ func TestLeafnodeBehindAPath(t *testing.T) {
 	})
 }
 
-// The user of a leafnode by WebSocket has to be one that may come so.
+// A leafnode that connects by WebSocket needs a user whose allowed connection types include LEAFNODE_WS.
 func TestLeafnodeConnectionType(t *testing.T) {
 	const config = `server_name: HUB
 		authorization { users: [ {user: web, password: pw, allowed_connection_types: ["LEAFNODE_WS"]}
@@ -98,8 +98,7 @@ func TestLeafnodeConnectionType(t *testing.T) {
 	})
 }
 
-// A leafnode without credentials is the user that its port has for clients without any.
-// [leafnode.md 5]
+// A leafnode without credentials is logged in as the no_auth_user that applies to its port. [leafnode.md 5]
 func TestLeafnodeWithoutCredentials(t *testing.T) {
 	const config = `server_name: HUB
 		accounts { INNER: { users: [{user: in, password: pw}] }, OUTER: { users: [{user: out, password: pw}] } }

@@ -143,7 +143,7 @@ func page(t *testing.T, srv harness.Server, path string, into any) {
 	}
 }
 
-// A browser that may not is told so, and leaves a line in the log.
+// A browser whose origin is not allowed gets an error, and the refusal is logged.
 func TestOriginIsRefused(t *testing.T) {
 	config := strings.Replace(plain, "no_tls", "same_origin: true, no_tls", 1)
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
@@ -158,8 +158,8 @@ func TestOriginIsRefused(t *testing.T) {
 	})
 }
 
-// The listener may have a user of its own, a user for those who give none, and
-// cookies in place of what CONNECT says.
+// The WebSocket listener can have its own user and its own no_auth_user, and can take credentials from cookies instead
+// of CONNECT.
 func TestOwnAuthentication(t *testing.T) {
 	for _, tc := range []struct {
 		name, config string
@@ -206,8 +206,8 @@ func cookie(text string) nats.Option {
 	return nats.WebSocketConnectionHeaders(http.Header{"Cookie": {text}})
 }
 
-// A reload of users reaches WebSocket clients, those of the listener's own user
-// stay.
+// A reload that changes the main user's password closes that user's clients. WebSocket clients that use the listener's
+// own user stay connected.
 func TestReload(t *testing.T) {
 	config := func(password string) string {
 		return fmt.Sprintf("authorization { user: main, password: %s }\n", password) + block(`authorization { user: web, password: pw }`)

@@ -137,7 +137,8 @@ func TestShutdownSaysSo(t *testing.T) {
 	})
 }
 
-// Operations cut anywhere, one byte in a frame, are the same operations; control frames do no harm between them.
+// Protocol operations may be split across frames anywhere, down to one byte per frame. Control frames between the
+// pieces do no harm.
 func TestOneByteFrames(t *testing.T) {
 	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
 		w := shake(t, srv)
@@ -184,8 +185,7 @@ func TestSlowPeers(t *testing.T) {
 	})
 }
 
-// WebSocket clients are told where else WebSocket clients may go, and others
-// are not. [client.md 2]
+// WebSocket clients are told the WebSocket URLs of the other servers; TCP clients are not. [client.md 2]
 func TestConnectURLs(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		one := start(t, "server_name: ONE"+harness.Cluster{}.String()+block(`advertise: "one.example:80"`))
