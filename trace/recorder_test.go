@@ -24,7 +24,8 @@ func parsed(t *testing.T, r *Recorder) *Message {
 	return m
 }
 
-// [T-28] [T-30] [T-55]
+// Hop ids are numbered from 1 below the hop id that the server received, and the trace message counts them. [T-28]
+// [T-30] [T-55]
 func TestHopIds(t *testing.T) {
 	for _, c := range []struct {
 		kind     Kind
@@ -54,7 +55,7 @@ func TestHopIds(t *testing.T) {
 	}
 }
 
-// [T-26] [T-27]
+// An egress event keeps only the fields that apply to its kind of connection. [T-26] [T-27]
 func TestEgressKeysByKind(t *testing.T) {
 	full := func(k Kind, account string) Egress {
 		return Egress{Kind: k, CID: 1, Hop: "1", Account: account, Subscription: "s", Queue: "q"}
@@ -80,8 +81,8 @@ func TestEgressKeysByKind(t *testing.T) {
 	}
 }
 
-// [T-56] Events carry the time they were recorded at; a stream's is the one of
-// its decision.
+// Each event has the time at which it was recorded, except that a JetStream event has the time of the stream's
+// decision. [T-56]
 func TestEventTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := record(t, Ingress{})
@@ -100,8 +101,8 @@ func TestEventTimes(t *testing.T) {
 	})
 }
 
-// [T-17] [T-39] However many hold a recorder, exactly one publishes, and sees
-// the outcome of every stream.
+// However many goroutines hold a reference to a recorder, exactly one publishes the trace message, and it sees the
+// outcome of every stream. [T-17] [T-39]
 func TestLastReleasePublishes(t *testing.T) {
 	for range 200 {
 		r := record(t, Ingress{})
@@ -132,7 +133,7 @@ func TestLastReleasePublishes(t *testing.T) {
 	}
 }
 
-// [T-46]
+// Returns reports completion only when a trace message has arrived for every expected hop id, in any order. [T-46]
 func TestReturnsAwaitEveryAnnouncedHop(t *testing.T) {
 	trace := func(kind Kind, hop string, egress ...string) []byte {
 		r := record(t, Ingress{Kind: kind}, "Nats-Trace-Hop: "+hop)
@@ -161,8 +162,8 @@ func TestReturnsAwaitEveryAnnouncedHop(t *testing.T) {
 		{trace(Leaf, "1.2"), false}, // before its parent
 		{trace(Route, "1", "1.1", "1.2", "!1.3"), false},
 		{[]byte("garbage"), false},
-		{compressGzip(trace(Route, "2")), false}, // not looked into
-		{trace(Client, "2"), false},              // a client's header is no hop
+		{compressGzip(trace(Route, "2")), false}, // compressed messages are ignored
+		{trace(Client, "2"), false},              // a hop header from a client is ignored
 		{trace(Route, "2"), false},
 		{trace(Route, "2"), false}, // twice
 		{trace(Gateway, "1.1"), true},
@@ -173,7 +174,7 @@ func TestReturnsAwaitEveryAnnouncedHop(t *testing.T) {
 	}
 }
 
-// A crafted trace cannot fill the memory: the count gives up instead.
+// A crafted trace message cannot exhaust memory, because Returns stops tracking after too many hop ids.
 func TestReturnsAreBounded(t *testing.T) {
 	r := NewReturns()
 	r.Expect("0")

@@ -15,7 +15,7 @@ func block(lines ...string) []byte {
 
 const sampled = "traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
-// [T-1] to [T-8]
+// Scan activates tracing for the right header blocks, and extracts the values that control it. [T-1] to [T-8]
 func TestScanActivates(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -62,7 +62,7 @@ func TestScanActivates(t *testing.T) {
 	}
 }
 
-// [T-7]
+// Nats-Trace-Only is true for "1", "true" and "on", ignoring case, and false for other values. [T-7]
 func TestOnlyValues(t *testing.T) {
 	for v, want := range map[string]bool{
 		"1": true, "true": true, "TRUE": true, "True": true, "on": true, "On": true,
@@ -111,8 +111,8 @@ func TestSampledDrawsOnlyWhenItMatters(t *testing.T) {
 	}
 }
 
-// naiveScan returns the scan as the specification words it, one step after the
-// other, on strings. [trace.md 2.2]
+// naiveScan is a reference implementation of Scan. It follows the specification step by step, and works on strings.
+// [trace.md 2.2]
 func naiveScan(hdr string) (m map[string][]string, external, ok bool) {
 	rest, found := strings.CutPrefix(hdr, "NATS/1.0\r\n")
 	if !found {
@@ -252,8 +252,8 @@ func BenchmarkScan(b *testing.B) {
 	}
 }
 
-// Random blocks made of the pieces that matter reach corners that bytes drawn
-// at random do not.
+// Scan agrees with naiveScan on header blocks that are assembled at random from meaningful fragments. Such blocks reach
+// corner cases that random bytes do not.
 func TestScanAgreesWithNaiveOnPieces(t *testing.T) {
 	seed := rand.Uint64()
 	rnd := rand.New(rand.NewPCG(seed, 1))

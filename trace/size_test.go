@@ -27,7 +27,7 @@ func TestParseBoundsMemory(t *testing.T) {
 	} {
 		var zipped, framed bytes.Buffer
 		z, s := gzip.NewWriter(&zipped), s2.NewWriter(&framed)
-		_, _ = z.Write([]byte(c.text)) // to a buffer
+		_, _ = z.Write([]byte(c.text)) // writing to a buffer cannot fail
 		_, _ = s.Write([]byte(c.text))
 		if z.Close() != nil || s.Close() != nil {
 			t.Fatal("cannot compress")
@@ -44,7 +44,7 @@ func TestParseBoundsMemory(t *testing.T) {
 	}
 }
 
-// The count of events that memory is reserved by is never too low.
+// checkValueCounts never underestimates the number of events, which ParseLimited uses to preallocate memory.
 func FuzzCheckValues(f *testing.F) {
 	f.Add([]byte(`{"events":[{"type":"in","name":"\\\",]"},null,{}]}`))
 	f.Add([]byte(`]]"\`))

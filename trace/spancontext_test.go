@@ -45,8 +45,7 @@ func TestIsPosition(t *testing.T) {
 	}
 }
 
-// An announcement leads to the servers behind the one that made it, and to nobody
-// else. [O-16]
+// An announcement is valid only for the servers downstream of the server that made it. [O-16]
 func TestAnnouncement(t *testing.T) {
 	value := someTrace + "-" + someParent + "-03-1.2"
 	a, ok := ParseAnnouncement(value)
@@ -68,8 +67,8 @@ func TestAnnouncement(t *testing.T) {
 	}
 }
 
-// Strangers write these values: each is read or refused, and what was read is written
-// as it was.
+// Traceparent headers and announcements are untrusted input. Each value is either refused, or parsed into ids that
+// format back to the original text.
 func FuzzContexts(f *testing.F) {
 	f.Add("00-" + someTrace + "-" + someParent + "-01")
 	f.Add(someTrace + "-" + someParent + "-01-1.2")

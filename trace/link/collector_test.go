@@ -13,8 +13,8 @@ import (
 
 var start = time.Date(2026, 11, 22, 8, 0, 0, 0, time.UTC)
 
-// message makes a trace: server "S2" under hop "1" forwarding to "1.1=L2",
-// and "!1.2=old" for an egress that failed.
+// message returns the trace message of a server that received the message from the connection named "from" under the
+// given hop id. Each egress has the form "HOP=NAME", such as "1.1=L2". A leading "!" marks an egress that failed.
 func message(kind trace.Kind, server, from, hop string, egresses ...string) *trace.Message {
 	m := &trace.Message{
 		Server:  trace.ServerInfo{Name: server},
@@ -189,7 +189,7 @@ func TestMessagesWithoutAPlace(t *testing.T) {
 	}
 }
 
-// A crafted message that names its own hop, or one above, makes no circle.
+// A crafted message whose egress has its own hop id, or that of an ancestor, does not create a cycle.
 func TestNoCircles(t *testing.T) {
 	var c Collector
 	c.Add(message(trace.Client, "S1", "pub", "", "1=S2"))
