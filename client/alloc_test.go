@@ -17,8 +17,8 @@ type roundtrip struct {
 	broker *core.Broker
 
 	batch []byte
-	pub   *wire
-	subs  []*wire
+	pub   *rawClient
+	subs  []*rawClient
 	bytes []int // bytes that each subscriber receives per batch
 	buf   []byte
 }
@@ -34,10 +34,10 @@ func (r *roundtrip) run(t testing.TB) {
 	}
 }
 
-// wiring connects a publisher and four subscribers that match t.a, all with permissions, and returns a roundtrip whose
+// newRoundtrip connects a publisher and four subscribers that match t.a, all with permissions, and returns a roundtrip whose
 // batch is count copies of msg.
-func wiring(t testing.TB, msg string, count int) *roundtrip {
-	b := newBench(t, defaults())
+func newRoundtrip(t testing.TB, msg string, count int) *roundtrip {
+	b := newTestServer(t, defaults())
 	perms, err := access.NewPermissions(access.Rules{PublishAllow: []string{"t.>", "reply"}, SubscribeAllow: []string{"t.>"}, SubscribeDeny: []string{"t.secret"}})
 	if err != nil {
 		t.Fatal(err)
@@ -47,12 +47,12 @@ func wiring(t testing.TB, msg string, count int) *roundtrip {
 	}
 	r := &roundtrip{broker: b.broker, batch: []byte(strings.Repeat(msg, count)), buf: make([]byte, 1<<20)}
 	for i, pattern := range []string{"t.a", "t.*", "t.>", "t.a"} {
-		w := b.dial(fmt.Sprintf("%sSUB %s %d\r\nPING\r\n", quiet, pattern, i))
-		w.wants("PONG")
+		w := b.dial(fmt.Sprintf("%sSUB %s %d\r\nPING\r\n", quietConnect, pattern, i))
+		w.expectLines("PONG")
 		r.subs = append(r.subs, w)
 	}
-	r.pub = b.dial(quiet + "PING\r\n")
-	r.pub.wants("PONG")
+	r.pub = b.dial(quietConnect + "PING\r\n")
+	r.pub.expectLines("PONG")
 	if _, err := r.pub.nc.Write([]byte(msg)); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestPublishAllocs(t *testing.T) {
 		"large":   "PUB t.a 20000\r\n" + string(bytes.Repeat([]byte("x"), 20000)) + "\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := wiring(t, msg, 10)
+			r := newRoundtrip(t, msg, 10)
 			for range 20 { // warm up the buffers and caches
 				r.run(t)
 			}
@@ -99,7 +99,7 @@ func TestPublishAllocs(t *testing.T) {
 
 // BenchmarkFanout times the path that TestPublishAllocs checks: from one publisher to four subscribers.
 func BenchmarkFanout(b *testing.B) {
-	r := wiring(b, "PUB t.a 128\r\n"+strings.Repeat("x", 128)+"\r\n", 100)
+	r := newRoundtrip(b, "PUB t.a 128\r\n"+strings.Repeat("x", 128)+"\r\n", 100)
 	b.ReportAllocs()
 	for b.Loop() {
 		r.run(b)

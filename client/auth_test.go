@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// guarded returns a server that requires user u with password p, who joins account A. If anonymous is true, the server
+// newAuthServer returns a server that requires user u with password p, who joins account A. If anonymous is true, the server
 // also has a no_auth_user, so clients without credentials join account ANY.
-func guarded(t testing.TB, make func(testing.TB, *client.Settings) *bench, anonymous bool) *bench {
+func newAuthServer(t testing.TB, make func(testing.TB, *client.Settings) *testServer, anonymous bool) *testServer {
 	s := defaults()
 	s.AuthRequired, s.HasNoAuthUser, s.AuthTimeout = true, anonymous, time.Second
 	b := make(t, s)
@@ -34,7 +34,7 @@ func guarded(t testing.TB, make func(testing.TB, *client.Settings) *bench, anony
 // If authentication is required, the first operation must be CONNECT. The error sent to the client does not say what
 // was wrong with the credentials. [P-21]
 func TestAuthentication(t *testing.T) {
-	b := guarded(t, newBench, false)
+	b := newAuthServer(t, newTestServer, false)
 	for name, row := range map[string]struct{ send, want string }{
 		"right":            {`CONNECT {"user":"u","pass":"p"}|PUB a 1|x|`, "+OK|+OK|"},
 		"wrong password":   {`CONNECT {"user":"u","pass":"x"}|`, "-ERR 'Authorization Violation'|EOF Authentication Failure"},
@@ -49,7 +49,7 @@ func TestAuthentication(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t = t
-			b.talk(row.send, row.want)
+			b.dialAndExpect(row.send, row.want)
 		})
 	}
 	if !b.log.Has(`authentication error - User "u"`) {
@@ -60,22 +60,22 @@ func TestAuthentication(t *testing.T) {
 // With a no_auth_user, any operation may come first, but an unknown user is still rejected. The first INFO does not set
 // auth_required; the INFO after CONNECT does. [P-21] [client.md 2]
 func TestDefaultUser(t *testing.T) {
-	b := guarded(t, newBench, true)
+	b := newAuthServer(t, newTestServer, true)
 	w := b.dial("")
 	if w.info.AuthRequired {
 		t.Error("INFO asks for credentials")
 	}
-	w.says("SUB a 1|PUB a 1|x|", "+OK|+OK|MSG a 1 1|x|")
+	w.sendAndExpect("SUB a 1|PUB a 1|x|", "+OK|+OK|MSG a 1 1|x|")
 	if n, _ := b.broker.Account("ANY").ConnCount(); n != 1 {
 		t.Errorf("the account has %d connections", n)
 	}
 	w = b.dial(crlf(`CONNECT {"verbose":false,"protocol":1}|PING|`))
-	w.wants("PONG")
+	w.expectLines("PONG")
 	if info := w.readInfo(); !info.AuthRequired || info.RemoteAccount != "ANY" {
 		t.Errorf("later INFO: auth_required %v, account %q", info.AuthRequired, info.RemoteAccount)
 	}
-	b.talk(`CONNECT {"user":"x"}|`, "-ERR 'Authorization Violation'|EOF Authentication Failure")
-	b.talk(`SUB a 1|CONNECT {"user":"u","pass":"p"}|SUB a 1|PUB a 1|x|`, "+OK|+OK|+OK|+OK|MSG a 1 1|x|")
+	b.dialAndExpect(`CONNECT {"user":"x"}|`, "-ERR 'Authorization Violation'|EOF Authentication Failure")
+	b.dialAndExpect(`SUB a 1|CONNECT {"user":"u","pass":"p"}|SUB a 1|PUB a 1|x|`, "+OK|+OK|+OK|+OK|MSG a 1 1|x|")
 }
 
 // A client that sends nothing within the authentication timeout is closed, even if there is a no_auth_user. A client
@@ -83,20 +83,20 @@ func TestDefaultUser(t *testing.T) {
 func TestAuthTimeout(t *testing.T) {
 	for _, anonymous := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			b := guarded(t, newPipes, anonymous)
+			b := newAuthServer(t, newPipeServer, anonymous)
 			w := b.dial("")
 			began := time.Now()
-			w.wantsEnd("Authentication Timeout", "-ERR 'Authentication Timeout'")
+			w.expectClose("Authentication Timeout", "-ERR 'Authentication Timeout'")
 			if d := time.Since(began); d < time.Second || d > 1100*time.Millisecond {
 				t.Errorf("closed after %v", d)
 			}
 			good := b.dial(crlf(`CONNECT {"verbose":false,"user":"u","pass":"p"}|PING|`))
-			good.wants("PONG")
+			good.expectLines("PONG")
 			<-time.After(5 * time.Second)
 			if good.line() != "PING\r\n" { // the server's early first PING
 				t.Error("no PING came")
 			}
-			good.idle()
+			good.expectNothingMore()
 		})
 	}
 }
@@ -106,14 +106,14 @@ func TestGrantExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := defaults()
 		s.PingInterval = 0
-		b := newPipes(t, s)
+		b := newPipeServer(t, s)
 		expires := time.Now().Add(20 * time.Second)
 		b.grant = func(*protocol.Connect) (*core.Grant, error) {
 			return &core.Grant{Account: b.broker.Account("A"), Expires: expires}, nil
 		}
 		w := b.dial(crlf(`CONNECT {"verbose":false}|PING|`))
-		w.wants("PONG")
-		w.wantsEnd("Authentication Expired", "-ERR 'User Authentication Expired'")
+		w.expectLines("PONG")
+		w.expectClose("Authentication Expired", "-ERR 'User Authentication Expired'")
 		if d := time.Since(expires); d < 0 || d > 10*time.Millisecond {
 			t.Errorf("closed %v late", d)
 		}
@@ -123,25 +123,25 @@ func TestGrantExpires(t *testing.T) {
 // An account at its connection limit refuses a client after CONNECT, whereas a server at its limit refuses a client
 // right after INFO. [client.md 11]
 func TestConnectionLimits(t *testing.T) {
-	b := newBench(t, defaults())
+	b := newTestServer(t, defaults())
 	acc := b.broker.Account(core.GlobalAccount)
 	acc.SetLimits(core.AccountLimits{Connections: 1, Leafnodes: -1, Subscriptions: -1, PayloadBytes: -1})
-	b.dial(quiet + "PING\r\n").wants("PONG")
+	b.dial(quietConnect + "PING\r\n").expectLines("PONG")
 	full := "-ERR 'maximum account active connections exceeded'|EOF Maximum Account Connections Exceeded"
-	b.talk(q, full)
-	b.talk("PING|", full)
+	b.dialAndExpect(plainConnect, full)
+	b.dialAndExpect("PING|", full)
 }
 
 // A refused client receives INFO and then the error. [client.md 11]
 func TestRefuse(t *testing.T) {
 	for _, e := range []*protocol.Error{protocol.ErrMaxConnections, protocol.ErrThrottled} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newPipes(t, defaults())
+			b := newPipeServer(t, defaults())
 			server, nc := pipe()
 			b.group.Go("refuse", func() { b.clients.Refuse(server, e) })
-			w := b.on(nc)
+			w := b.wrapConn(nc)
 			w.info = w.readInfo()
-			w.wantsEnd("Maximum Connections Exceeded", "-ERR '"+e.Text+"'")
+			w.expectClose("Maximum Connections Exceeded", "-ERR '"+e.Text+"'")
 		})
 	}
 }

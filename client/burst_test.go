@@ -12,25 +12,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// hearers holds the opening operations of each subscriber in TestBurstsAreInvisible.
-var hearers = []string{
-	hq + "SUB a 1|SUB b 2|SUB b.> 3|",
-	q + "SUB a 1|SUB a.b 2|",      // takes no headers
-	hq + "SUB a 1|UNSUB 1 7|",     // unsubscribes after seven messages
-	hq + "SUB b 1|SUB b 2|",       // gets each message twice
-	hq + "SUB b.* g 1|SUB b.* 2|", // a queue group of one
+// subscriberScripts holds the opening operations of each subscriber in TestBurstsAreInvisible.
+var subscriberScripts = []string{
+	headersConnect + "SUB a 1|SUB b 2|SUB b.> 3|",
+	plainConnect + "SUB a 1|SUB a.b 2|",       // takes no headers
+	headersConnect + "SUB a 1|UNSUB 1 7|",     // unsubscribes after seven messages
+	headersConnect + "SUB b 1|SUB b 2|",       // gets each message twice
+	headersConnect + "SUB b.* g 1|SUB b.* 2|", // a queue group of one
 }
 
-// importers holds the opening operations of each subscriber in the importing account. That account imports a as far.a,
+// importerScripts holds the opening operations of each subscriber in the importing account. That account imports a as far.a,
 // and b and b.> unchanged.
-var importers = []string{
-	hq + "SUB far.> 1|SUB b 2|SUB b.c 3|",
-	hq + "SUB far.* 1|SUB far.a 2|UNSUB 2 5|",
-	q + "SUB far.a 1|SUB b.> h 2|",
+var importerScripts = []string{
+	headersConnect + "SUB far.> 1|SUB b 2|SUB b.c 3|",
+	headersConnect + "SUB far.* 1|SUB far.a 2|UNSUB 2 5|",
+	plainConnect + "SUB far.a 1|SUB b.> h 2|",
 }
 
-// imports creates the importing account, with its stream imports from the global account.
-func imports(t *testing.T, b *bench) *core.Account {
+// newImportingAccount creates the importing account, with its stream imports from the global account.
+func newImportingAccount(t *testing.T, b *testServer) *core.Account {
 	t.Helper()
 	from, acc := b.broker.Account(core.GlobalAccount), b.broker.Account("IMP")
 	var list []*core.StreamImport
@@ -50,8 +50,8 @@ func imports(t *testing.T, b *bench) *core.Account {
 func TestBurstsAreInvisible(t *testing.T) {
 	for range 20 {
 		seed := rand.Uint64()
-		script := conversation(rand.New(rand.NewPCG(seed, 0)))
-		together, apart := hear(t, []string{strings.Join(script, "")}), hear(t, script)
+		script := randomOps(rand.New(rand.NewPCG(seed, 0)))
+		together, apart := publishAndCollect(t, []string{strings.Join(script, "")}), publishAndCollect(t, script)
 		for i := range together {
 			if together[i] != apart[i] {
 				t.Fatalf("seed %d: %q\nhears %q\nand   %q", seed, strings.Join(script, ""), together[i], apart[i])
@@ -60,9 +60,9 @@ func TestBurstsAreInvisible(t *testing.T) {
 	}
 }
 
-// conversation returns random operations for a client to send. Most are publishes to the same subject as the previous
+// randomOps returns random operations for a client to send. Most are publishes to the same subject as the previous
 // one.
-func conversation(r *rand.Rand) (ops []string) {
+func randomOps(r *rand.Rand) (ops []string) {
 	subject, verb := "a", 0
 	for range 300 {
 		if r.IntN(8) == 0 {
@@ -89,12 +89,12 @@ func conversation(r *rand.Rand) (ops []string) {
 	return ops
 }
 
-// hear sends each of parts from a publisher in a separate write. It returns the bytes that each subscriber received,
+// publishAndCollect sends each of parts from a publisher in a separate write. It returns the bytes that each subscriber received,
 // followed by those that the publisher itself received.
-func hear(t *testing.T, parts []string) (heard []string) {
-	b := newPipes(t, defaults())
+func publishAndCollect(t *testing.T, parts []string) (heard []string) {
+	b := newPipeServer(t, defaults())
 	var all []chan string
-	listen := func(w *wire) {
+	listen := func(w *rawClient) {
 		got := make(chan string, 1)
 		all = append(all, got)
 		go func() {
@@ -109,21 +109,21 @@ func hear(t *testing.T, parts []string) (heard []string) {
 			got <- text.String()
 		}()
 	}
-	for _, first := range hearers {
+	for _, first := range subscriberScripts {
 		w := b.dial(crlf(first + "SUB end 99|PING|"))
-		w.wants("PONG")
+		w.expectLines("PONG")
 		listen(w)
 	}
-	importing := &core.Grant{Account: imports(t, b)}
+	importing := &core.Grant{Account: newImportingAccount(t, b)}
 	b.regrant(func(*protocol.Connect) (*core.Grant, error) { return importing, nil })
-	for _, first := range importers {
+	for _, first := range importerScripts {
 		w := b.dial(crlf(first + "SUB end 99|PING|"))
-		w.wants("PONG")
+		w.expectLines("PONG")
 		listen(w)
 	}
 	b.regrant(nil)
-	pub := b.dial(crlf(hq + "SUB a 7|SUB r 6|SUB end 99|PING|"))
-	pub.wants("PONG")
+	pub := b.dial(crlf(headersConnect + "SUB a 7|SUB r 6|SUB end 99|PING|"))
+	pub.expectLines("PONG")
 	listen(pub)
 	for _, part := range parts {
 		pub.send(part)
@@ -138,20 +138,20 @@ func hear(t *testing.T, parts []string) (heard []string) {
 // Messages to one subject that arrive in one read are sent to a subscriber in one write. This matters because a write
 // costs the kernel as much as dozens of messages, and wakes the receiver.
 func TestFullReadLeavesInOneWrite(t *testing.T) {
-	b := newPipes(t, defaults())
-	sub := b.recite(crlf(hq + "SUB a 1|PING|"))
+	b := newPipeServer(t, defaults())
+	sub := b.serveScript(crlf(headersConnect + "SUB a 1|PING|"))
 	before := sub.writes.Load()
 	header := crlf("NATS/1.0|X-App: test|X-Request-Id: 0123456789abcdef|")
 	msg := fmt.Sprintf("HPUB a %d %d\r\n%s%s\r\n", len(header), len(header)+128, header, strings.Repeat("x", 128))
-	pub := b.recite(crlf(hq) + strings.Repeat(msg, 10_000))
+	pub := b.serveScript(crlf(headersConnect) + strings.Repeat(msg, 10_000))
 	if writes, reads := sub.writes.Load()-before, pub.reads.Load(); writes == 0 || writes > reads {
 		t.Errorf("%d reads left in %d writes", reads, writes)
 	}
 }
 
-// reciter is a fake client socket. It supplies a fixed text as fast as the server reads it, discards all writes, and
+// scriptedConn is a fake client socket. It supplies a fixed text as fast as the server reads it, discards all writes, and
 // counts the reads and writes.
-type reciter struct {
+type scriptedConn struct {
 	net.Conn // supplies the addresses, and is closed with the server
 	text     *strings.Reader
 	done     chan struct{} // closed when all was read and processed
@@ -159,17 +159,17 @@ type reciter struct {
 	writes   atomic.Int64
 }
 
-// recite connects a client and returns when the server has processed the text.
-func (b *bench) recite(text string) *reciter {
+// serveScript connects a client and returns when the server has processed the text.
+func (b *testServer) serveScript(text string) *scriptedConn {
 	near, far := net.Pipe()
 	b.t.Cleanup(func() { far.Close() })
-	c := &reciter{Conn: near, text: strings.NewReader(text), done: make(chan struct{})}
+	c := &scriptedConn{Conn: near, text: strings.NewReader(text), done: make(chan struct{})}
 	b.group.Go("client", func() { b.clients.Serve(c) })
 	<-c.done
 	return c
 }
 
-func (c *reciter) Read(buf []byte) (int, error) {
+func (c *scriptedConn) Read(buf []byte) (int, error) {
 	if c.text.Len() == 0 {
 		close(c.done)
 		return c.Conn.Read(buf) // blocks until the connection is closed
@@ -178,9 +178,9 @@ func (c *reciter) Read(buf []byte) (int, error) {
 	return c.text.Read(buf)
 }
 
-func (c *reciter) Write(buf []byte) (int, error) {
+func (c *scriptedConn) Write(buf []byte) (int, error) {
 	c.writes.Add(1)
 	return len(buf), nil
 }
 
-func (c *reciter) TryWrite(buf []byte) (int, error) { return c.Write(buf) }
+func (c *scriptedConn) TryWrite(buf []byte) (int, error) { return c.Write(buf) }

@@ -7,10 +7,10 @@ import (
 
 // A protocol error is logged together with the client's description, even if the error is not sent to the client.
 // [C-14]
-func TestComplaints(t *testing.T) {
+func TestProtocolErrorsAreLogged(t *testing.T) {
 	s := defaults()
 	s.MaxPayload, s.MaxSubs = 5, 1
-	b := newBench(t, s)
+	b := newTestServer(t, s)
 	hello := `CONNECT {"verbose":false,"version":"1.2","lang":"go","name":"shop"}|`
 	for sent, want := range map[string]string{
 		"SUB a b c d|":                    `SUB Parse Error: "a b c d"`,
@@ -32,7 +32,7 @@ func TestComplaints(t *testing.T) {
 			t.Errorf("%.40q: no line %s in %q", sent, line, b.log.Lines())
 		}
 	}
-	b.dial(crlf(hello+"SUB a 1|SUB b 2|PING|")).wants("-ERR 'maximum subscriptions exceeded'", "PONG")
+	b.dial(crlf(hello+"SUB a 1|SUB b 2|PING|")).expectLines("-ERR 'maximum subscriptions exceeded'", "PONG")
 	if !b.log.Has("maximum subscriptions exceeded") {
 		t.Errorf("a refused subscription is not in %q", b.log.Lines())
 	}

@@ -13,14 +13,14 @@ import (
 // crossing is a fixture for tracing across accounts. The embedded fixture's clients are in account A, and remote is a
 // client in account B.
 type crossing struct {
-	*lab
-	remote *wire
+	*traceFixture
+	remote *rawClient
 }
 
 // newCrossing returns a crossing whose remote client has sent the SUB operations in subs.
 func newCrossing(t *testing.T, subs string) *crossing {
 	t.Helper()
-	c := &crossing{lab: newLab(t, nil, nil, "")}
+	c := &crossing{traceFixture: newTraceFixture(t, nil, nil, "")}
 	inA := c.grant
 	c.regrant(func(o *protocol.Connect) (*core.Grant, error) {
 		if o.Name == "remote" {
@@ -29,13 +29,13 @@ func newCrossing(t *testing.T, subs string) *crossing {
 		return inA(o)
 	})
 	c.remote = c.dial(crlf(`CONNECT {"verbose":false,"headers":true,"name":"remote"}|` + subs + "PING|"))
-	c.remote.wants("PONG")
+	c.remote.expectLines("PONG")
 	return c
 }
 
-// service makes the account importer import the service subj from the account exporter, under the subject local. The
+// importService makes the account importer import the service subj from the account exporter, under the subject local. The
 // allow argument sets allow_trace on the export.
-func (c *crossing) service(importer, exporter, subj, local string, allow bool) {
+func (c *crossing) importService(importer, exporter, subj, local string, allow bool) {
 	c.t.Helper()
 	im, err := core.NewServiceImport(c.broker.Account(exporter), subj, local, false, &core.Export{Subject: subj, IsService: true, AllowTrace: allow})
 	if err != nil {
@@ -46,16 +46,16 @@ func (c *crossing) service(importer, exporter, subj, local string, allow bool) {
 	}
 }
 
-// events publishes a traced message to subj and returns a one-line summary of the trace's events. If only is true, the
+// traceEvents publishes a traced message to subj and returns a one-line summary of the trace's events. If only is true, the
 // message is trace-only.
-func (c *crossing) events(subj string, only bool) string {
+func (c *crossing) traceEvents(subj string, only bool) string {
 	c.t.Helper()
 	headers := []string{"Nats-Trace-Dest: tr"}
 	if only {
 		headers = append(headers, "Nats-Trace-Only: true")
 	}
 	c.pub.send(hpub(subj, headers, "m") + "PING\r\n")
-	c.pub.wants("PONG")
+	c.pub.expectLines("PONG")
 	m, tm := c.trace()
 	if m.subject != "tr" || m.header != "" {
 		c.t.Errorf("the trace is %+v", m)
@@ -80,17 +80,17 @@ func (c *crossing) events(subj string, only bool) string {
 // trace disabled", or receives nothing if the request is trace-only. [T-43]
 func TestTraceEndsAtService(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|")
-	c.service("A", "B", "svc", "svc.a", false)
-	if got := c.events("svc.a", false); got != "in, si B svc.a>svc" {
+	c.importService("A", "B", "svc", "svc.a", false)
+	if got := c.traceEvents("svc.a", false); got != "in, si B svc.a>svc" {
 		t.Errorf("events %s", got)
 	}
 	if m := c.remote.readMsg(); m.payload != "m" || !strings.Contains(m.header, "\r\nNats-Trace-Dest: trace disabled\r\n") || strings.Contains(m.header, "Dest: tr\r\n") {
 		t.Errorf("the service got %+v", m)
 	}
-	if got := c.events("svc.a", true); got != "in, si B svc.a>svc" {
+	if got := c.traceEvents("svc.a", true); got != "in, si B svc.a>svc" {
 		t.Errorf("trace-only: events %s", got)
 	}
-	c.remote.idle()
+	c.remote.expectNothingMore()
 	c.pub.send("SUB rep 9\r\n" + hpub("svc.a rep", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true"}, ""))
 	if m := c.pub.readMsg(); !strings.HasPrefix(m.header, "NATS/1.0 503") {
 		t.Errorf("the requester got %+v", m)
@@ -102,8 +102,8 @@ func TestTraceEndsAtService(t *testing.T) {
 // is released if the message was not sent to another server. [T-44] [T-45] [T-46]
 func TestTraceCrossesService(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|")
-	c.service("A", "B", "svc", "svc.a", true)
-	if got := c.events("svc.a", false); got != "in, si B svc.a>svc, eg remote B" {
+	c.importService("A", "B", "svc", "svc.a", true)
+	if got := c.traceEvents("svc.a", false); got != "in, si B svc.a>svc, eg remote B" {
 		t.Errorf("events %s", got)
 	}
 	if m := c.remote.readMsg(); !strings.Contains(m.header, "\r\nNats-Trace-Dest: _R_.") {
@@ -112,10 +112,10 @@ func TestTraceCrossesService(t *testing.T) {
 	if n := c.broker.Account("B").PendingResponses(); n != 0 {
 		t.Errorf("%d ways back are open", n)
 	}
-	if got := c.events("svc.a", true); got != "in, si B svc.a>svc, eg remote B" {
+	if got := c.traceEvents("svc.a", true); got != "in, si B svc.a>svc, eg remote B" {
 		t.Errorf("trace-only: events %s", got)
 	}
-	c.remote.idle()
+	c.remote.expectNothingMore()
 }
 
 // The trace of a chain of service imports shows each import in order, and ends at the first one that does not allow
@@ -130,7 +130,7 @@ func TestTraceOfChain(t *testing.T) {
 		return inAB(o)
 	})
 	last := c.dial(crlf(`CONNECT {"verbose":false,"headers":true,"name":"last"}|SUB z 1|PING|`))
-	last.wants("PONG")
+	last.expectLines("PONG")
 	for _, row := range []struct {
 		first, second bool
 		want          string
@@ -139,9 +139,9 @@ func TestTraceOfChain(t *testing.T) {
 		{true, false, "in, si B x>y, si C y>z"},
 		{false, true, "in, si B x>y"},
 	} {
-		c.service("A", "B", "y", "x", row.first)
-		c.service("B", "C", "z", "y", row.second)
-		if got := c.events("x", false); got != row.want {
+		c.importService("A", "B", "y", "x", row.first)
+		c.importService("B", "C", "z", "y", row.second)
+		if got := c.traceEvents("x", false); got != row.want {
 			t.Errorf("%v, %v: events %s, want %s", row.first, row.second, got, row.want)
 		}
 		if m := last.readMsg(); m.payload != "m" {
@@ -154,9 +154,9 @@ func TestTraceOfChain(t *testing.T) {
 // trace-only one is not delivered. [T-48]
 func TestTraceOfResponse(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|SUB tr 2|")
-	c.service("A", "B", "svc", "", false)
-	ask := c.dial(crlf(hq + "SUB rep 1|PING|"))
-	ask.wants("PONG")
+	c.importService("A", "B", "svc", "", false)
+	ask := c.dial(crlf(headersConnect + "SUB rep 1|PING|"))
+	ask.expectLines("PONG")
 	for _, only := range []bool{false, true} {
 		ask.send(crlf("PUB svc rep 1|?|"))
 		request := c.remote.readMsg()
@@ -174,14 +174,14 @@ func TestTraceOfResponse(t *testing.T) {
 			t.Errorf("only %v: events %+v", only, tm.Events)
 		}
 		if only {
-			ask.idle()
+			ask.expectNothingMore()
 			continue
 		}
 		if m := ask.readMsg(); m.payload != "response" || !strings.Contains(m.header, "Nats-Trace-Dest: trace disabled") {
 			t.Errorf("the requester got %+v", m)
 		}
 	}
-	c.traces.idle()
+	c.traces.expectNothingMore()
 }
 
 // For a stream import, the importing account decides whether its deliveries are traced. [T-27] [T-49]
@@ -202,16 +202,16 @@ func TestTraceOfStreamImport(t *testing.T) {
 		}
 		c.broker.Account("B").SetStreamImports([]*core.StreamImport{im})
 		c.remote.send("SUB local.* 1\r\n")
-		c.remote.idle()
-		if got := c.events("ev.x", row.only); got != row.want {
+		c.remote.expectNothingMore()
+		if got := c.traceEvents("ev.x", row.only); got != row.want {
 			t.Errorf("%+v: events %s", row, got)
 		}
 		if row.only {
 			c.pub.send("SUB rep 9\r\n" + hpub("ev.x rep", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true"}, ""))
-			c.pub.idle() // no 503, because the request counts as delivered
+			c.pub.expectNothingMore() // no 503, because the request counts as delivered
 		} else if m := c.remote.readMsg(); m.subject != "local.x" || m.header != "NATS/1.0\r\nNats-Trace-Dest: tr\r\n\r\n" {
 			t.Errorf("%+v: the importer got %+v", row, m)
 		}
-		c.remote.idle()
+		c.remote.expectNothingMore()
 	}
 }

@@ -16,9 +16,9 @@ import (
 type fakeExporter struct {
 	full, adhoc bool
 
-	mu   sync.Mutex
-	got  []trace.Export
-	said []*trace.Message
+	mu            sync.Mutex
+	got           []trace.Export
+	traceMessages []*trace.Message
 }
 
 func (x *fakeExporter) Admit(string, bool) bool { return !x.full }
@@ -29,7 +29,7 @@ func (x *fakeExporter) ExportLife(*trace.Server, *trace.Life) {}
 func (x *fakeExporter) Export(r *trace.Recorder, server *trace.Server) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.got, x.said = append(x.got, *r.Export()), append(x.said, r.Message(server))
+	x.got, x.traceMessages = append(x.got, *r.Export()), append(x.traceMessages, r.Message(server))
 }
 
 // exportingServer identifies the server in exported traces. The tests need no system account for it.
@@ -72,14 +72,14 @@ func TestWhichMessagesAreExported(t *testing.T) {
 		{name: "the second one", headers: []string{"traceparent: no", sampledLine}, exported: true, parent: publisher},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			l := newLab(t, nil, nil, "")
+			l := newTraceFixture(t, nil, nil, "")
 			x := row.exporter
 			if x == nil {
 				x = new(fakeExporter)
 			}
 			l.broker.SetExporter(x, exportingServer)
 			l.pub.send(hpub("foo", row.headers, "hi") + "PING\r\n")
-			l.pub.wants("PONG")
+			l.pub.expectLines("PONG")
 			if m, want := l.sub.readMsg(), "NATS/1.0\r\n"+strings.Join(row.headers, "\r\n")+"\r\n\r\n"; m.header != want {
 				t.Errorf("arrived with %q, want %q", m.header, want)
 			}
@@ -88,8 +88,8 @@ func TestWhichMessagesAreExported(t *testing.T) {
 					t.Errorf("the trace message tells of the span %q", m.Span)
 				}
 			}
-			l.traces.idle()
-			l.pub.idle() // wait until the server has finished the previous batch
+			l.traces.expectNothingMore()
+			l.pub.expectNothingMore() // wait until the server has finished the previous batch
 			if (len(x.got) == 1) != row.exported {
 				t.Fatalf("%d messages exported", len(x.got))
 			}
@@ -100,8 +100,8 @@ func TestWhichMessagesAreExported(t *testing.T) {
 			if e.Parent.String() != row.parent || e.Position != "0" || e.Span.SpanID == (trace.SpanID{}) || !e.Span.Sampled() {
 				t.Errorf("exported as %+v, want the parent %s", e, row.parent)
 			}
-			if want := fmt.Sprintf("%v-%v-%02x", e.Span.TraceID, e.Span.SpanID, e.Span.Flags); x.said[0].Span != want {
-				t.Errorf("the trace message has the span %q, want %q", x.said[0].Span, want)
+			if want := fmt.Sprintf("%v-%v-%02x", e.Span.TraceID, e.Span.SpanID, e.Span.Flags); x.traceMessages[0].Span != want {
+				t.Errorf("the trace message has the span %q, want %q", x.traceMessages[0].Span, want)
 			}
 		})
 	}
@@ -110,15 +110,15 @@ func TestWhichMessagesAreExported(t *testing.T) {
 // Refused messages are exported with the reason. [O-27]
 func TestRefusedMessagesAreExported(t *testing.T) {
 	x := new(fakeExporter)
-	l := newLab(t, func(s *client.Settings) { s.MaxPayload = 200 }, nil, "", access.Rules{PublishDeny: []string{"foo"}})
+	l := newTraceFixture(t, func(s *client.Settings) { s.MaxPayload = 200 }, nil, "", access.Rules{PublishDeny: []string{"foo"}})
 	l.broker.SetExporter(x, exportingServer)
 	l.pub.send(hpub("foo", []string{sampledLine}, "hi") + "PING\r\n")
-	l.pub.wants("-ERR 'Permissions Violation for Publish to \"foo\"'")
-	l.pub.wants("PONG")
+	l.pub.expectLines("-ERR 'Permissions Violation for Publish to \"foo\"'")
+	l.pub.expectLines("PONG")
 	l.pub.send(hpub("bar", []string{sampledLine}, strings.Repeat("x", 300)))
-	l.pub.wantsEnd("Maximum Message Payload Exceeded", "-ERR 'Maximum Payload Violation'")
+	l.pub.expectClose("Maximum Message Payload Exceeded", "-ERR 'Maximum Payload Violation'")
 	var errors []string
-	for _, m := range x.said {
+	for _, m := range x.traceMessages {
 		errors = append(errors, m.Ingress().Error)
 	}
 	if want := []string{trace.PublishDenied("foo"), trace.MaxPayload}; !slices.Equal(errors, want) {
@@ -132,7 +132,7 @@ func TestUnsampledAllocs(t *testing.T) {
 		t.Skip("the race detector allocates")
 	}
 	for name, line := range unsampledLines {
-		r := wiring(t, headed(line), 10)
+		r := newRoundtrip(t, hpubWithHeader(line), 10)
 		r.broker.SetExporter(new(fakeExporter), exportingServer)
 		for range 20 {
 			r.run(t)
@@ -150,7 +150,7 @@ var unsampledLines = map[string]string{
 	"inert":     strings.Replace(strings.TrimSuffix(sampledLine, "1")+"0", "traceparent", "x-requestid", 1),
 }
 
-func headed(line string) string {
+func hpubWithHeader(line string) string {
 	header := "NATS/1.0\r\n" + line + "\r\n\r\n"
 	return fmt.Sprintf("HPUB t.a %d %d\r\n%shello\r\n", len(header), len(header)+5, header)
 }
@@ -161,7 +161,7 @@ func BenchmarkUnsampled(b *testing.B) {
 	for range 10 {
 		for _, name := range []string{"inert", "unsampled"} {
 			b.Run("header="+name, func(b *testing.B) {
-				r := wiring(b, headed(unsampledLines[name]), 100)
+				r := newRoundtrip(b, hpubWithHeader(unsampledLines[name]), 100)
 				r.broker.SetExporter(new(fakeExporter), exportingServer)
 				for b.Loop() {
 					r.run(b)

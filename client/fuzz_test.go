@@ -18,11 +18,11 @@ import (
 // clients are not affected. [P-8]
 func FuzzClient(f *testing.F) {
 	for _, seed := range []string{
-		quiet + "SUB a 1\r\nPUB a 2\r\nhi\r\nPING\r\n",
+		quietConnect + "SUB a 1\r\nPUB a 2\r\nhi\r\nPING\r\n",
 		"CONNECT {\"protocol\":1,\"echo\":false}\r\nPING\r\nSUB > q 1\r\nUNSUB 1 3\r\nPUB a..b r 1\r\nx\r\n",
-		quiet + hpub("a r", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true", "Accept-Encoding: snappy"}, "x"),
-		quiet + hpub("m.a", []string{"traceparent: " + shouldSample}, "x"),
-		quiet + "HPUB a 1000 5000\r\nNATS/1.0\r\nNats-Trace-Dest: tr\r\n",
+		quietConnect + hpub("a r", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: true", "Accept-Encoding: snappy"}, "x"),
+		quietConnect + hpub("m.a", []string{"traceparent: " + sampledTraceparent}, "x"),
+		quietConnect + "HPUB a 1000 5000\r\nNATS/1.0\r\nNats-Trace-Dest: tr\r\n",
 		"CONNECT {}\r\nCONNECT {\"user\":\"p\"}\r\nSUB s.* 1\r\nPUB s.no 0\r\n\r\n",
 		"+OK\r\nINFO {}\r\nPONG\r\n-ERR 'x'\r\n",
 		"\x16\x03\x01\x00\x05hello", "GET / HTTP/1.1\r\n\r\n", "", "\x00",
@@ -32,7 +32,7 @@ func FuzzClient(f *testing.F) {
 	s := defaults()
 	s.MaxPayload, s.MaxPending, s.MaxSubs, s.ProtocolLog = 4000, 1<<20, 50, new(core.ProtocolLog)
 	s.PingInterval = 0 // do not send PINGs to the bystander client
-	b := newPipes(f, s)
+	b := newPipeServer(f, s)
 	b.broker.SetServer(&trace.Server{Name: "S1", ID: "NID"})
 	acc := b.broker.Account("A")
 	acc.SetTracing(&core.Tracing{Dest: "tr", Sampling: 50})
@@ -52,7 +52,7 @@ func FuzzClient(f *testing.F) {
 		}
 		return g, nil
 	}
-	witness := b.dial(quiet + "SUB witness.a.long.way.off 1\r\n")
+	witness := b.dial(quietConnect + "SUB witness.a.long.way.off 1\r\n")
 	n := 0
 	f.Fuzz(func(t *testing.T, data []byte) {
 		server, nc := net.Pipe()

@@ -16,8 +16,8 @@ import (
 
 func pipe() (server, client net.Conn) { return net.Pipe() }
 
-// keys returns the keys of the next INFO.
-func (w *wire) keys() map[string]any {
+// readInfoKeys returns the keys of the next INFO.
+func (w *rawClient) readInfoKeys() map[string]any {
 	w.t.Helper()
 	text, ok := strings.CutPrefix(w.line(), "INFO ")
 	if !ok || !strings.HasSuffix(text, "} \r\n") {
@@ -32,8 +32,8 @@ func (w *wire) keys() map[string]any {
 
 // The first INFO has all mandatory keys, including the client's own id and address. [P-4]
 func TestFirstInfo(t *testing.T) {
-	b := newBench(t, defaults())
-	m := b.on(b.connect()).keys()
+	b := newTestServer(t, defaults())
+	m := b.wrapConn(b.connect()).readInfoKeys()
 	for _, k := range []string{"server_id", "server_name", "version", "proto", "go", "host", "port", "headers", "max_payload", "client_id", "client_ip"} {
 		if _, there := m[k]; !there {
 			t.Errorf("%s is missing", k)
@@ -53,7 +53,7 @@ func TestFirstInfo(t *testing.T) {
 func TestNonce(t *testing.T) {
 	s := defaults()
 	s.SendNonce = true
-	b := newBench(t, s)
+	b := newTestServer(t, s)
 	seen := make(map[string]bool)
 	for range 10 {
 		nonce := b.dial("").info.Nonce
@@ -67,52 +67,52 @@ func TestNonce(t *testing.T) {
 // INFO tells a user of the system account that it is in that account. Such a user may publish to $NRG subjects, which
 // are otherwise reserved for servers. [P-6] [P-20]
 func TestSystemUser(t *testing.T) {
-	b := newBench(t, defaults())
+	b := newTestServer(t, defaults())
 	b.system = b.broker.Account("$SYS")
 	b.grant = func(*protocol.Connect) (*core.Grant, error) { return &core.Grant{Account: b.system}, nil }
 	w := b.dial(crlf(`CONNECT {"verbose":false,"protocol":1}|PING|`))
-	w.wants("PONG")
+	w.expectLines("PONG")
 	if info := w.readInfo(); !info.IsSystem || info.RemoteAccount != "$SYS" || info.ClientID != w.info.ClientID {
 		t.Errorf("INFO %+v", info)
 	}
-	w.says("SUB $NRG.a 1|PUB $NRG.a 1|x|", "MSG $NRG.a 1 1|x|")
+	w.sendAndExpect("SUB $NRG.a 1|PUB $NRG.a 1|x|", "MSG $NRG.a 1 1|x|")
 }
 
 // Asynchronous INFOs, including the one that announces lame duck mode, go only to clients with protocol version 1.
 // [P-26] [P-27]
 func TestLaterInfo(t *testing.T) {
-	b := newBench(t, defaults())
+	b := newTestServer(t, defaults())
 	one := b.dial(crlf(`CONNECT {"verbose":false,"protocol":1,"name":"one"}|PING|`))
-	one.wants("PONG")
+	one.expectLines("PONG")
 	one.readInfo()
-	zero := b.dial(crlf(q + "PING|"))
-	zero.wants("PONG")
+	zero := b.dial(crlf(plainConnect + "PING|"))
+	zero.expectLines("PONG")
 	silent := b.dial("")
 	b.clients.SendInfo()
-	if m := one.keys(); m["connect_info"] != nil || m["remote_account"] != nil || m["client_id"] != float64(one.info.ClientID) {
+	if m := one.readInfoKeys(); m["connect_info"] != nil || m["remote_account"] != nil || m["client_id"] != float64(one.info.ClientID) {
 		t.Errorf("INFO %v", m)
 	}
-	zero.idle()
-	silent.idle()
+	zero.expectNothingMore()
+	silent.expectNothingMore()
 	cc := b.broker.Conn(one.info.ClientID)
 	if !b.clients.SendLameDuck(one.info.ClientID) || b.clients.SendLameDuck(999) {
 		t.Error("the client is not found, or another one")
 	}
-	if m := one.keys(); m["ldm"] != true {
+	if m := one.readInfoKeys(); m["ldm"] != true {
 		t.Errorf("INFO %v", m)
 	}
-	one.idle()
+	one.expectNothingMore()
 	if cc.Connect().Name != "one" || cc.Name() != "one" || cc.TLSFirst() || cc.Nonce() != "" {
 		t.Errorf("the client is %q", cc.Name())
 	}
 }
 
 // New payload limits, subscription limits and ping settings apply at once to connected clients. [C-18]
-func TestApply(t *testing.T) {
+func TestApplySettingsToOpenConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newPipes(t, defaults())
-		w := b.dial(crlf(q + "PUB a 5|12345|SUB a 1|SUB b 2|PING|"))
-		w.wants("PONG")
+		b := newPipeServer(t, defaults())
+		w := b.dial(crlf(plainConnect + "PUB a 5|12345|SUB a 1|SUB b 2|PING|"))
+		w.expectLines("PONG")
 		next := defaults()
 		next.MaxPayload, next.MaxSubs, next.PingInterval = 4, 2, time.Second
 		b.clients.Apply(next)
@@ -123,22 +123,22 @@ func TestApply(t *testing.T) {
 		if w.line() != "PING\r\n" || time.Since(began) != time.Second {
 			t.Errorf("the ping came after %v", time.Since(began))
 		}
-		w.says("PONG|SUB c 3|PUB c 5|", "-ERR 'maximum subscriptions exceeded'|-ERR 'Maximum Payload Violation'|EOF Maximum Message Payload Exceeded")
+		w.sendAndExpect("PONG|SUB c 3|PUB c 5|", "-ERR 'maximum subscriptions exceeded'|-ERR 'Maximum Payload Violation'|EOF Maximum Message Payload Exceeded")
 	})
 }
 
 // A client with more subscriptions than a reload allows gets an error and is closed.
 // [client.md 13]
 func TestLoweredSubscriptionLimit(t *testing.T) {
-	b := newBench(t, defaults())
-	few, many := b.dial(crlf(q+"SUB a 1|PING|")), b.dial(crlf(q+"SUB a 1|SUB b 2|PING|"))
-	few.wants("PONG")
-	many.wants("PONG")
+	b := newTestServer(t, defaults())
+	few, many := b.dial(crlf(plainConnect+"SUB a 1|PING|")), b.dial(crlf(plainConnect+"SUB a 1|SUB b 2|PING|"))
+	few.expectLines("PONG")
+	many.expectLines("PONG")
 	next := defaults()
 	next.MaxSubs = 1
 	b.clients.Apply(next)
-	many.wantsEnd("Maximum Subscriptions Exceeded", "-ERR 'maximum subscriptions exceeded'")
-	few.says("PING|", "PONG|")
+	many.expectClose("Maximum Subscriptions Exceeded", "-ERR 'maximum subscriptions exceeded'")
+	few.sendAndExpect("PING|", "PONG|")
 }
 
 // A client is idle as long as it has no messages and changes no subscription. Pings keep the connection open but do not
@@ -147,25 +147,27 @@ func TestPingsAreNoActivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := defaults()
 		s.NoEarlyPing = true
-		b := newPipes(t, s)
-		listener, speaker := b.dial(crlf(q+"SUB a 1|PING|")), b.dial(crlf(q+"PING|"))
-		listener.wants("PONG")
-		speaker.wants("PONG")
-		last := func(w *wire) time.Duration { return time.Since(b.broker.Conn(w.info.ClientID).Stats().LastActivity) }
+		b := newPipeServer(t, s)
+		listener, speaker := b.dial(crlf(plainConnect+"SUB a 1|PING|")), b.dial(crlf(plainConnect+"PING|"))
+		listener.expectLines("PONG")
+		speaker.expectLines("PONG")
+		last := func(w *rawClient) time.Duration {
+			return time.Since(b.broker.Conn(w.info.ClientID).Stats().LastActivity)
+		}
 		<-time.After(time.Minute)
-		listener.says("PING|", "PONG|")
+		listener.sendAndExpect("PING|", "PONG|")
 		if idle := last(listener); idle != time.Minute {
 			t.Errorf("idle for %v after a ping", idle)
 		}
-		speaker.says("PUB a 1|x|PING|", "PONG|")
-		listener.wants("MSG a 1 1", "x")
-		for name, w := range map[string]*wire{"speaker": speaker, "listener": listener} {
+		speaker.sendAndExpect("PUB a 1|x|PING|", "PONG|")
+		listener.expectLines("MSG a 1 1", "x")
+		for name, w := range map[string]*rawClient{"speaker": speaker, "listener": listener} {
 			if idle := last(w); idle != 0 {
 				t.Errorf("%s: idle for %v after a message", name, idle)
 			}
 		}
 		<-time.After(time.Second)
-		listener.says("UNSUB 1|PING|", "PONG|")
+		listener.sendAndExpect("UNSUB 1|PING|", "PONG|")
 		if idle := last(listener); idle != 0 {
 			t.Errorf("idle for %v after an UNSUB", idle)
 		}
@@ -175,16 +177,16 @@ func TestPingsAreNoActivity(t *testing.T) {
 // When a reload changes a user's permissions, the subscriptions that are no longer allowed are removed, and the client
 // gets an error for each. [P-19]
 func TestClientRegrant(t *testing.T) {
-	b := newBench(t, defaults())
-	w := b.dial(crlf(q + "SUB a 1|SUB b q 2|PING|"))
-	w.wants("PONG")
+	b := newTestServer(t, defaults())
+	w := b.dial(crlf(plainConnect + "SUB a 1|SUB b q 2|PING|"))
+	w.expectLines("PONG")
 	perms, err := access.NewPermissions(access.Rules{SubscribeAllow: []string{"a"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.broker.Conn(w.info.ClientID).Peer().Regrant(&core.Grant{Account: b.broker.Account(core.GlobalAccount), Permissions: perms})
-	w.wants(`-ERR 'Permissions Violation for Subscription to "b" using queue "q" (sid "2")'`)
-	w.says("PUB a 1|x|PUB b 1|y|", "MSG a 1 1|x|")
+	w.expectLines(`-ERR 'Permissions Violation for Subscription to "b" using queue "q" (sid "2")'`)
+	w.sendAndExpect("PUB a 1|x|PUB b 1|y|", "MSG a 1 1|x|")
 }
 
 // The protocol log shows operations as they were received, with credentials hidden and payloads cut to the configured
@@ -192,10 +194,10 @@ func TestClientRegrant(t *testing.T) {
 func TestOperationLog(t *testing.T) {
 	s := defaults()
 	s.ProtocolLog = &core.ProtocolLog{MaxBytes: 4}
-	b := newBench(t, s)
+	b := newTestServer(t, s)
 	w := b.dial(crlf(`CONNECT {"verbose":false,"headers":true,"user":"u","pass":"s3cr\"et","auth_token":"t0ken","sig":"s1g","jwt":"j.w.t"}|` +
 		"SUB a q 1|UNSUB 1 7|UNSUB 1|PUB a r 9|123456789|HPUB a 12 13|NATS/1.0||x|PING|"))
-	w.wants("PONG")
+	w.expectLines("PONG")
 	for _, want := range []string{
 		`<<- [CONNECT {"verbose":false,"headers":true,"user":"u","pass":"[REDACTED]","auth_token":"[REDACTED]","sig":"[REDACTED]","jwt":"[REDACTED]"}]`,
 		"<<- [SUB a q 1]", "<<- [UNSUB 1 7]", "<<- [UNSUB 1]", "<<- [PUB a r 9]", `<<- MSG_PAYLOAD: ["1234..."]`, "<<- [HPUB a 12 13]", "<<- [PING]",
@@ -213,7 +215,7 @@ func TestOperationLog(t *testing.T) {
 	headers.ProtocolLog = &core.ProtocolLog{HeadersOnly: true}
 	b.clients.Apply(headers)
 	w.send(crlf("PUB a 6|hidden|HPUB a 12 18|NATS/1.0||hidden|PING|"))
-	w.wants("PONG")
+	w.expectLines("PONG")
 	if b.log.Has("hidden") || !b.log.Has(`MSG_PAYLOAD: ["NATS/1.0\r\n\r\n"]`) {
 		t.Errorf("lines %q", b.log.Lines())
 	}

@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// feed is an in-memory client connection that sends the same batch repeatedly. It lets a benchmark measure the server's
+// repeatingConn is an in-memory client connection that sends the same batch repeatedly. It lets a benchmark measure the server's
 // own work without the cost of a socket.
-type feed struct {
+type repeatingConn struct {
 	net.Conn
 	first  string // sent once, at the start
 	batch  []byte // returned by one Read
 	rounds int    // number of times to send batch
 }
 
-func (f *feed) Read(b []byte) (n int, err error) {
+func (f *repeatingConn) Read(b []byte) (n int, err error) {
 	switch {
 	case f.first != "":
 		n = copy(b, f.first)
@@ -32,13 +32,13 @@ func (f *feed) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-func (f *feed) Write(b []byte) (int, error)      { return len(b), nil }
-func (f *feed) Close() error                     { return nil }
-func (f *feed) LocalAddr() net.Addr              { return nil }
-func (f *feed) RemoteAddr() net.Addr             { return nil }
-func (f *feed) SetDeadline(time.Time) error      { return nil }
-func (f *feed) SetReadDeadline(time.Time) error  { return nil }
-func (f *feed) SetWriteDeadline(time.Time) error { return nil }
+func (f *repeatingConn) Write(b []byte) (int, error)      { return len(b), nil }
+func (f *repeatingConn) Close() error                     { return nil }
+func (f *repeatingConn) LocalAddr() net.Addr              { return nil }
+func (f *repeatingConn) RemoteAddr() net.Addr             { return nil }
+func (f *repeatingConn) SetDeadline(time.Time) error      { return nil }
+func (f *repeatingConn) SetReadDeadline(time.Time) error  { return nil }
+func (f *repeatingConn) SetWriteDeadline(time.Time) error { return nil }
 
 // BenchmarkPublish measures reading, checking and matching a message that has no subscriber.
 func BenchmarkPublish(b *testing.B) {
@@ -51,8 +51,8 @@ func BenchmarkPublish(b *testing.B) {
 		"headers":        strings.Repeat(fmt.Sprintf("HPUB perf.a %d %d\r\n%s%s\r\n", len(header), len(header)+len(payload), header, payload), 2),
 	} {
 		b.Run(name, func(b *testing.B) {
-			f := &feed{first: quiet + strings.Repeat(msgs, 5000), batch: []byte(strings.Repeat(msgs, 100)), rounds: b.N/200 + 1}
-			bench := newPipes(b, defaults())
+			f := &repeatingConn{first: quietConnect + strings.Repeat(msgs, 5000), batch: []byte(strings.Repeat(msgs, 100)), rounds: b.N/200 + 1}
+			bench := newPipeServer(b, defaults())
 			b.ResetTimer()
 			bench.clients.Serve(f)
 		})

@@ -46,8 +46,8 @@ var certificate = sync.OnceValues(func() (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 })
 
-// secure returns settings with TLS.
-func secure(set func(s *client.Settings)) *client.Settings {
+// tlsSettings returns settings with TLS.
+func tlsSettings(set func(s *client.Settings)) *client.Settings {
 	cert, pool := certificate()
 	s := defaults()
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, ClientCAs: pool, MinVersion: tls.VersionTLS12}
@@ -59,23 +59,23 @@ func secure(set func(s *client.Settings)) *client.Settings {
 }
 
 // upgrade starts TLS on a socket.
-func (b *bench) upgrade(nc net.Conn, certs ...tls.Certificate) *wire {
+func (b *testServer) upgrade(nc net.Conn, certs ...tls.Certificate) *rawClient {
 	_, pool := certificate()
 	tc := tls.Client(nc, &tls.Config{RootCAs: pool, ServerName: "localhost", Certificates: certs, MinVersion: tls.VersionTLS12})
 	b.t.Cleanup(func() { tc.Close() })
-	return b.on(tc)
+	return b.wrapConn(tc)
 }
 
 // The server sends a plaintext INFO that requires TLS, and the handshake follows. INFO is not repeated after the
 // handshake. [P-25]
 func TestTLSUpgrade(t *testing.T) {
-	b := newBench(t, secure(nil))
+	b := newTestServer(t, tlsSettings(nil))
 	plain := b.dial("")
 	if i := plain.info; !i.TLSRequired || i.TLSAvailable || i.TLSVerify {
 		t.Errorf("INFO %+v", i)
 	}
 	w := b.upgrade(plain.nc)
-	w.says(q+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
+	w.sendAndExpect(plainConnect+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
 }
 
 // If the client sends plain text or nothing instead of a TLS handshake, the server closes the connection without an
@@ -83,7 +83,7 @@ func TestTLSUpgrade(t *testing.T) {
 func TestTLSHandshakeFailure(t *testing.T) {
 	for _, say := range []string{"CONNECT {}\r\nPING\r\n", ""} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newPipes(t, secure(nil))
+			b := newPipeServer(t, tlsSettings(nil))
 			w := b.dial("")
 			began := time.Now()
 			if say != "" {
@@ -99,7 +99,7 @@ func TestTLSHandshakeFailure(t *testing.T) {
 			if len(rest) > 0 && rest[0] != 21 { // a TLS alert
 				t.Errorf("%q got the response %q", say, rest)
 			}
-			if got := b.reason(w.info.ClientID); got != "TLS Handshake Failure" {
+			if got := b.waitCloseReason(w.info.ClientID); got != "TLS Handshake Failure" {
 				t.Errorf("%q closed for %s", say, got)
 			}
 			if d := time.Since(began); say == "" && d < 2*time.Second || d > 8*time.Second {
@@ -111,49 +111,49 @@ func TestTLSHandshakeFailure(t *testing.T) {
 
 // With verify, the server requires a client certificate. [P-25]
 func TestTLSVerify(t *testing.T) {
-	b := newBench(t, secure(func(s *client.Settings) { s.TLS.ClientAuth = tls.RequireAndVerifyClientCert }))
+	b := newTestServer(t, tlsSettings(func(s *client.Settings) { s.TLS.ClientAuth = tls.RequireAndVerifyClientCert }))
 	cert, _ := certificate()
 	plain := b.dial("")
 	if !plain.info.TLSVerify {
 		t.Error("INFO does not ask for a certificate")
 	}
-	b.upgrade(plain.nc, cert).says(q, "")
+	b.upgrade(plain.nc, cert).sendAndExpect(plainConnect, "")
 	none := b.dial("")
 	w := b.upgrade(none.nc)
 	if _, err := io.ReadAll(w.nc); err == nil {
 		t.Error("a client without certificate was let in")
 	}
-	if got := b.reason(none.info.ClientID); got != "TLS Handshake Failure" {
+	if got := b.waitCloseReason(none.info.ClientID); got != "TLS Handshake Failure" {
 		t.Errorf("closed for %s", got)
 	}
 }
 
 // If TLS is offered but not required, the client's first byte decides whether it is used. [P-25]
 func TestAllowNonTLS(t *testing.T) {
-	b := newBench(t, secure(func(s *client.Settings) { s.AllowNonTLS = true }))
+	b := newTestServer(t, tlsSettings(func(s *client.Settings) { s.AllowNonTLS = true }))
 	w := b.dial("")
 	if i := w.info; i.TLSRequired || !i.TLSAvailable {
 		t.Errorf("INFO %+v", i)
 	}
-	w.says(q+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
-	b.upgrade(b.dial("").nc).says(q+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
+	w.sendAndExpect(plainConnect+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
+	b.upgrade(b.dial("").nc).sendAndExpect(plainConnect+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
 }
 
 // If TLS is optional, a client that is slow to send its first byte is treated as a plaintext client, and is not
 // disconnected.
 func TestAllowNonTLSWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newPipes(t, secure(func(s *client.Settings) { s.AllowNonTLS = true }))
+		b := newPipeServer(t, tlsSettings(func(s *client.Settings) { s.AllowNonTLS = true }))
 		w := b.dial("")
 		<-time.After(10 * time.Second)
-		w.says(q, "")
+		w.sendAndExpect(plainConnect, "")
 	})
 }
 
 // With handshake_first, the server sends nothing before the TLS handshake, and sends INFO after it. [P-25]
 func TestTLSFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newPipes(t, secure(func(s *client.Settings) { s.HandshakeFirst = true }))
+		b := newPipeServer(t, tlsSettings(func(s *client.Settings) { s.HandshakeFirst = true }))
 		nc := b.connect()
 		if err := nc.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
@@ -163,7 +163,7 @@ func TestTLSFirst(t *testing.T) {
 		}
 		w := b.upgrade(nc)
 		w.info = w.readInfo()
-		w.says(q+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
+		w.sendAndExpect(plainConnect+"SUB a 1|PUB a 1|x|", "MSG a 1 1|x|")
 		if !b.broker.Conn(w.info.ClientID).TLSFirst() {
 			t.Error("it does not count as TLS first")
 		}
@@ -175,15 +175,15 @@ func TestTLSFirst(t *testing.T) {
 // usual. A client that starts TLS at once gets INFO over TLS. A client that sends plain text gets INFO and then fails
 // the handshake. [P-25]
 func TestTLSFirstFallback(t *testing.T) {
-	settings := secure(func(s *client.Settings) { s.HandshakeFirst, s.TLSFallback = true, 50*time.Millisecond })
+	settings := tlsSettings(func(s *client.Settings) { s.HandshakeFirst, s.TLSFallback = true, 50*time.Millisecond })
 	synctest.Test(t, func(t *testing.T) {
-		b := newPipes(t, settings)
+		b := newPipeServer(t, settings)
 		began := time.Now()
 		plain := b.dial("")
 		if d := time.Since(began); d != 50*time.Millisecond {
 			t.Errorf("INFO came after %v", d)
 		}
-		b.upgrade(plain.nc).says(q, "")
+		b.upgrade(plain.nc).sendAndExpect(plainConnect, "")
 
 		began = time.Now()
 		w := b.upgrade(b.connect())
@@ -191,42 +191,42 @@ func TestTLSFirstFallback(t *testing.T) {
 		if d := time.Since(began); d >= 50*time.Millisecond {
 			t.Errorf("INFO came after %v", d)
 		}
-		w.says(q, "")
+		w.sendAndExpect(plainConnect, "")
 		plain.nc.Close()
 		w.nc.Close()
 	})
-	b := newBench(t, settings)
-	w := b.on(b.connect())
-	w.send(crlf(q))
+	b := newTestServer(t, settings)
+	w := b.wrapConn(b.connect())
+	w.send(crlf(plainConnect))
 	w.info = w.readInfo()
 	if _, err := io.ReadAll(w.r); err != nil {
 		t.Logf("end of a client that speaks in clear: %v", err)
 	}
-	if got := b.reason(w.info.ClientID); got != "TLS Handshake Failure" {
+	if got := b.waitCloseReason(w.info.ClientID); got != "TLS Handshake Failure" {
 		t.Errorf("closed for %s", got)
 	}
 }
 
 // With a fallback delay and AllowNonTLS, a client that sends plain text at once is served.
 func TestTLSFirstFallbackPlain(t *testing.T) {
-	b := newBench(t, secure(func(s *client.Settings) {
+	b := newTestServer(t, tlsSettings(func(s *client.Settings) {
 		s.HandshakeFirst, s.TLSFallback, s.AllowNonTLS = true, 5*time.Second, true
 	}))
-	w := b.on(b.connect())
-	w.send(crlf(q + "SUB a 1|PUB a 1|x|PING|"))
+	w := b.wrapConn(b.connect())
+	w.send(crlf(plainConnect + "SUB a 1|PUB a 1|x|PING|"))
 	w.info = w.readInfo()
-	w.wants("MSG a 1 1", "x", "PONG")
+	w.expectLines("MSG a 1 1", "x", "PONG")
 }
 
 // Messages of all sizes arrive intact over TLS. [P-15]
 func TestTLSLargeMessages(t *testing.T) {
-	b := newBench(t, secure(nil))
+	b := newTestServer(t, tlsSettings(nil))
 	w := b.upgrade(b.dial("").nc)
-	w.send(crlf(q + "SUB a 1|"))
+	w.send(crlf(plainConnect + "SUB a 1|"))
 	for _, size := range []int{0, 1, 16 << 10, 300_000} {
 		payload := string(make([]byte, size))
 		w.send("PUB a " + digits(size) + "\r\n" + payload + "\r\n")
-		w.wants("MSG a 1 "+digits(size), payload)
+		w.expectLines("MSG a 1 "+digits(size), payload)
 	}
 }
 
@@ -234,15 +234,15 @@ func TestTLSLargeMessages(t *testing.T) {
 // second. [client.md 11]
 func TestTLSRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newPipes(t, secure(func(s *client.Settings) { s.MaxTLSHandshakeRate = 2 }))
+		b := newPipeServer(t, tlsSettings(func(s *client.Settings) { s.MaxTLSHandshakeRate = 2 }))
 		const away = "-ERR 'Connection throttling is active. Please try again later.'"
 		for second := range 2 {
 			for range 2 {
-				b.upgrade(b.dial("").nc).says(q+"PING|", "PONG|")
+				b.upgrade(b.dial("").nc).sendAndExpect(plainConnect+"PING|", "PONG|")
 			}
-			w := b.on(b.connect())
+			w := b.wrapConn(b.connect())
 			w.info = w.readInfo()
-			w.wantsEnd("Maximum Connections Exceeded", away)
+			w.expectClose("Maximum Connections Exceeded", away)
 			if second == 0 {
 				<-time.After(time.Second)
 			}

@@ -21,9 +21,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a test server: a broker with the client protocol. Clients connect through a loopback listener or, in
+// testServer is a test server: a broker with the client protocol. Clients connect through a loopback listener or, in
 // synctest bubbles, through pipes.
-type bench struct {
+type testServer struct {
 	t       testing.TB
 	group   *group.Group
 	broker  *core.Broker
@@ -40,7 +40,7 @@ type bench struct {
 }
 
 // Authenticate calls the test's grant function if one is set, and otherwise admits every client to the global account.
-func (b *bench) Authenticate(_ *core.Conn, req *protocol.Connect) (*core.Grant, error) {
+func (b *testServer) Authenticate(_ *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	b.mu.Lock()
 	grant := b.grant
 	b.mu.Unlock()
@@ -51,27 +51,27 @@ func (b *bench) Authenticate(_ *core.Conn, req *protocol.Connect) (*core.Grant, 
 }
 
 // regrant replaces the authentication function. It is safe to call while connections are open.
-func (b *bench) regrant(grant func(*protocol.Connect) (*core.Grant, error)) {
+func (b *testServer) regrant(grant func(*protocol.Connect) (*core.Grant, error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.grant = grant
 }
 
 // Opened does nothing.
-func (b *bench) Opened(*core.Conn) {}
+func (b *testServer) Opened(*core.Conn) {}
 
 // LeftAccount does nothing.
-func (b *bench) LeftAccount(*core.Account) {}
+func (b *testServer) LeftAccount(*core.Account) {}
 
 // Closed records why the connection was closed.
-func (b *bench) Closed(c *core.Conn, reason protocol.CloseReason) {
+func (b *testServer) Closed(c *core.Conn, reason protocol.CloseReason) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed[c.ID()] = reason
 }
 
-// reason waits until a connection has ended and returns why.
-func (b *bench) reason(cid uint64) string {
+// waitCloseReason waits until a connection has ended and returns why.
+func (b *testServer) waitCloseReason(cid uint64) string {
 	b.t.Helper()
 	for began := time.Now(); time.Since(began) < 10*time.Second; <-time.After(time.Millisecond) {
 		b.mu.Lock()
@@ -92,10 +92,10 @@ func defaults() *client.Settings {
 	}
 }
 
-// newPipes makes a bench without listener.
-func newPipes(t testing.TB, s *client.Settings) *bench {
+// newPipeServer makes a bench without listener.
+func newPipeServer(t testing.TB, s *client.Settings) *testServer {
 	t.Helper()
-	b := &bench{t: t, group: new(group.Group), log: new(testutil.Log), closed: make(map[uint64]protocol.CloseReason)}
+	b := &testServer{t: t, group: new(group.Group), log: new(testutil.Log), closed: make(map[uint64]protocol.CloseReason)}
 	log := logging.New(b.log)
 	log.SetLevels(true, true)
 	b.broker = core.New(b.group, log)
@@ -109,9 +109,9 @@ func newPipes(t testing.TB, s *client.Settings) *bench {
 	return b
 }
 
-func newBench(t testing.TB, s *client.Settings) *bench {
+func newTestServer(t testing.TB, s *client.Settings) *testServer {
 	t.Helper()
-	b := newPipes(t, s)
+	b := newPipeServer(t, s)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -130,17 +130,17 @@ func newBench(t testing.TB, s *client.Settings) *bench {
 	return b
 }
 
-// wire is a minimal client that reads and writes raw protocol lines.
-type wire struct {
+// rawClient is a minimal client that reads and writes raw protocol lines.
+type rawClient struct {
 	t    testing.TB
-	b    *bench
+	b    *testServer
 	nc   net.Conn
 	r    *bufio.Reader
 	info protocol.Info // the first INFO received
 }
 
 // connect returns a socket to the server.
-func (b *bench) connect() net.Conn {
+func (b *testServer) connect() net.Conn {
 	b.t.Helper()
 	if b.addr == "" {
 		server, client := net.Pipe()
@@ -156,20 +156,22 @@ func (b *bench) connect() net.Conn {
 	return nc
 }
 
-// on wraps the socket nc in a test client.
-func (b *bench) on(nc net.Conn) *wire { return &wire{t: b.t, b: b, nc: nc, r: bufio.NewReader(nc)} }
+// wrapConn wraps the socket nc in a test client.
+func (b *testServer) wrapConn(nc net.Conn) *rawClient {
+	return &rawClient{t: b.t, b: b, nc: nc, r: bufio.NewReader(nc)}
+}
 
 // dial connects, reads INFO, and then sends the text in first.
-func (b *bench) dial(first string) *wire {
+func (b *testServer) dial(first string) *rawClient {
 	b.t.Helper()
-	w := b.on(b.connect())
+	w := b.wrapConn(b.connect())
 	w.info = w.readInfo()
 	w.send(first)
 	return w
 }
 
 // readInfo expects INFO.
-func (w *wire) readInfo() (info protocol.Info) {
+func (w *rawClient) readInfo() (info protocol.Info) {
 	w.t.Helper()
 	line := w.line()
 	text, ok := strings.CutPrefix(line, "INFO ")
@@ -182,7 +184,7 @@ func (w *wire) readInfo() (info protocol.Info) {
 	return info
 }
 
-func (w *wire) send(text string) {
+func (w *rawClient) send(text string) {
 	w.t.Helper()
 	if _, err := io.WriteString(w.nc, text); err != nil {
 		w.t.Fatal(err)
@@ -191,7 +193,7 @@ func (w *wire) send(text string) {
 
 // next returns the next line, or false if the connection has ended. A connection reset also counts as the end, because
 // it means that the server closed the socket with input unread.
-func (w *wire) next() (string, bool) {
+func (w *rawClient) next() (string, bool) {
 	w.t.Helper()
 	w.nc.SetReadDeadline(time.Now().Add(30 * time.Second)) // fails on a pipe that the server has closed
 	line, err := w.r.ReadString('\n')
@@ -205,7 +207,7 @@ func (w *wire) next() (string, bool) {
 	return "", false
 }
 
-func (w *wire) line() string {
+func (w *rawClient) line() string {
 	w.t.Helper()
 	line, ok := w.next()
 	if !ok {
@@ -214,8 +216,8 @@ func (w *wire) line() string {
 	return line
 }
 
-// wants reads one line for each argument, and fails the test if they differ.
-func (w *wire) wants(lines ...string) {
+// expectLines reads one line for each argument, and fails the test if they differ.
+func (w *rawClient) expectLines(lines ...string) {
 	w.t.Helper()
 	for _, want := range lines {
 		if got := w.line(); got != want+"\r\n" {
@@ -224,38 +226,38 @@ func (w *wire) wants(lines ...string) {
 	}
 }
 
-// wantsEnd expects the given lines, and then expects the server to close the connection for the given reason.
-func (w *wire) wantsEnd(reason string, lines ...string) {
+// expectClose expects the given lines, and then expects the server to close the connection for the given reason.
+func (w *rawClient) expectClose(reason string, lines ...string) {
 	w.t.Helper()
-	w.wants(lines...)
+	w.expectLines(lines...)
 	if line, more := w.next(); more || line != "" {
 		w.t.Fatalf("got %q, want the end", line)
 	}
-	if got := w.b.reason(w.info.ClientID); got != reason {
+	if got := w.b.waitCloseReason(w.info.ClientID); got != reason {
 		w.t.Fatalf("closed for %q, want %q", got, reason)
 	}
 }
 
-// idle checks that the server has sent nothing more, by sending PING and expecting PONG as the next line.
-func (w *wire) idle() {
+// expectNothingMore checks that the server has sent nothing more, by sending PING and expecting PONG as the next line.
+func (w *rawClient) expectNothingMore() {
 	w.t.Helper()
 	w.send("PING\r\n")
-	w.wants("PONG")
+	w.expectLines("PONG")
 }
 
 // crlf replaces each "|" in text with CRLF.
 func crlf(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 
-// talk sends text on a new connection and expects the response want. In both, "|" stands for CRLF. In want, "INFO"
+// dialAndExpect sends text on a new connection and expects the response want. In both, "|" stands for CRLF. In want, "INFO"
 // matches any INFO line, and a final "EOF reason" means that the server closes the connection for that reason. Without
 // EOF, the server must send nothing after want.
-func (b *bench) talk(text, want string) {
+func (b *testServer) dialAndExpect(text, want string) {
 	b.t.Helper()
 	w := b.dial("")
-	w.says(text, want)
+	w.sendAndExpect(text, want)
 }
 
-func (w *wire) says(text, want string) {
+func (w *rawClient) sendAndExpect(text, want string) {
 	w.t.Helper()
 	w.send(crlf(text))
 	lines, reason, ends := strings.Cut(want, "EOF ")
@@ -272,12 +274,12 @@ func (w *wire) says(text, want string) {
 		}
 	}
 	if ends {
-		w.wantsEnd(reason)
+		w.expectClose(reason)
 		return
 	}
-	w.idle()
+	w.expectNothingMore()
 }
 
-const quiet = "CONNECT {\"verbose\":false,\"pedantic\":false,\"headers\":true,\"no_responders\":true}\r\n"
+const quietConnect = "CONNECT {\"verbose\":false,\"pedantic\":false,\"headers\":true,\"no_responders\":true}\r\n"
 
 func digits(n int) string { return fmt.Sprint(n) }

@@ -7,7 +7,7 @@ import (
 )
 
 // If the server cannot read a file itself, it reads the copy that systemd has put in $CREDENTIALS_DIRECTORY.
-func TestCredentials(t *testing.T) {
+func TestSystemdCredentials(t *testing.T) {
 	dir, credentials := t.TempDir(), t.TempDir()
 	for name, text := range map[string]string{
 		filepath.Join(dir, "x.conf"):                  "include \"keys/users.conf\"\ninclude \"limits.conf\"\n",

@@ -22,7 +22,7 @@ func TestNarrowestExportDecides(t *testing.T) {
 		for _, word := range []string{"stream", "service"} {
 			exports := strings.ReplaceAll(c.exports, "X", word)
 			for importer, other := range map[string]string{"B": "C", "C": "B"} {
-				got := said(t, `accounts {A {exports: [`+exports+`]}, `+other+` {}, `+importer+` {imports: [{`+word+`: {account: A, subject: "`+c.subj+`"}}]}}`)
+				got := problemsOf(t, `accounts {A {exports: [`+exports+`]}, `+other+` {}, `+importer+` {imports: [{`+word+`: {account: A, subject: "`+c.subj+`"}}]}}`)
 				if refused := strings.HasSuffix(got, word+" import not authorized"); refused != (importer == c.refused) || !refused && got != "" {
 					t.Errorf("%s: import of %q by %s: %s", exports, c.subj, importer, got)
 				}
@@ -50,7 +50,7 @@ func TestImportCycles(t *testing.T) {
 				want = `x.conf:1:0: Error adding ` + word + ` import "` + c.closes + `": import forms a cycle`
 			}
 			accounts := strings.ReplaceAll(c.accounts, "X", word)
-			if got, _, _ := strings.Cut(said(t, "accounts {"+accounts+"}"), "\n"); got != want {
+			if got, _, _ := strings.Cut(problemsOf(t, "accounts {"+accounts+"}"), "\n"); got != want {
 				t.Errorf("%s: %s, want %s", accounts, got, want)
 			}
 		}

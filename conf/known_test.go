@@ -68,8 +68,8 @@ func knownKeys() map[string]knownBlock {
 // knownBlock holds the keys that a block's decoder accepts (known), and the space-separated keys that it must accept
 // (words).
 type knownBlock struct {
-	known []string
-	words string
+	known    []string
+	required string
 }
 
 func keys[T any](b block[T]) []string { return slices.Sorted(maps.Keys(b)) }
@@ -77,7 +77,7 @@ func keys[T any](b block[T]) []string { return slices.Sorted(maps.Keys(b)) }
 // Every option of the specification is known under all its names. [C-9]
 func TestKnownKeys(t *testing.T) {
 	for name, b := range knownKeys() {
-		for _, key := range strings.Fields(b.words) {
+		for _, key := range strings.Fields(b.required) {
 			if !slices.Contains(b.known, key) {
 				t.Errorf("%s: %q is not known", name, key)
 			}
@@ -109,7 +109,7 @@ func TestWrongTypes(t *testing.T) {
 		"responses": "authorization { permissions { allow_responses { %s } } }", "limits": "accounts { A { limits { %s } } }",
 		"jetstream of an account": "accounts { A { jetstream { %s } } }", "auth_callout": "authorization { auth_callout { %s } }",
 	} {
-		try(format, knownKeys()[name].words)
+		try(format, knownKeys()[name].required)
 	}
 	try("accounts { A { mappings { a { %s } } } }", "dest destination weight cluster")
 	try("accounts { A { msg_trace { %s } } }", "dest sampling")

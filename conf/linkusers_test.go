@@ -37,7 +37,7 @@ func TestLinkUsers(t *testing.T) {
 	}
 }
 
-func TestEmptyLinkPasswordOfAProgram(t *testing.T) {
+func TestEmptyLinkPasswordInEmbeddedOptions(t *testing.T) {
 	o := &Options{Cluster: ClusterOpts{Username: "a", Password: "x", OtherUsers: []LinkUser{{Username: "a"}}}}
 	o.SetDefaults()
 	if err := o.Validate(); err == nil || !strings.Contains(err.Error(), "empty password") {
@@ -45,7 +45,7 @@ func TestEmptyLinkPasswordOfAProgram(t *testing.T) {
 	}
 }
 
-func TestHashInFirstPlace(t *testing.T) {
+func TestHashAsFirstLinkPasswordWarns(t *testing.T) {
 	const (
 		cluster = `cluster { port: 6222, authorization { user: u, password: %s }, routes: [%s] }`
 		gateway = `gateway { name: A, port: 7222, authorization { user: u, password: %s }, gateways: [{name: A, url: "nats://a:1"}, {name: B, url: %s}] }`

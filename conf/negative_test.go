@@ -14,7 +14,7 @@ func TestNegativeValues(t *testing.T) {
 		certificate = "cert_file: server.pem, key_file: server.key"
 	)
 	for _, c := range []struct {
-		at           surrounding
+		at           configTemplate
 		option, want string
 	}{
 		{"%s", "max_payload: -5", "warning"},

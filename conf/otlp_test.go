@@ -40,7 +40,7 @@ func TestOTLP(t *testing.T) {
 }
 
 func TestOTLPProblems(t *testing.T) {
-	saying(t, [][2]string{
+	checkProblemTable(t, [][2]string{
 		{`trace {otlp: 5}`, `1:7: field "otlp" should be a boolean or a map, got int64`},
 		{`trace {otlp {urls: "x"}}`, `1:13: unknown field "urls"`},
 		{`trace {otlp {url: "c:4318"}}`, `1:7: otlp: url has to be that of a collector, such as http://127.0.0.1:4318`},

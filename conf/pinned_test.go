@@ -39,7 +39,7 @@ func TestPinnedCertificates(t *testing.T) {
 	a := harness.NewAuthority(t)
 	ownCert, ownKey := a.Issue(t, "own", "")
 	otherCert, otherKey := a.Issue(t, "other", "")
-	own, other := keyOf(t, ownCert), keyOf(t, otherCert)
+	own, other := publicKeyHash(t, ownCert), publicKeyHash(t, otherCert)
 	for _, c := range []struct {
 		listener, dialer string // the key that each side pins; the listener presents own, the dialer presents other
 		pass             bool
@@ -74,7 +74,7 @@ func TestPinnedCertificates(t *testing.T) {
 	}
 }
 
-func keyOf(t *testing.T, file string) string {
+func publicKeyHash(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {

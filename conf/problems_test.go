@@ -8,8 +8,8 @@ import (
 
 const userKey = "UC6NLCN7AS34YOJVCYD4PJ3QB7QGLYG5B5IMBT25VW5K4TNUJODM7BOX"
 
-// said parses a configuration and returns its errors or, if there are none, its warnings, one per line.
-func said(t *testing.T, text string) string {
+// problemsOf parses a configuration and returns its errors or, if there are none, its warnings, one per line.
+func problemsOf(t *testing.T, text string) string {
 	t.Helper()
 	_, report, err := Parse(text, "x.conf")
 	var list *Errors
@@ -22,15 +22,15 @@ func said(t *testing.T, text string) string {
 	return (&Errors{report.Warnings}).Error()
 }
 
-// saying checks a table in which each row has a configuration and the problems that must be reported for it.
-func saying(t *testing.T, table [][2]string) {
+// checkProblemTable checks a table in which each row has a configuration and the problems that must be reported for it.
+func checkProblemTable(t *testing.T, table [][2]string) {
 	t.Helper()
 	for _, c := range table {
 		want := c[1]
 		if want != "" {
 			want = "x.conf:" + strings.ReplaceAll(want, "\n", "\nx.conf:")
 		}
-		if got := said(t, c[0]); got != want {
+		if got := problemsOf(t, c[0]); got != want {
 			t.Errorf("%s\n got %s\nwant %s", c[0], got, want)
 		}
 	}
@@ -38,7 +38,7 @@ func saying(t *testing.T, table [][2]string) {
 
 // Problems with top-level options have the same texts and positions as in nats-server. [C-5] [C-22]
 func TestTopLevelProblems(t *testing.T) {
-	saying(t, [][2]string{
+	checkProblemTable(t, [][2]string{
 		{"port: 4222\nfoo: 1\n bar: 2\n", "2:1: unknown field \"foo\"\n3:2: unknown field \"bar\""},
 		{`{"foo": 1}`, `1:2: unknown field "foo"`},
 		{"x: 1, port: $x", ""}, {"X: 1, port: 4222", `1:0: unknown field "X"`},
@@ -80,14 +80,14 @@ func TestTopLevelProblems(t *testing.T) {
 		{"resolver {type: cache, dir: a, interval: 1m}", "1:0: CACHE does not accept sync"},
 		{"resolver_preload {A: x}", "1:18: invalid account JWT"}, {"resolver_preload: 5", "1:0: preload should be a map of account_public_key:account_jwt"},
 	})
-	if got := said(t, "# nothing\n"); got != "x.conf: config has no values or is empty" {
+	if got := problemsOf(t, "# nothing\n"); got != "x.conf: config has no values or is empty" {
 		t.Errorf("empty file: %s", got)
 	}
 }
 
 // Problems with users and their permissions have the expected texts. [A-2] [A-3]
 func TestUserProblems(t *testing.T) {
-	saying(t, [][2]string{
+	checkProblemTable(t, [][2]string{
 		{"authorization {user: a, password: b, token: c}", "1:0: Cannot have a user/pass and token"},
 		{"authorization {user: a, password: b, users: [{user: c, password: d}]}", "1:0: Can not have a single user/pass and a users array"},
 		{"authorization {token: a, users: []}", "1:0: Can not have a token and a users array"},
@@ -119,7 +119,7 @@ func TestUserProblems(t *testing.T) {
 
 // A cycle of imports is refused, and every account on the way is named. [A-11]
 func TestCycleNamesItsAccounts(t *testing.T) {
-	got := said(t, `accounts {
+	got := problemsOf(t, `accounts {
 		A {exports: [{service: "a.*"}], imports: [{service: {account: C, subject: c.x}, to: a.x}]}
 		B {exports: [{service: b.x}], imports: [{service: {account: A, subject: a.x}, to: b.x}]}
 		C {exports: [{service: c.x}], imports: [{service: {account: B, subject: b.x}, to: c.x}]}
@@ -136,7 +136,7 @@ func TestAccountProblems(t *testing.T) {
 	exporting := func(rest string) string {
 		return `accounts {A {exports: [{stream: "s.*.*"}, {service: "q.*"}, {service: r}]}, B {imports: [` + rest + "]}}"
 	}
-	saying(t, [][2]string{
+	checkProblemTable(t, [][2]string{
 		{`accounts {"$G" {}}`, `1:11: "$G" is a Reserved Account`}, {`accounts: [A, "$G"]`, `1:15: "$G" is a Reserved Account`}, {`accounts {"$SYS" {}}`, ""},
 		{"accounts: [A, A]", "1:14: Duplicate Account Entry: A"}, {"accounts {A: 5}", "1:10: Expected map entries for accounts"}, {"accounts {A {x: 1}}", `1:13: unknown field "x"`},
 		{"accounts {A {limits {x: 1}}}", `1:21: Unknown field "x" parsing account limits`}, {"accounts {A {limits: 5}}", "1:13: Expected account limits to be a map/struct, got 5"},
@@ -177,7 +177,7 @@ func TestAccountProblems(t *testing.T) {
 
 // Problems with routes, gateways, leafnodes, TLS and other listeners have the expected texts.
 func TestLinkProblems(t *testing.T) {
-	saying(t, [][2]string{
+	checkProblemTable(t, [][2]string{
 		{"cluster { name: c, colour: red }", `1:19: unknown field "colour"`}, {`cluster { name: "c d", port: 6222 }`, "1:10: cluster name cannot contain spaces"},
 		{`cluster {routes: ["nats://a:1", "nats://a:1"]}`, `1:33: invalid use of field "nats://a:1": Duplicate route entry detected`},
 		{`cluster {routes: [":::"]}`, `1:19: error parsing route url [":::"]`}, {`gateway {gateways: [{name: a, url: ":::"}]}`, `1:30: error parsing gateway url [":::"]`},

@@ -59,9 +59,9 @@ func readReference(t *testing.T) *reference {
 	return r
 }
 
-// shapes maps the first words of an option's type, such as "list of", to the syntax that encloses the option's nested
+// blockSyntaxes maps the first words of an option's type, such as "list of", to the syntax that encloses the option's nested
 // block.
-var shapes = map[string]string{"": "{ %s }", "list of": "[{ %s }]", "map of": "{ name { %s } }"}
+var blockSyntaxes = map[string]string{"": "{ %s }", "list of": "[{ %s }]", "map of": "{ name { %s } }"}
 
 // block returns the page anchor of the option's nested block, and the syntax that encloses that block (see shapes). It
 // returns "" if the option has no nested block.
@@ -70,12 +70,12 @@ func (o option) block() (anchor, shape string) {
 	if m == nil {
 		return "", ""
 	}
-	for words, shape := range shapes {
+	for words, shape := range blockSyntaxes {
 		if words != "" && strings.HasPrefix(o.typ, words) {
 			return m[1], shape
 		}
 	}
-	return m[1], shapes[""]
+	return m[1], blockSyntaxes[""]
 }
 
 // verdict returns the bold words, such as "No effect", that begin the description of an option that midge does not
@@ -98,20 +98,20 @@ func (o option) literalDefault() (value string, ok bool) {
 	return m[1], true
 }
 
-// surrounding is a template for a configuration file, with %s at the place where the options under test are inserted.
-type surrounding string
+// configTemplate is a template for a configuration file, with %s at the place where the options under test are inserted.
+type configTemplate string
 
-func (s surrounding) with(text string) string { return strings.Replace(string(s), "%s", text, 1) }
+func (s configTemplate) with(text string) string { return strings.Replace(string(s), "%s", text, 1) }
 
 // inside returns the template for the options in the nested block of the named option.
-func (s surrounding) inside(name, shape string) surrounding {
-	return surrounding(s.with(name + ": " + shape))
+func (s configTemplate) inside(name, shape string) configTemplate {
+	return configTemplate(s.with(name + ": " + shape))
 }
 
 // walk visits the top level and every nested block, once for each place where the block may appear.
-func (r *reference) walk(visit func(anchor string, at surrounding)) {
-	var descend func(anchor string, at surrounding)
-	descend = func(anchor string, at surrounding) {
+func (r *reference) walk(visit func(anchor string, at configTemplate)) {
+	var descend func(anchor string, at configTemplate)
+	descend = func(anchor string, at configTemplate) {
 		visit(anchor, at)
 		for _, o := range r.blocks[anchor] {
 			if below, shape := o.block(); below != "" {

@@ -45,7 +45,7 @@ func possibleKeys(t *testing.T) []string {
 var unknownKey = regexp.MustCompile(`(?i)(?:unknown|unsupported) field (?:name )?\[?"(\w+)"`)
 
 // acceptedKeys inserts all keys into the template at, and returns those that the decoder does not report as unknown.
-func acceptedKeys(t *testing.T, at surrounding, keys []string) []string {
+func acceptedKeys(t *testing.T, at configTemplate, keys []string) []string {
 	t.Helper()
 	_, _, err := Parse(at.with(`"`+strings.Join(keys, `": 1, "`)+`": 1`), "t.conf")
 	var problems *Errors
@@ -63,14 +63,14 @@ func acceptedKeys(t *testing.T, at surrounding, keys []string) []string {
 func TestReferenceHasEveryOption(t *testing.T) {
 	t.Parallel()
 	r, keys, reached := readReference(t), possibleKeys(t), map[string]bool{}
-	r.walk(func(anchor string, at surrounding) {
+	r.walk(func(anchor string, at configTemplate) {
 		var documented []string
 		for _, o := range r.blocks[anchor] {
 			documented = append(documented, o.names...)
 			if below, _ := o.block(); below != "" {
 				continue
 			}
-			for _, shape := range shapes {
+			for _, shape := range blockSyntaxes {
 				if len(acceptedKeys(t, at.inside(o.names[0], shape), []string{"no_such_key"})) == 0 {
 					t.Errorf("%s: %s holds a block, but its type links to no section", at, o.names[0])
 				}
@@ -123,8 +123,8 @@ func TestReferenceRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	provideExampleFiles(t)
-	first := map[string]surrounding{}
-	r.walk(func(anchor string, at surrounding) {
+	first := map[string]configTemplate{}
+	r.walk(func(anchor string, at configTemplate) {
 		if first[anchor] == "" {
 			first[anchor] = at
 		}
@@ -134,7 +134,7 @@ func TestReferenceRows(t *testing.T) {
 			id := anchor + "/" + o.names[0]
 			at := first[anchor]
 			for _, key := range []string{anchor, id} {
-				if s, ok := surroundings[key]; ok {
+				if s, ok := exampleTemplates[key]; ok {
 					at = s
 				}
 			}
@@ -154,7 +154,7 @@ func TestReferenceRows(t *testing.T) {
 
 // checkVerdict checks an option that midge does not apply. Under each of its names, the option must be refused, noted
 // or warned about, as its row on the page says.
-func checkVerdict(t *testing.T, o option, at surrounding) {
+func checkVerdict(t *testing.T, o option, at configTemplate) {
 	for _, name := range o.names {
 		got, text := "", at.with(name+": "+o.example)
 		switch opts, _, err := Parse(text, "t.conf"); {
@@ -175,17 +175,17 @@ func checkVerdict(t *testing.T, o option, at surrounding) {
 
 // checkApplied checks that the row's example changes the options, that each alias has the same effect, and that a
 // reload accepts or refuses the change as the reload column says.
-func checkApplied(t *testing.T, o option, at surrounding) {
+func checkApplied(t *testing.T, o option, at configTemplate) {
 	text := at.with(o.names[0] + ": " + o.example)
 	without, with := options(t, at.with("")), options(t, text)
 	if len(with.Notes) > 0 {
 		t.Errorf("%s: %v", text, with.Notes)
 	}
-	if alike(without, with) && o.names[0] != "key_file" { // a key cannot change without its certificate
+	if equivalentOptions(without, with) && o.names[0] != "key_file" { // a key cannot change without its certificate
 		t.Errorf("%s: the example changes nothing", text)
 	}
 	for _, alias := range o.names[1:] {
-		if !alike(with, options(t, at.with(alias+": "+o.example))) {
+		if !equivalentOptions(with, options(t, at.with(alias+": "+o.example))) {
 			t.Errorf("%s: %s is no alias", text, alias)
 		}
 	}
@@ -209,7 +209,7 @@ var reloadAccepted = map[string]bool{
 func checkDefault(t *testing.T, id, with, without, value, repository string) {
 	checkReloadsBothWays(t, with, without)
 	constant, elsewhere := defaultsElsewhere[id]
-	switch same := alike(options(t, with), options(t, without)); {
+	switch same := equivalentOptions(options(t, with), options(t, without)); {
 	case same == elsewhere:
 		t.Errorf("%s: the same as without it: %v, in defaultsElsewhere: %v", with, same, elsewhere)
 	case constant != "":
@@ -254,9 +254,9 @@ func constantValue(t *testing.T, repository, constant string) string {
 	return ""
 }
 
-// alike reports whether a and b configure the same thing. Unlike optionsDiffer, it also compares the contents of
+// equivalentOptions reports whether a and b configure the same thing. Unlike optionsDiffer, it also compares the contents of
 // accounts.
-func alike(a, b *Options) bool {
+func equivalentOptions(a, b *Options) bool {
 	ignored := []string{"Digest", "Notes", "positions", "fileOperatorIDs", "AuthorizationBlock"}
 	x, y := reflect.ValueOf(*a), reflect.ValueOf(*b)
 	for i := range x.NumField() {

@@ -25,7 +25,7 @@ func TestTraceDest(t *testing.T) {
 
 // Invalid trace destinations are refused with nats-server's error texts. [T-12]
 func TestTraceDestProblems(t *testing.T) {
-	saying(t, [][2]string{
+	checkProblemTable(t, [][2]string{
 		{`accounts {A {msg_trace: "foo.*"}}`, `1:13: Trace destination "foo.*" is not valid`},
 		{`accounts {A {msg_trace: ""}}`, `1:13: Trace destination "" is not valid`},
 		{`accounts {A {msg_trace {dest: "a..b"}}}`, `1:24: Trace destination "a..b" is not valid`},

@@ -18,9 +18,9 @@ const (
 	isSilent  verdict = "accepted"
 )
 
-// judge reports whether the options are refused, warned about, noted or accepted, and returns the problem that says so.
+// verdictOf reports whether the options are refused, warned about, noted or accepted, and returns the problem that says so.
 // The err argument is the error from parsing them.
-func judge(t *testing.T, o *Options, err error) (verdict, Problem) {
+func verdictOf(t *testing.T, o *Options, err error) (verdict, Problem) {
 	t.Helper()
 	if err == nil {
 		o.SetDefaults()
@@ -146,7 +146,7 @@ func TestVerdicts(t *testing.T) {
 			_, rest, _ := strings.Cut(c.config, "@")
 			name := rest[:strings.IndexAny(rest, ": ")]
 			o, _, err := Parse(fill.Replace(c.config), "t.conf")
-			got, p := judge(t, o, err)
+			got, p := verdictOf(t, o, err)
 			if got != c.want {
 				t.Fatalf("%s, want %s: %v", got, c.want, p)
 			}
@@ -182,7 +182,7 @@ func TestVerdictsOnFields(t *testing.T) {
 		{"mqtt", Options{JetStream: true, MQTT: MQTTOpts{Port: 1883}}, isWarned},
 		{"", Options{NoSublistCache: true, DisableJetStreamBanner: true, CheckConfig: true}, isSilent},
 	} {
-		if got, p := judge(t, &c.o, nil); got != c.want || !strings.Contains(p.Text, c.name) {
+		if got, p := verdictOf(t, &c.o, nil); got != c.want || !strings.Contains(p.Text, c.name) {
 			t.Errorf("%s: %s (%v), want %s", c.name, got, p, c.want)
 		}
 	}

@@ -57,7 +57,7 @@ func TestStartChecks(t *testing.T) {
 }
 
 // In operator mode, accounts and users come from JWTs, so the file must not define any.
-func TestOperatorsStandAlone(t *testing.T) {
+func TestOperatorModeRefusesConfiguredUsers(t *testing.T) {
 	memory := &Resolver{Type: "memory"}
 	for _, c := range []struct {
 		o    Options

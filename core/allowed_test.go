@@ -47,7 +47,7 @@ func TestDeniedSubjectsAreFiltered(t *testing.T) {
 		if delivered := pub.pub(subj, "m"); delivered != want {
 			t.Errorf("%s: delivered %v", subj, delivered)
 		}
-		got := m.got()
+		got := m.takeReceived()
 		if (len(got) > 0) != want {
 			t.Errorf("%s: got %q", subj, got)
 		}

@@ -61,7 +61,7 @@ func TestDeliveryFollowsAudience(t *testing.T) {
 		if !sender.pub("a", "x") {
 			t.Errorf("%v: not delivered", from)
 		}
-		client.wants("1 a x")
+		client.expectReceived("1 a x")
 		if want := offeredToGateways&(1<<from) != 0; (len(g.subjects) == 1) != want {
 			t.Errorf("%v: offered %q to other clusters, want %v", from, g.subjects, want)
 		}
@@ -77,8 +77,8 @@ func TestAccountsAreIsolated(t *testing.T) {
 	if !one.pub("a", "x") {
 		t.Error("not delivered in its own account")
 	}
-	one.wants("1 a x")
-	two.wants()
+	one.expectReceived("1 a x")
+	two.expectReceived()
 	in, out := b.broker.Account("ONE").Traffic()
 	if in != (Traffic{1, 1}) || out != (Traffic{1, 1}) {
 		t.Errorf("ONE counts %v in, %v out", in, out)

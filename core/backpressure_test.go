@@ -11,13 +11,13 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// slow returns a client that subscribes to "a" and reads nothing. Its max_pending is max bytes, and its queue is
+// newSlowConsumer returns a client that subscribes to "a" and reads nothing. Its max_pending is max bytes, and its queue is
 // already 75 % full.
-func slow(b *bench, max int64) *member {
+func newSlowConsumer(b *bench, max int64) *benchConn {
 	m := b.join(KindClient, "")
 	m.SetLimits(max, 10*time.Second, 0)
 	m.sub("a 1")
-	m.sock.hold(0)
+	m.sock.blockWritesAfter(0)
 	filler := b.join(KindSystem, "")
 	filler.pub("a", strings.Repeat("x", int(max)/4*3))
 	return m
@@ -28,17 +28,17 @@ func slow(b *bench, max int64) *member {
 func TestStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		consumer := slow(b, 100_000)
+		consumer := newSlowConsumer(b, 100_000)
 		other := b.join(KindClient, "")
 		other.sub("a 2")
 		pub := b.join(KindClient, "")
 		began := time.Now()
-		pub.queue("a", "", "1")
+		pub.pubInBatch("a", "", "1")
 		if d := time.Since(began); d != stallShort {
 			t.Errorf("the first message waited %v", d)
 		}
 		for range 20 {
-			pub.queue("a", "", "2")
+			pub.pubInBatch("a", "", "2")
 		}
 		if d := time.Since(began); d != stallBudget {
 			t.Errorf("a batch waited %v", d)
@@ -52,10 +52,10 @@ func TestStall(t *testing.T) {
 			t.Errorf("%d stalls of the consumer, %d of the server", n, b.broker.Totals().Stalls)
 		}
 		consumer.sock.release()
-		if n := len(other.got()); n != 22 {
+		if n := len(other.takeReceived()); n != 22 {
 			t.Errorf("the other consumer got %d", n)
 		}
-		if n := len(consumer.got()); n != 23 {
+		if n := len(consumer.takeReceived()); n != 23 {
 			t.Errorf("the slow consumer got %d", n)
 		}
 		began = time.Now()
@@ -63,7 +63,7 @@ func TestStall(t *testing.T) {
 		if d := time.Since(began); d != 0 {
 			t.Errorf("after the consumer has caught up a message waited %v", d)
 		}
-		consumer.wants("1 a 4")
+		consumer.expectReceived("1 a 4")
 	})
 }
 
@@ -75,7 +75,7 @@ func TestPublisherKeepsPace(t *testing.T) {
 		consumer := b.join(KindClient, "")
 		consumer.SetLimits(64<<20, 10*time.Second, 0)
 		consumer.sub("a 1")
-		consumer.sock.hold(0)
+		consumer.sock.blockWritesAfter(0)
 		pub := b.join(KindClient, "")
 		wait := func() time.Duration {
 			synctest.Wait()
@@ -88,13 +88,13 @@ func TestPublisherKeepsPace(t *testing.T) {
 				t.Fatalf("waited %v for a consumer that reads nothing", d)
 			}
 		}
-		consumer.sock.hold(maxBacklog)
+		consumer.sock.blockWritesAfter(maxBacklog)
 		if first, second := wait(), wait(); first != maxBacklogPause || second != 0 {
 			t.Errorf("waited %v for a consumer that has read something, then %v", first, second)
 		}
-		consumer.sock.hold(maxBacklog / 4)
+		consumer.sock.blockWritesAfter(maxBacklog / 4)
 		b.group.Go("read", func() {
-			pass(time.Millisecond)
+			advanceClock(time.Millisecond)
 			consumer.sock.release()
 		})
 		if d := wait(); d != time.Millisecond {
@@ -107,10 +107,10 @@ func TestPublisherKeepsPace(t *testing.T) {
 func TestStallEndsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		consumer := slow(b, 100_000)
+		consumer := newSlowConsumer(b, 100_000)
 		pub := b.join(KindClient, "")
 		b.group.Go("read", func() {
-			pass(time.Millisecond)
+			advanceClock(time.Millisecond)
 			consumer.sock.release()
 		})
 		began := time.Now()
@@ -118,7 +118,7 @@ func TestStallEndsEarly(t *testing.T) {
 		if d := time.Since(began); d != time.Millisecond {
 			t.Errorf("waited %v", d)
 		}
-		consumer.got()
+		consumer.takeReceived()
 	})
 }
 
@@ -126,7 +126,7 @@ func TestStallEndsEarly(t *testing.T) {
 func TestStallClientsOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		consumer := slow(b, 100_000)
+		consumer := newSlowConsumer(b, 100_000)
 		began := time.Now()
 		for _, k := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke, KindSystem, KindJetStream, KindAccount} {
 			b.join(k, "").pub("a", "1")
@@ -136,7 +136,7 @@ func TestStallClientsOnly(t *testing.T) {
 			t.Errorf("waited %v", d)
 		}
 		consumer.Close(protocol.WriteError)
-		b.settle()
+		b.awaitWrites()
 	})
 }
 
@@ -146,7 +146,7 @@ func TestNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.broker.SetNoStall(true)
-		consumer := slow(b, 100_000)
+		consumer := newSlowConsumer(b, 100_000)
 		consumer.UnsubscribeSID([]byte("1"), 2)
 		pub := b.join(KindClient, "")
 		pub.sub("a 2")
@@ -156,9 +156,9 @@ func TestNoStall(t *testing.T) {
 			t.Errorf("waited %v", d)
 		}
 		consumer.sock.release()
-		pub.wants("2 a dropped")
+		pub.expectReceived("2 a dropped")
 		pub.pub("a", "kept")
-		if got := consumer.got(); len(got) != 2 || got[1] != "1 a kept" {
+		if got := consumer.takeReceived(); len(got) != 2 || got[1] != "1 a kept" {
 			t.Errorf("got %.40q", got)
 		}
 	})
@@ -166,18 +166,18 @@ func TestNoStall(t *testing.T) {
 
 // Several publishers that are stalled by the same subscriber do not together exceed its auto-unsubscribe maximum.
 // [P-14]
-func TestStallKeepsMaximum(t *testing.T) {
+func TestStallRespectsAutoUnsubscribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		consumer := slow(b, 100_000)
+		consumer := newSlowConsumer(b, 100_000)
 		consumer.UnsubscribeSID([]byte("1"), 2) // the message that filled the queue counts as the first
 		for range 3 {
 			pub := b.join(KindClient, "")
 			b.group.Go("publish", func() { pub.pub("a", "x") })
 		}
-		pass(stallBudget)
+		advanceClock(stallBudget)
 		consumer.sock.release()
-		if got := consumer.got(); len(got) != 2 {
+		if got := consumer.takeReceived(); len(got) != 2 {
 			t.Errorf("got %d messages, want 2", len(got))
 		}
 	})
@@ -188,13 +188,13 @@ func TestStallKeepsMaximum(t *testing.T) {
 func TestSlowConsumerPendingBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		consumer := slow(b, 100_000)
+		consumer := newSlowConsumer(b, 100_000)
 		other, pub := b.join(KindClient, ""), b.join(KindClient, "")
 		other.sub("a 2")
 		for range 100 {
 			pub.pub("a", strings.Repeat("x", 1000))
 		}
-		if got := consumer.end(); got != "Slow Consumer (Pending Bytes)" {
+		if got := consumer.closeReasonText(); got != "Slow Consumer (Pending Bytes)" {
 			t.Errorf("the consumer: %s", got)
 		}
 		if wrote := consumer.sock.take(); len(wrote) != 0 {
@@ -203,8 +203,8 @@ func TestSlowConsumerPendingBytes(t *testing.T) {
 		if !consumer.sock.isClosed() || consumer.Stats().Pending != 0 {
 			t.Errorf("its socket is closed: %v, %d bytes pending", consumer.sock.isClosed(), consumer.Stats().Pending)
 		}
-		if n := len(other.got()); n != 100 || other.end() != "open" {
-			t.Errorf("the other consumer got %d and is %s", n, other.end())
+		if n := len(other.takeReceived()); n != 100 || other.closeReasonText() != "open" {
+			t.Errorf("the other consumer got %d and is %s", n, other.closeReasonText())
 		}
 		if n := b.broker.Totals().SlowConsumers[KindClient]; n != 1 {
 			t.Errorf("%d slow consumers are counted", n)
@@ -227,29 +227,29 @@ func TestLinkIsWaitedFor(t *testing.T) {
 		if err := link.AddInterest(link.Account(), []byte("a"), nil, nil, []byte("a"), 1); err != nil {
 			t.Fatal(err)
 		}
-		link.sock.hold(0)
+		link.sock.blockWritesAfter(0)
 		others, size := b.join(KindSystem, ""), strings.Repeat("x", 1000)
 		for range 110 {
 			others.pub("a", size)
 		}
 		began := time.Now()
 		b.group.Go("read", func() {
-			pass(300 * time.Millisecond)
+			advanceClock(300 * time.Millisecond)
 			link.sock.release()
 		})
 		b.join(KindClient, "").pub("a", size)
 		if d := time.Since(began); d != 300*time.Millisecond {
 			t.Errorf("the client waited %v for the link, want until it reads", d)
 		}
-		b.settle()
-		if n := strings.Count(string(link.sock.take()), "RMSG"); n != 111 || link.end() != "open" {
-			t.Errorf("the link got %d messages and is %s", n, link.end())
+		b.awaitWrites()
+		if n := strings.Count(string(link.sock.take()), "RMSG"); n != 111 || link.closeReasonText() != "open" {
+			t.Errorf("the link got %d messages and is %s", n, link.closeReasonText())
 		}
-		link.sock.hold(0)
+		link.sock.blockWritesAfter(0)
 		for range 1000 {
 			others.pub("a", size)
 		}
-		if got := link.end(); got != "Slow Consumer (Pending Bytes)" {
+		if got := link.closeReasonText(); got != "Slow Consumer (Pending Bytes)" {
 			t.Errorf("far behind the link is %s", got)
 		}
 	})
@@ -270,7 +270,7 @@ func TestSlowConsumerCountsOnce(t *testing.T) {
 		producers.Go(func() { consumer.closeSlowConsumer(protocol.SlowConsumerPendingBytes) })
 	}
 	producers.Wait()
-	if got := consumer.end(); got != "Slow Consumer (Pending Bytes)" {
+	if got := consumer.closeReasonText(); got != "Slow Consumer (Pending Bytes)" {
 		t.Errorf("it is %s", got)
 	}
 	if n := b.broker.Totals().SlowConsumers[KindClient]; n != 1 {
@@ -288,7 +288,7 @@ func TestSlowConsumerOfResponses(t *testing.T) {
 		b := newBench(t)
 		m := b.join(KindClient, "")
 		m.SetLimits(10_000, 10*time.Second, 0)
-		m.sock.hold(0)
+		m.sock.blockWritesAfter(0)
 		for range 3000 {
 			m.Reply([]byte("PONG\r\n"))
 			synctest.Wait()
@@ -297,7 +297,7 @@ func TestSlowConsumerOfResponses(t *testing.T) {
 			}
 		}
 		m.Publisher().EndBatch()
-		if got := m.end(); got != "Slow Consumer (Pending Bytes)" {
+		if got := m.closeReasonText(); got != "Slow Consumer (Pending Bytes)" {
 			t.Errorf("it is %s", got)
 		}
 	})
@@ -310,20 +310,20 @@ func TestSlowConsumerWriteDeadline(t *testing.T) {
 		m := b.join(KindClient, "")
 		m.SetLimits(1<<20, 3*time.Second, 0)
 		m.sub("a 1")
-		m.sock.hold(5)
+		m.sock.blockWritesAfter(5)
 		began := time.Now()
 		b.join(KindClient, "").pub("a", "x")
-		if got := m.end(); got != "Slow Consumer (Write Deadline)" || time.Since(began) != 3*time.Second {
+		if got := m.closeReasonText(); got != "Slow Consumer (Write Deadline)" || time.Since(began) != 3*time.Second {
 			t.Errorf("after %v it is %s", time.Since(began), got)
 		}
 	})
 }
 
-// resumable is a fake socket on which a partial write can be resumed.
-type resumable struct{ *fakeSocket }
+// resumableSocket is a fake socket on which a partial write can be resumed.
+type resumableSocket struct{ *fakeSocket }
 
 // TryWrite writes nothing, so that all data goes through the blocking Write.
-func (resumable) TryWrite([]byte) (int, error) { return 0, nil }
+func (resumableSocket) TryWrite([]byte) (int, error) { return 0, nil }
 
 // A connection that retries writes stays open as long as its peer reads something before each deadline. The peer
 // receives each byte exactly once. [client.md 8]
@@ -332,17 +332,17 @@ func TestRetriedWrites(t *testing.T) {
 		b := newBench(t)
 		m := b.join(KindClient, "")
 		m.SetLimits(1<<20, 3*time.Second, 0)
-		m.SetTransport(resumable{m.sock})
+		m.SetTransport(resumableSocket{m.sock})
 		m.SetRetryWrites(true)
 		m.sub("a 1")
-		m.sock.hold(0)
+		m.sock.blockWritesAfter(0)
 		began := time.Now()
 		b.join(KindClient, "").pub("a", "slowly")
 		for range 3 {
-			pass(2 * time.Second)
-			m.sock.hold(4)
+			advanceClock(2 * time.Second)
+			m.sock.blockWritesAfter(4)
 		}
-		if got := m.end(); got != "Slow Consumer (Write Deadline)" || time.Since(began) != 12*time.Second {
+		if got := m.closeReasonText(); got != "Slow Consumer (Write Deadline)" || time.Since(began) != 12*time.Second {
 			t.Errorf("after %v it is %s", time.Since(began), got)
 		}
 		if got := string(m.sock.written); got != "MSG a 1 6\r\ns" {
@@ -356,10 +356,10 @@ func TestWriteError(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
 	m.sub("a 1")
-	m.sock.breaks(errors.New("connection reset by peer"))
+	m.sock.failWrites(errors.New("connection reset by peer"))
 	pub := b.join(KindClient, "")
 	pub.pub("a", "x")
-	if got := m.end(); got != "Write Error" {
+	if got := m.closeReasonText(); got != "Write Error" {
 		t.Errorf("it is %s", got)
 	}
 	if pub.pub("a", "x") {

@@ -21,9 +21,9 @@ func TestDrainOnClose(t *testing.T) {
 		b := newBench(t)
 		m := b.join(KindClient, "")
 		m.sub("a 1")
-		m.queue("a", "", "x")
+		m.pubInBatch("a", "", "x")
 		m.Fail(&protocol.Error{Text: "bye", Close: true, Reason: reason})
-		got := m.end()
+		got := m.closeReasonText()
 		if got != reason.String() || !m.sock.isClosed() {
 			t.Errorf("%v: it is %s", reason, got)
 		}
@@ -38,13 +38,13 @@ func TestDrainOnEOF(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
 	m.sub("a 1")
-	m.queue("a", "", strings.Repeat("x", 200_000))
+	m.pubInBatch("a", "", strings.Repeat("x", 200_000))
 	m.Serve() // the fake socket returns EOF
-	if got := m.got(); len(got) != 1 || len(got[0]) != 200_000+len("1 a ") {
+	if got := m.takeReceived(); len(got) != 1 || len(got[0]) != 200_000+len("1 a ") {
 		t.Errorf("%d messages came", len(got))
 	}
-	if m.end() != "Client Closed" {
-		t.Errorf("it is %s", m.end())
+	if m.closeReasonText() != "Client Closed" {
+		t.Errorf("it is %s", m.closeReasonText())
 	}
 }
 
@@ -55,7 +55,7 @@ func TestDrainWaitsForWriter(t *testing.T) {
 		m, pub := b.join(KindClient, ""), b.join(KindClient, "")
 		m.SetLimits(1<<20, 10*time.Second, 0)
 		m.sub("a 1")
-		m.sock.hold(3)
+		m.sock.blockWritesAfter(3)
 		pub.pub("a", "before")
 		synctest.Wait()
 		m.Close(protocol.ServerShutdown)
@@ -67,7 +67,7 @@ func TestDrainWaitsForWriter(t *testing.T) {
 			t.Error("closed while a writer was at work")
 		}
 		m.sock.release()
-		m.wants("1 a before")
+		m.expectReceived("1 a before")
 		if !m.sock.isClosed() {
 			t.Error("still open")
 		}
@@ -82,25 +82,25 @@ func TestDrainIsBounded(t *testing.T) {
 		m, pub := b.join(KindClient, ""), b.join(KindSystem, "")
 		m.SetLimits(64<<20, 10*time.Second, 0)
 		m.sub("a 1")
-		m.sock.hold(0)
+		m.sock.blockWritesAfter(0)
 		pub.pub("a", strings.Repeat("x", 100*blockBytes))
 		synctest.Wait()
 		began := time.Now()
 		m.Close(protocol.ServerShutdown)
 		b.group.Go("reader", func() { // reads one block every nine seconds
 			for !m.sock.isClosed() {
-				pass(9 * time.Second)
-				m.sock.hold(blockBytes)
+				advanceClock(9 * time.Second)
+				m.sock.blockWritesAfter(blockBytes)
 			}
 		})
 		synctest.Wait()
 		for !m.sock.isClosed() {
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
 		if d := time.Since(began); d > 11*time.Second {
 			t.Errorf("it took %v", d)
 		}
-		b.settle()
+		b.awaitWrites()
 	})
 }
 
@@ -112,8 +112,8 @@ func TestCloseOnce(t *testing.T) {
 	m.Close(protocol.Kicked)
 	m.Close(protocol.WriteError)
 	m.Discard(protocol.ReadError)
-	if m.end() != "Kicked" || len(m.peer.closed) != 1 || m.peer.closed[0] != protocol.Kicked {
-		t.Errorf("it is %s, the peer heard %v", m.end(), m.peer.closed)
+	if m.closeReasonText() != "Kicked" || len(m.peer.closed) != 1 || m.peer.closed[0] != protocol.Kicked {
+		t.Errorf("it is %s, the peer heard %v", m.closeReasonText(), m.peer.closed)
 	}
 	if m.Account().HasInterest([]byte("a")) || b.broker.Conn(m.ID()) != nil {
 		t.Error("something of it is left")
@@ -148,7 +148,7 @@ func TestCloseAll(t *testing.T) {
 			b.group.Go("close", func() { b.broker.CloseAll(protocol.ServerShutdown) })
 		}
 	}
-	b.settle()
+	b.awaitWrites()
 	b.broker.Conns(func(c *Conn) bool {
 		t.Errorf("%v is still there", c)
 		return true

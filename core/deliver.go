@@ -40,7 +40,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	r := p.match(m.Account, m.Subject)
 	first, served := len(p.links), len(p.servedQueues)
 	for _, sub := range r.Plain {
-		if p.deliverToPlainSubs(sub, m, first) {
+		if p.deliverToPlainSub(sub, m, first) {
 			delivered = true
 		}
 	}
@@ -64,10 +64,10 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	return delivered
 }
 
-// deliverToPlainSubs delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription
-// belongs to a link, deliverToPlainSubs only adds the link to p.links, and m is sent later. The parameter named first is the
+// deliverToPlainSub delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription
+// belongs to a link, deliverToPlainSub only adds the link to p.links, and m is sent later. The parameter named first is the
 // index in p.links at which m's links begin.
-func (p *Publisher) deliverToPlainSubs(sub *Subscription, m *Msg, first int) bool {
+func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool {
 	c := sub.conn
 	if c == nil {
 		return sub.handler(p, sub, m)

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// lost returns the account's counts of dropped messages, by reason.
-func lost(acc *Account) map[string]int64 {
+// dropCounts returns the account's counts of dropped messages, by reason.
+func dropCounts(acc *Account) map[string]int64 {
 	counts := make(map[string]int64)
 	if l := acc.Drops(); l != nil {
 		l.AddCountsTo(counts)
@@ -31,15 +31,15 @@ func TestUnsentMessagesAreCounted(t *testing.T) {
 			for range 10 {
 				pub.pub("a", "x")
 			}
-			b.settle()
-			m.sock.hold(0)
+			b.awaitWrites()
+			m.sock.blockWritesAfter(0)
 			for range 7 {
 				pub.pub("a", strings.Repeat("y", blockBytes/3))
 			}
 			synctest.Wait()
 			m.Close(reason)
-			b.settle()
-			if got := lost(m.Account()); !maps.Equal(got, map[string]int64{want: 7}) {
+			b.awaitWrites()
+			if got := dropCounts(m.Account()); !maps.Equal(got, map[string]int64{want: 7}) {
 				t.Errorf("%s: lost %v, want 7", reason, got)
 			}
 		})
@@ -51,7 +51,7 @@ func TestUnsentBlocksAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		m := b.join(KindClient, "A")
-		m.sock.hold(0)
+		m.sock.blockWritesAfter(0)
 		o := &m.outbound
 		o.mu.Lock()
 		for range 3000 {
@@ -61,12 +61,12 @@ func TestUnsentBlocksAreCounted(t *testing.T) {
 		o.mu.Unlock()
 		m.flush(true, 0)
 		synctest.Wait()
-		m.sock.hold(blockBytes) // let the socket accept about one block
+		m.sock.blockWritesAfter(blockBytes) // let the socket accept about one block
 		synctest.Wait()
 		m.Close(protocol.ReadError)
-		b.settle()
+		b.awaitWrites()
 		written := int64(len(m.sock.take()) / 100)
-		if got := lost(m.Account())["client_closed"]; got < 3000-written || got > 3000-written+blockBytes/100+1 {
+		if got := dropCounts(m.Account())["client_closed"]; got < 3000-written || got > 3000-written+blockBytes/100+1 {
 			t.Errorf("%d messages are lost, %d of 3000 were written", got, written)
 		}
 	})
@@ -84,13 +84,13 @@ func TestMessagesForEndedSubscriptions(t *testing.T) {
 	sub.closed.Store(false)
 	sub.max, sub.delivered = 1, 1
 	pub.pub("a", "x")
-	if got := lost(m.Account()); !maps.Equal(got, map[string]int64{"subscription_closed": 1, "auto_unsubscribe": 1}) {
+	if got := dropCounts(m.Account()); !maps.Equal(got, map[string]int64{"subscription_closed": 1, "auto_unsubscribe": 1}) {
 		t.Errorf("lost %v", got)
 	}
 }
 
 // The server's own messages, such as events, do not count as dropped when they have no subscriber.
-func TestEventsAreNoLoss(t *testing.T) {
+func TestServerEventsAreNotCountedAsDrops(t *testing.T) {
 	b := newBench(t)
 	acc := b.broker.Account("A")
 	p := b.broker.NewPublisher(KindSystem)
@@ -98,6 +98,6 @@ func TestEventsAreNoLoss(t *testing.T) {
 	p.PublishInternal(acc, []byte("event"), nil, nil, nil)
 	p.EndBatch()
 	if acc.Drops() != nil {
-		t.Errorf("lost %v", lost(acc))
+		t.Errorf("lost %v", dropCounts(acc))
 	}
 }

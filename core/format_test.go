@@ -35,7 +35,7 @@ func TestFormatOfAnotherProtocol(t *testing.T) {
 		from.Publisher().Pop()
 	}
 	from.Publisher().EndBatch()
-	b.settle()
+	b.awaitWrites()
 	if got := string(to.sock.take()); got != "a=x;a=yy;a=zzz;" {
 		t.Errorf("got %q", got)
 	}

@@ -36,7 +36,7 @@ func TestMappedReplies(t *testing.T) {
 
 // A response gets the gateway prefix of the latest request with the same reply subject. The entry is removed after
 // GatewayReplyLifetime. [G-27]
-func TestRepliesAreForgotten(t *testing.T) {
+func TestGatewayRepliesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r gatewayReplies
 		if r.MayHaveEntries() || r.Find([]byte("inbox")) != "" {

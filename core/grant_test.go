@@ -44,9 +44,9 @@ func TestAdmitAgain(t *testing.T) {
 	}
 	m.sub("a 1") // the sid can be used again
 	b.join(KindClient, "ONE").pub("a", "x")
-	m.wants()
+	m.expectReceived()
 	b.join(KindClient, "TWO").pub("a", "y")
-	m.wants("1 a y")
+	m.expectReceived("1 a y")
 	for name, want := range map[string]int{"ONE": 1, "TWO": 2} {
 		if now, _ := b.broker.Account(name).ConnCount(); now != want || len(b.broker.Account(name).Conns()) != want {
 			t.Errorf("%s has %d connections", name, now)
@@ -67,7 +67,7 @@ func TestRegrant(t *testing.T) {
 		m.sub(s)
 	}
 	m.Regrant(b.grant(GlobalAccount, access.Rules{SubscribeDeny: []string{"b", "c.x"}}))
-	got := m.got()
+	got := m.takeReceived()
 	slices.Sort(got)
 	want := []string{
 		`-ERR 'Permissions Violation for Subscription to "b" (sid "2")'`,
@@ -80,10 +80,10 @@ func TestRegrant(t *testing.T) {
 	for _, subj := range []string{"a", "b", "c.x", "c.y"} {
 		pub.pub(subj, "m")
 	}
-	m.wants("1 a m", "5 a m", "4 c.y m")
+	m.expectReceived("1 a m", "5 a m", "4 c.y m")
 	m.Regrant(b.grant(GlobalAccount))
 	pub.pub("b", "m")
-	m.wants("5 b m")
+	m.expectReceived("5 b m")
 }
 
 // New permissions also apply to the messages that a subscription receives through an import. [P-19] [A-9]
@@ -98,11 +98,11 @@ func TestRegrantFiltersImports(t *testing.T) {
 	m, pub := b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
 	m.sub("ev.* 1")
 	pub.pub("ev.a", "x")
-	m.wants("1 ev.a x")
+	m.expectReceived("1 ev.a x")
 	m.Regrant(b.grant("IMP", access.Rules{SubscribeDeny: []string{"ev.a"}}))
 	pub.pub("ev.a", "x")
 	pub.pub("ev.b", "y")
-	m.wants("1 ev.b y")
+	m.expectReceived("1 ev.b y")
 }
 
 // An account accepts connections up to its limit, and a connection that is admitted twice counts once. Lowering the
@@ -117,7 +117,7 @@ func TestAccountConnectionLimit(t *testing.T) {
 	if err := one.Admit(b.grant("A")); err != nil {
 		t.Errorf("a member is refused at its second CONNECT: %v", err)
 	}
-	three := b.stranger(KindClient)
+	three := b.unauthenticatedConn(KindClient)
 	if err := three.Admit(b.grant("A")); !errors.Is(err, protocol.ErrMaxAccountConnections) {
 		t.Errorf("a third one: %v", err)
 	}
@@ -133,9 +133,9 @@ func TestAccountConnectionLimit(t *testing.T) {
 	if acc.Limits() != limits {
 		t.Errorf("limits %v", acc.Limits())
 	}
-	three.wants("-ERR 'maximum account active connections exceeded'")
-	if three.end() != "Maximum Account Connections Exceeded" || two.end() != "open" {
-		t.Errorf("the newest: %s; the oldest: %s", three.end(), two.end())
+	three.expectReceived("-ERR 'maximum account active connections exceeded'")
+	if three.closeReasonText() != "Maximum Account Connections Exceeded" || two.closeReasonText() != "open" {
+		t.Errorf("the newest: %s; the oldest: %s", three.closeReasonText(), two.closeReasonText())
 	}
 }
 

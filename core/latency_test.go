@@ -36,9 +36,9 @@ func (f *fakeLatencies) take() []*Measurement {
 	return taken
 }
 
-// measures installs a fakeLatencies in the broker, and returns a function that yields the measurements made since its
+// recordMeasurements installs a fakeLatencies in the broker, and returns a function that yields the measurements made since its
 // last call.
-func (b *bench) measures() func() []*Measurement {
+func (b *bench) recordMeasurements() func() []*Measurement {
 	f := new(fakeLatencies)
 	b.broker.SetLatencies(f, "servers8")
 	return f.take
@@ -48,15 +48,15 @@ func (b *bench) measures() func() []*Measurement {
 func TestLatencyOfResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		measured := b.measures()
-		b.imports("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: 100}})
+		measured := b.recordMeasurements()
+		b.importService("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: 100}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		asker.sub("inbox 2")
 		asker.rtt.Store(int64(3 * time.Second))
 		asked := time.Now()
-		inbox, _ := asker.asks(svc, "svc", "inbox")
-		pass(time.Second)
+		inbox, _ := asker.sendRequest(svc, "svc", "inbox")
+		advanceClock(time.Second)
 		if early := measured(); early != nil {
 			t.Errorf("reported before the response: %+v", early[0])
 		}
@@ -79,13 +79,13 @@ func TestLatencyOfResponse(t *testing.T) {
 func TestLatencyOfSomeRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		measured := b.measures()
-		b.imports("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: 40}})
+		measured := b.recordMeasurements()
+		b.importService("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: 40}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		asker.sub("inbox 2")
 		for range 1000 {
-			inbox, _ := asker.asks(svc, "svc", "inbox")
+			inbox, _ := asker.sendRequest(svc, "svc", "inbox")
 			svc.pub(inbox, "response")
 		}
 		if n := len(measured()); n < 300 || n > 500 {
@@ -98,8 +98,8 @@ func TestLatencyOfSomeRequests(t *testing.T) {
 func TestLatencyWithoutResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		measured := b.measures()
-		b.imports("svc", "", &Export{ResponseThreshold: time.Second, Latency: &Latency{Subject: "lat", Sampling: 100}})
+		measured := b.recordMeasurements()
+		b.importService("svc", "", &Export{ResponseThreshold: time.Second, Latency: &Latency{Subject: "lat", Sampling: 100}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		expect := func(what string, want ...LatencyStatus) {
 			t.Helper()
@@ -115,17 +115,17 @@ func TestLatencyWithoutResponse(t *testing.T) {
 			}
 		}
 		asker.sub("inbox 2")
-		asker.queue("svc", "inbox", "ask")
+		asker.pubInBatch("svc", "inbox", "ask")
 		expect("nobody there", LatencyNoResponders)
 		svc.sub("svc 1")
-		asker.queue("svc", "", "ask")
+		asker.pubInBatch("svc", "", "ask")
 		expect("no reply subject", LatencyNoReply)
-		inbox, _ := asker.asks(svc, "svc", "inbox")
-		pass(1500 * time.Millisecond)
+		inbox, _ := asker.sendRequest(svc, "svc", "inbox")
+		advanceClock(1500 * time.Millisecond)
 		expect("too late", LatencyServiceTimeout)
 		svc.pub(inbox, "late")
 		expect("after it was too late")
-		inbox, _ = asker.asks(svc, "svc", "inbox")
+		inbox, _ = asker.sendRequest(svc, "svc", "inbox")
 		asker.sub("inbo* 3") // a * within a token is not a wildcard
 		asker.sub("> 4")
 		asker.UnsubscribeSID([]byte("3"), 0)
@@ -137,7 +137,7 @@ func TestLatencyWithoutResponse(t *testing.T) {
 		expect("requester gone", LatencyRequesterGone)
 		svc.pub(inbox, "response")
 		expect("after the requester had gone")
-		inbox, _ = asker.asks(svc, "svc", "nobody")
+		inbox, _ = asker.sendRequest(svc, "svc", "nobody")
 		svc.pub(inbox, "response")
 		if list := measured(); len(list) != 1 || list[0].Status != LatencyOK {
 			t.Errorf("a response that nobody ever waited for: %v", list)
@@ -156,9 +156,9 @@ func TestLatencyForAnotherServer(t *testing.T) {
 		svc.sub("svc 1")
 		const measured, plain = "_R_.abcdef.ghijkl.SERVER12.T", "_R_.abcdef.mnopqr"
 		for _, reply := range []string{measured, plain, "", "orders.T"} {
-			far.queue("svc", reply, "ask")
+			far.pubInBatch("svc", reply, "ask")
 		}
-		pass(time.Second)
+		advanceClock(time.Second)
 		for _, subject := range []string{plain, "_R_.abcdef.unknwn.SERVER12.T", "orders.T", measured, measured} {
 			svc.pub(subject, "response")
 		}
@@ -175,17 +175,17 @@ func TestLatencyForAnotherServer(t *testing.T) {
 func TestLatencySampling(t *testing.T) {
 	for percent, bounds := range map[int][2]int{1: {1, 60}, 50: {400, 600}, 100: {1000, 1000}} {
 		b := newBench(t)
-		measured := b.measures()
-		b.imports("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: percent}})
+		measured := b.recordMeasurements()
+		b.importService("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: percent}})
 		b.importInto("OTHER", "EXP", "plain", "", new(Export))
 		asker, other := b.join(KindClient, "IMP"), b.join(KindClient, "OTHER")
 		seed := uint64(time.Now().UnixNano())
-		asker.queue("svc", "", "") // makes the publisher allocate its random number generator
+		asker.pubInBatch("svc", "", "") // makes the publisher allocate its random number generator
 		measured()
 		asker.Publisher().random.Seed(seed, seed)
 		for range 1000 {
-			asker.queue("svc", "", "ask")
-			other.queue("plain", "", "ask")
+			asker.pubInBatch("svc", "", "ask")
+			other.pubInBatch("plain", "", "ask")
 		}
 		if n := len(measured()); n < bounds[0] || n > bounds[1] {
 			t.Errorf("%d of 1000 at %d %%, seed %d", n, percent, seed)

@@ -69,18 +69,18 @@ func (m *model) count(s *modelSub) {
 	}
 }
 
-// world runs the same operations in a broker and in the model.
-type world struct {
+// modelRunner runs the same operations in a broker and in the model.
+type modelRunner struct {
 	t       *testing.T
 	seed    uint64
 	r       *rand.Rand
 	model   *model
-	members []*member
+	members []*benchConn
 	step    int
 }
 
-// word returns a random subject. If wild is true, the subject may contain wildcards.
-func (w *world) word(wild bool) string {
+// randomSubject returns a random subject. If wild is true, the subject may contain wildcards.
+func (w *modelRunner) randomSubject(wild bool) string {
 	tokens := []string{"a", "b", "c"}
 	if wild {
 		tokens = append(tokens, "*", "*")
@@ -96,13 +96,13 @@ func (w *world) word(wild bool) string {
 	return strings.Join(list, ".")
 }
 
-func (w *world) fatalf(format string, v ...any) {
+func (w *modelRunner) fatalf(format string, v ...any) {
 	w.t.Helper()
 	w.t.Fatalf("seed %d, step %d: %s", w.seed, w.step, fmt.Sprintf(format, v...))
 }
 
-func (w *world) subscribe(conn int) {
-	s := &modelSub{conn: conn, pattern: w.word(true), sid: fmt.Sprint(w.r.IntN(12))}
+func (w *modelRunner) subscribe(conn int) {
+	s := &modelSub{conn: conn, pattern: w.randomSubject(true), sid: fmt.Sprint(w.r.IntN(12))}
 	words := s.pattern + " " + s.sid
 	if w.r.IntN(2) == 0 {
 		s.q = []string{"q", "r"}[w.r.IntN(2)]
@@ -114,7 +114,7 @@ func (w *world) subscribe(conn int) {
 	}
 }
 
-func (w *world) unsubscribe(conn int) {
+func (w *modelRunner) unsubscribe(conn int) {
 	sid, max := fmt.Sprint(w.r.IntN(12)), w.r.IntN(6)
 	w.members[conn].UnsubscribeSID([]byte(sid), uint64(max))
 	if s := w.model.find(conn, sid); s != nil {
@@ -126,8 +126,8 @@ func (w *world) unsubscribe(conn int) {
 
 // publish publishes a message and checks who received it: each matching plain subscription once, and exactly one member
 // of each queue group.
-func (w *world) publish(conn int) {
-	subj := w.word(false)
+func (w *modelRunner) publish(conn int) {
+	subj := w.randomSubject(false)
 	plain, groups := w.model.matching(w.model.accounts[conn], subj)
 	delivered := w.members[conn].pub(subj, fmt.Sprint(w.step))
 	if delivered != (len(plain)+len(groups) > 0) {
@@ -135,7 +135,7 @@ func (w *world) publish(conn int) {
 	}
 	var got []*modelSub
 	for i, m := range w.members {
-		for _, line := range m.got() {
+		for _, line := range m.takeReceived() {
 			f := strings.Fields(line)
 			s := w.model.find(i, f[0])
 			if s == nil || f[1] != subj || f[2] != fmt.Sprint(w.step) {
@@ -164,8 +164,8 @@ func (w *world) publish(conn int) {
 	}
 }
 
-// leave closes a connection and replaces it with a new one in a random account.
-func (w *world) leave(b *bench, conn int) {
+// replaceConn closes a connection and replaces it with a new one in a random account.
+func (w *modelRunner) replaceConn(b *bench, conn int) {
 	w.members[conn].Discard(0)
 	w.model.subs = slices.DeleteFunc(w.model.subs, func(s *modelSub) bool { return s.conn == conn })
 	w.model.accounts[conn] = []string{"ONE", "TWO"}[w.r.IntN(2)]
@@ -181,7 +181,7 @@ func TestModel(t *testing.T) {
 	}
 	b := newBench(t)
 	seed := rand.Uint64()
-	w := &world{t: t, seed: seed, r: rand.New(rand.NewPCG(seed, 0)), model: &model{}}
+	w := &modelRunner{t: t, seed: seed, r: rand.New(rand.NewPCG(seed, 0)), model: &model{}}
 	for i := range 6 {
 		acc := []string{"ONE", "TWO"}[i%2]
 		w.model.accounts = append(w.model.accounts, acc)
@@ -197,7 +197,7 @@ func TestModel(t *testing.T) {
 		case op < 99:
 			w.publish(conn)
 		default:
-			w.leave(b, conn)
+			w.replaceConn(b, conn)
 		}
 		if n := b.broker.Totals().Subscriptions; n != int64(len(w.model.subs)) {
 			w.fatalf("%d subscriptions, want %d", n, len(w.model.subs))
@@ -210,30 +210,30 @@ func TestModel(t *testing.T) {
 func TestModelConcurrently(t *testing.T) {
 	b := newBench(t)
 	seed := rand.Uint64()
-	members := make([]*member, 6)
+	members := make([]*benchConn, 6)
 	for i := range members {
 		members[i] = b.join(KindClient, []string{"ONE", "TWO"}[i%2])
 	}
 	for i, m := range members {
 		b.group.Go("client", func() {
-			w := &world{t: t, seed: seed, r: rand.New(rand.NewPCG(seed, uint64(i)))}
+			w := &modelRunner{t: t, seed: seed, r: rand.New(rand.NewPCG(seed, uint64(i)))}
 			for range 500 {
 				switch w.r.IntN(6) {
 				case 0, 1:
-					if err := m.trySub(w.word(true) + " " + fmt.Sprint(w.r.IntN(9))); err != nil {
+					if err := m.trySub(w.randomSubject(true) + " " + fmt.Sprint(w.r.IntN(9))); err != nil {
 						t.Errorf("seed %d: %v", seed, err)
 					}
 				case 2:
 					m.UnsubscribeSID([]byte(fmt.Sprint(w.r.IntN(9))), uint64(w.r.IntN(4)))
 				default:
-					m.pub(w.word(false), "x")
+					m.pub(w.randomSubject(false), "x")
 				}
 			}
 		})
 	}
-	b.settle()
+	b.awaitWrites()
 	for _, m := range members {
-		messages(t, m.sock.take()) // fails the test if a message is malformed
+		parseMessages(t, m.sock.take()) // fails the test if a message is malformed
 		m.Discard(0)
 	}
 	if n := b.broker.Totals().Subscriptions; n != 0 {

@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-// fill returns n bytes from a random offset in a buffer of random data.
-func fill(r *rand.Rand, n int) []byte {
-	at := r.IntN(len(sea) - n)
-	return sea[at : at+n]
+// randomBytes returns n bytes from a random offset in a buffer of random data.
+func randomBytes(r *rand.Rand, n int) []byte {
+	at := r.IntN(len(randomData) - n)
+	return randomData[at : at+n]
 }
 
-var sea = func() []byte {
+var randomData = func() []byte {
 	b := make([]byte, 0, 1<<20)
 	r := rand.NewPCG(1, 2)
 	for len(b) < cap(b) {
@@ -22,8 +22,8 @@ var sea = func() []byte {
 	return b
 }()
 
-// size returns a random size. It favors sizes near buffer boundaries, and sizes of several blocks.
-func size(r *rand.Rand) int {
+// randomSize returns a random size. It favors sizes near buffer boundaries, and sizes of several blocks.
+func randomSize(r *rand.Rand) int {
 	switch r.IntN(8) {
 	case 0:
 		return 512 - 3 + r.IntN(6)
@@ -50,11 +50,11 @@ func TestOutboundModel(t *testing.T) {
 	for step := range 500 {
 		switch op := r.IntN(10); {
 		case op < 4:
-			b := fill(r, size(r))
+			b := randomBytes(r, randomSize(r))
 			o.appendLocked(b)
 			model = append(model, b...)
 		case op < 6: // append a control line directly to the block, then its payload
-			line, wire := fill(r, 1+r.IntN(300)), fill(r, size(r))
+			line, wire := randomBytes(r, 1+r.IntN(300)), randomBytes(r, randomSize(r))
 			b := o.reserveLocked(len(line) + len(wire))
 			before := len(b)
 			o.commitLocked(append(b, line...), before, wire)

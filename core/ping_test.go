@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// line is the client's end of a pipe whose other end is served by a Conn.
-type line struct {
+// pipeClient is the client's end of a pipe whose other end is served by a Conn.
+type pipeClient struct {
 	t    *testing.T
 	conn *Conn
 	peer *fakePeer
@@ -24,12 +24,12 @@ type line struct {
 	done *group.Group
 }
 
-// serve starts serving a client connection over a pipe. Call it in a synctest bubble.
-func serve(t *testing.T) *line {
+// servePipe starts serving a client connection over a pipe. Call it in a synctest bubble.
+func servePipe(t *testing.T) *pipeClient {
 	g := new(group.Group)
 	b := New(g, new(testutil.Log))
 	server, client := net.Pipe()
-	l := &line{t: t, peer: new(fakePeer), nc: client, r: bufio.NewReader(client), done: g}
+	l := &pipeClient{t: t, peer: new(fakePeer), nc: client, r: bufio.NewReader(client), done: g}
 	l.conn = b.NewConn(server, KindClient, l.peer)
 	l.peer.Operations = NewOperations(l.conn, protocol.Client, l.peer)
 	l.conn.SetInputLimits(1<<20, 4096)
@@ -41,7 +41,7 @@ func serve(t *testing.T) *line {
 }
 
 // read returns the next line, or "EOF" if the connection has been closed.
-func (l *line) read() string {
+func (l *pipeClient) read() string {
 	s, err := l.r.ReadString('\n')
 	if err == io.EOF {
 		return "EOF"
@@ -49,14 +49,14 @@ func (l *line) read() string {
 	return s
 }
 
-func (l *line) write(s string) {
+func (l *pipeClient) write(s string) {
 	if _, err := io.WriteString(l.nc, s); err != nil {
 		l.t.Error(err)
 	}
 }
 
 // end closes the pipe and waits for the server's goroutines to finish.
-func (l *line) end() {
+func (l *pipeClient) end() {
 	l.nc.Close()
 	l.done.Wait()
 }
@@ -65,7 +65,7 @@ func (l *line) end() {
 // [P-23]
 func TestStaleConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := serve(t)
+		l := servePipe(t)
 		began := time.Now()
 		l.conn.StartPing(300*time.Millisecond, 2, true)
 		for i, want := range []string{"PING\r\n", "PING\r\n", "-ERR 'Stale Connection'\r\n"} {
@@ -94,7 +94,7 @@ func TestStaleConnection(t *testing.T) {
 // allows. [P-23]
 func TestPongResetsUnansweredPings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := serve(t)
+		l := servePipe(t)
 		l.conn.StartPing(time.Second, 2, true)
 		for round := range 5 {
 			for range 2 {
@@ -112,7 +112,7 @@ func TestPongResetsUnansweredPings(t *testing.T) {
 // pinged again as long as it keeps sending data. [P-23]
 func TestPingQuietPeersOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := serve(t)
+		l := servePipe(t)
 		began := time.Now()
 		l.conn.StartPing(time.Minute, 2, true)
 		if got := l.read(); got != "PING\r\n" {
@@ -121,14 +121,14 @@ func TestPingQuietPeersOnly(t *testing.T) {
 		if at := time.Since(began); at < 2*time.Second || at > 2400*time.Millisecond {
 			t.Errorf("the first PING came after %v", at)
 		}
-		pass(7 * time.Millisecond)
+		advanceClock(7 * time.Millisecond)
 		l.write("PONG\r\n")
 		synctest.Wait()
 		if l.conn.RTT() != 7*time.Millisecond {
 			t.Errorf("round trip %v", l.conn.RTT())
 		}
 		for range 10 {
-			pass(30 * time.Second)
+			advanceClock(30 * time.Second)
 			l.write("PING\r\n")
 			if got := l.read(); got != "PONG\r\n" {
 				t.Fatalf("a peer that shows life got %q", got)
@@ -148,13 +148,13 @@ func TestPingQuietPeersOnly(t *testing.T) {
 // A round trip is measured again once an hour, even if the peer is active. [client.md 8]
 func TestPingMeasuresHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := serve(t)
+		l := servePipe(t)
 		l.conn.StartPing(10*time.Minute, 2, false)
 		l.read()
 		l.write("PONG\r\n")
 		began := time.Now()
 		for time.Since(began) < 55*time.Minute {
-			pass(time.Minute)
+			advanceClock(time.Minute)
 			l.write("PING\r\n")
 			if got := l.read(); got != "PONG\r\n" {
 				t.Fatalf("after %v: %q", time.Since(began), got)
@@ -174,7 +174,7 @@ func TestMeasureRTT(t *testing.T) {
 	m := b.join(KindClient, "")
 	m.MeasureRTT()
 	m.MeasureRTT()
-	m.wants("PING")
+	m.expectReceived("PING")
 	m.HandlePong()
 	if m.RTT() <= 0 {
 		t.Errorf("round trip %v", m.RTT())
@@ -190,7 +190,7 @@ func TestPingIntervalChanges(t *testing.T) {
 }
 
 func pingIntervalChanges(t *testing.T, none time.Duration) {
-	l := serve(t)
+	l := servePipe(t)
 	l.conn.StartPing(time.Hour, 2, false)
 	l.conn.StartPing(time.Second, 2, false)
 	began := time.Now()
@@ -218,7 +218,7 @@ func TestReadLoopCloses(t *testing.T) {
 		"PUB a 3\r\nabc\r\nPING\r\nPU": "PONG\r\n Client Closed",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := serve(t)
+			l := servePipe(t)
 			l.write(input)
 			synctest.Wait()
 			got := ""
@@ -248,7 +248,7 @@ func TestReadLoopCloses(t *testing.T) {
 // Messages of any size arrive intact, however they are split across reads, while the read buffer grows and shrinks.
 func TestReadLoopBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := serve(t)
+		l := servePipe(t)
 		want := 0
 		for _, size := range []int{0, 10, 600, 100_000, 1_000_000, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 70_000} {
 			l.write(fmt.Sprintf("PUB a %d\r\n", size))
@@ -273,7 +273,7 @@ func TestReadLoopBuffers(t *testing.T) {
 // route that is silent, and does not wait for one that closes. [JC-40]
 func TestAwaitRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := serve(t)
+		l := servePipe(t)
 		l.conn.kind.Store(uint32(KindRoute))
 		l.conn.StartPing(time.Hour, 2, false)
 		l.conn.kind.Store(uint32(KindClient))

@@ -9,16 +9,16 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// shares publishes n messages and returns how many each subscription received, keyed by "member index:sid".
-func shares(b *bench, pub *member, n int, members ...*member) map[string]int {
+// publishAndCount publishes n messages and returns how many each subscription received, keyed by "member index:sid".
+func publishAndCount(b *bench, pub *benchConn, n int, members ...*benchConn) map[string]int {
 	b.t.Helper()
 	for range n {
-		pub.queue("a", "", "")
+		pub.pubInBatch("a", "", "")
 	}
 	pub.Publisher().EndBatch()
 	counts := make(map[string]int)
 	for i, m := range members {
-		for _, line := range m.got() {
+		for _, line := range m.takeReceived() {
 			sid, _, _ := strings.Cut(line, " ")
 			counts[fmt.Sprintf("%d:%s", i, sid)]++
 		}
@@ -26,16 +26,16 @@ func shares(b *bench, pub *member, n int, members ...*member) map[string]int {
 	return counts
 }
 
-// fair reports whether n is within five standard deviations of the expected share of total. A fair distribution fails
+// isFairShare reports whether n is within five standard deviations of the expected share of total. A fair distribution fails
 // this check about once in two million runs.
-func fair(n, total int, share float64) bool {
+func isFairShare(n, total int, share float64) bool {
 	mean := float64(total) * share
 	return math.Abs(float64(n)-mean) < 5*math.Sqrt(mean*(1-share))
 }
 
 // A queue group is identified by its name alone. Members with different subjects share the messages, each subscription
 // gets its share, and a second group gets its own copy of each message. [P-17] [P-18]
-func TestQueueGroupIsItsName(t *testing.T) {
+func TestQueueGroupIsIdentifiedByName(t *testing.T) {
 	const total = 3000
 	b := newBench(t)
 	pub, one, two := b.join(KindClient, ""), b.join(KindClient, ""), b.join(KindClient, "")
@@ -44,14 +44,14 @@ func TestQueueGroupIsItsName(t *testing.T) {
 	two.sub("> q 3")
 	two.sub("a other 4")
 	two.sub("a.b q 5") // does not match
-	counts := shares(b, pub, total, one, two)
+	counts := publishAndCount(b, pub, total, one, two)
 	if counts["1:4"] != total || counts["1:5"] != 0 {
 		t.Errorf("the other group got %d of %d, a pattern that does not match %d", counts["1:4"], total, counts["1:5"])
 	}
 	sum := 0
 	for _, who := range []string{"0:1", "0:2", "1:3"} {
 		sum += counts[who]
-		if !fair(counts[who], total, 1.0/3) {
+		if !isFairShare(counts[who], total, 1.0/3) {
 			t.Errorf("member %s got %d of %d", who, counts[who], total)
 		}
 	}
@@ -68,7 +68,7 @@ func TestQueueNamesAreLiteral(t *testing.T) {
 	m.sub("a Q 2")
 	m.sub("a > 3")
 	m.pub("a", "x")
-	if got := m.got(); len(got) != 3 {
+	if got := m.takeReceived(); len(got) != 3 {
 		t.Errorf("three groups got %q", got)
 	}
 }
@@ -82,13 +82,13 @@ func TestQueuePassesFailingMembersOver(t *testing.T) {
 	pub.SetDeliveryOptions(true, false)
 	denied := b.join(KindClient, "", access.Rules{SubscribeDeny: []string{"a"}})
 	gone, good := b.join(KindClient, ""), b.join(KindClient, "")
-	for _, m := range []*member{pub, denied, gone, good} {
+	for _, m := range []*benchConn{pub, denied, gone, good} {
 		m.sub("> q 1")
 	}
 	gone.outbound.mu.Lock()
 	gone.outbound.flags |= outClosed
 	gone.outbound.mu.Unlock()
-	counts := shares(b, pub, total, pub, denied, gone, good)
+	counts := publishAndCount(b, pub, total, pub, denied, gone, good)
 	if counts["3:1"] != total || len(counts) != 1 {
 		t.Errorf("of %d messages the members got %v", total, counts)
 	}
@@ -116,7 +116,7 @@ func TestQueuesNamedByLink(t *testing.T) {
 		p.EndBatch()
 	}
 	send()
-	m.wants("1 a x")
+	m.expectReceived("1 a x")
 	send([]byte("r"), []byte("nobody"))
-	m.wants("1 a x", "3 a x")
+	m.expectReceived("1 a x", "3 a x")
 }

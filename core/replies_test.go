@@ -11,7 +11,7 @@ import (
 
 // countResponses returns how many times m may publish to subj before it is refused, up to 10. It uses up those
 // permitted responses.
-func (m *member) countResponses(subj string) int {
+func (m *benchConn) countResponses(subj string) int {
 	for n := range 10 {
 		if !m.Publisher().MayPublish([]byte(subj)) {
 			return n
@@ -21,10 +21,10 @@ func (m *member) countResponses(subj string) int {
 }
 
 // request publishes a request with the given reply subject, and lets m receive it.
-func request(from, m *member, reply string) {
-	from.queue("req", reply, "x")
+func request(from, m *benchConn, reply string) {
+	from.pubInBatch("req", reply, "x")
 	from.Publisher().EndBatch()
-	m.got()
+	m.takeReceived()
 }
 
 // allow_responses permits one response per request by default, otherwise the configured number, or any number if that
@@ -69,12 +69,12 @@ func TestResponsesExpire(t *testing.T) {
 			asker := b.join(KindClient, "")
 			svc.sub("req 1")
 			request(asker, svc, "rep")
-			pass(row.early)
+			advanceClock(row.early)
 			if svc.countResponses("rep") == 0 {
 				t.Errorf("expires %v: refused after %v", row.expires, row.early)
 			}
 			if row.late > 0 {
-				pass(row.late - row.early)
+				advanceClock(row.late - row.early)
 				if svc.countResponses("rep") != 0 {
 					t.Errorf("expires %v: allowed after %v", row.expires, row.late)
 				}

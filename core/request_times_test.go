@@ -8,7 +8,7 @@ import (
 )
 
 // The number of requests that are timed for one client is limited, and requests that get no response are evicted.
-func TestTimesAreForgotten(t *testing.T) {
+func TestRequestTimesAreEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c requestTimes
 		for i := range maxRequestTimes + 10 {
@@ -33,7 +33,7 @@ func TestTimesAreForgotten(t *testing.T) {
 
 // A reply subject with several pending requests stays pending until the last one is removed. Wildcard patterns match it
 // too.
-func TestWaiting(t *testing.T) {
+func TestMeasuredReplyCounts(t *testing.T) {
 	var w measuredReplyCounts
 	w.Add([]byte("inbox.1"))
 	w.Add([]byte("inbox.1"))

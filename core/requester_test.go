@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// share makes importer import the service "svc" from exporter, with the given value of the import's Share option.
-func (b *bench) share(importer, exporter string, share bool) {
+// importWithShare makes importer import the service "svc" from exporter, with the given value of the import's Share option.
+func (b *bench) importWithShare(importer, exporter string, importWithShare bool) {
 	b.t.Helper()
-	im, err := NewServiceImport(b.broker.Account(exporter), "svc", "", share, &Export{Subject: "svc", IsService: true})
+	im, err := NewServiceImport(b.broker.Account(exporter), "svc", "", importWithShare, &Export{Subject: "svc", IsService: true})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -31,17 +31,17 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 		b.broker.SetRequesterInfo(func(c *Conn, service string) []byte {
 			return []byte("{user of " + c.Account().name + " by " + service + "}")
 		})
-		b.share("C", "B", c.asking)
-		b.share("B", "A", c.between)
+		b.importWithShare("C", "B", c.asking)
+		b.importWithShare("B", "A", c.between)
 		svc, asker := b.join(KindClient, "A"), b.join(KindClient, "C")
 		svc.sub("svc 1")
-		_, request := asker.asks(svc, "svc", "inbox")
+		_, request := asker.sendRequest(svc, "svc", "inbox")
 		if want := "svc NATS/1.0|Nats-Request-Info: " + c.want + "||ask"; request != want {
 			t.Errorf("C shares %v, B %v: the service got %q, want %q", c.asking, c.between, request, want)
 		}
 		asker.Publisher().PublishInternal(asker.Account(), []byte("svc"), nil, nil, []byte("trace"))
 		asker.Publisher().EndBatch()
-		svc.wants("1 svc NATS/1.0\r\nNats-Request-Info: {\"acc\":\"C\",\"svc\":\"B\"}\r\n\r\ntrace")
+		svc.expectReceived("1 svc NATS/1.0\r\nNats-Request-Info: {\"acc\":\"C\",\"svc\":\"B\"}\r\n\r\ntrace")
 	}
 }
 
@@ -49,7 +49,7 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 //
 func TestResponseIsMapped(t *testing.T) {
 	b := newBench(t)
-	b.share("IMP", "EXP", false)
+	b.importWithShare("IMP", "EXP", false)
 	maps, err := subject.NewMappings([]subject.Mapping{
 		{Source: "in.*", Dests: []subject.MappingDest{{Subject: "out.$1", Percent: 100}}},
 		{Source: "lost", Dests: []subject.MappingDest{{Subject: "lost", Percent: 0}}},
@@ -62,10 +62,10 @@ func TestResponseIsMapped(t *testing.T) {
 	svc.sub("svc 1")
 	asker.sub("> 1")
 	for reply, want := range map[string][]string{"in.7": {"1 out.7 ok"}, "other": {"1 other ok"}, "lost": nil} {
-		inbox, _ := asker.asks(svc, "svc", reply)
-		_ = asker.got() // the request
+		inbox, _ := asker.sendRequest(svc, "svc", reply)
+		_ = asker.takeReceived() // the request
 		svc.pub(inbox, "ok")
-		if got := asker.got(); !slices.Equal(got, want) {
+		if got := asker.takeReceived(); !slices.Equal(got, want) {
 			t.Errorf("reply subject %s: got %q, want %q", reply, got, want)
 		}
 	}

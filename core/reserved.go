@@ -246,7 +246,7 @@ func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 		if c := sub.conn; c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode() && !leafnodeMayReceivePrivate(sub.subject)) {
 			continue
 		}
-		delivered = p.deliverToPlainSubs(sub, m, first) || delivered
+		delivered = p.deliverToPlainSub(sub, m, first) || delivered
 	}
 	p.addGatewayTargets(m, nil)
 	if len(p.links) > first && p.sendToLinks(first, m) {

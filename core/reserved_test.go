@@ -62,7 +62,7 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s is reached by %v, want %v", c.subject, got, c.want)
 		}
-		if n := lost(acc)["publish_denied"]; int(n) != len(all)-len(c.want) {
+		if n := dropCounts(acc)["publish_denied"]; int(n) != len(all)-len(c.want) {
 			t.Errorf("%s: %d messages are counted as denied", c.subject, n)
 		}
 		const gateway = "_GR_.cccccc.ssssss."

@@ -10,11 +10,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/token"
 )
 
-// crossings returns a function that performs one round trip through a service import. It sends a request with the
+// newServiceRoundTrip returns a function that performs one round trip through a service import. It sends a request with the
 // header block hdr to one internal handler, and the response to another.
-func crossings(t testing.TB, hdr string) (round func()) {
+func newServiceRoundTrip(t testing.TB, hdr string) (round func()) {
 	b := newBench(t)
-	b.imports("svc.*", "my.*", new(Export))
+	b.importService("svc.*", "my.*", new(Export))
 	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 	var reply []byte
 	responses := 0
@@ -28,7 +28,7 @@ func crossings(t testing.TB, hdr string) (round func()) {
 			return true
 		},
 	} {
-		for _, m := range []*member{svc, asker} {
+		for _, m := range []*benchConn{svc, asker} {
 			if _, err := m.Account().Handle(subject, "", h); err != nil {
 				t.Fatal(err)
 			}
@@ -36,7 +36,7 @@ func crossings(t testing.TB, hdr string) (round func()) {
 	}
 	payload := strings.Repeat("m", 128) + crlf
 	ask, response, subject, inbox, size := []byte(hdr+payload), []byte(payload), []byte("my.a"), []byte("inbox"), []byte("128")
-	send := func(m *member, subject, reply, wire []byte, header int) {
+	send := func(m *benchConn, subject, reply, wire []byte, header int) {
 		p := m.Publisher()
 		msg := p.Push()
 		msg.Account, msg.Subject, msg.Reply, msg.Wire, msg.HdrLen, msg.SizeText = m.Account(), subject, reply, wire, header, size
@@ -58,7 +58,7 @@ func crossings(t testing.TB, hdr string) (round func()) {
 // the request has headers or not.
 func TestServiceRequestAllocs(t *testing.T) {
 	for _, hdr := range []string{"", "NATS/1.0\r\nA: b\r\n\r\n"} {
-		round := crossings(t, hdr)
+		round := newServiceRoundTrip(t, hdr)
 		if n := testing.AllocsPerRun(1000, round); n != 0 {
 			t.Errorf("header %q: %v allocations", hdr, n)
 		}
@@ -66,7 +66,7 @@ func TestServiceRequestAllocs(t *testing.T) {
 }
 
 func BenchmarkServiceRequest(b *testing.B) {
-	round := crossings(b, "")
+	round := newServiceRoundTrip(b, "")
 	b.ReportAllocs()
 	for b.Loop() {
 		round()
@@ -77,7 +77,7 @@ func BenchmarkServiceRequest(b *testing.B) {
 // the order of the responses.
 func TestManyRequestsAreOpen(t *testing.T) {
 	b := newBench(t)
-	b.imports("svc", "", new(Export))
+	b.importService("svc", "", new(Export))
 	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 	svc.sub("svc 1")
 	seed := rand.Uint64()
@@ -113,21 +113,21 @@ func TestManyRequestsAreOpen(t *testing.T) {
 }
 
 // When the last pending request has expired, the response table frees its slots.
-func TestResponsesAreForgotten(t *testing.T) {
+func TestResponseTableIsFreedAfterExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		b.imports("svc", "", &Export{ResponseThreshold: time.Minute})
+		b.importService("svc", "", &Export{ResponseThreshold: time.Minute})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		for range 100 {
-			asker.queue("svc", "inbox", "ask")
+			asker.pubInBatch("svc", "inbox", "ask")
 			asker.Publisher().EndBatch()
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
 		if n := svc.Account().PendingResponses(); n < 59 || n > 61 {
 			t.Errorf("%d are open after 100 seconds of one each", n)
 		}
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		table := svc.Account().responseTable()
 		table.mu.Lock()
 		defer table.mu.Unlock()
@@ -139,14 +139,14 @@ func TestResponsesAreForgotten(t *testing.T) {
 
 // A service response also reaches any matching subscription in the exporting account. The subscription may cover all
 // responses, or only one, as those of some servers behind leafnodes do. [leafnode.md 7.1]
-func TestResponsesAreOverheard(t *testing.T) {
+func TestResponsesReachOtherSubscribers(t *testing.T) {
 	b := newBench(t)
-	b.imports("svc", "", new(Export))
+	b.importService("svc", "", new(Export))
 	svc, asker, spy := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
 	svc.sub("svc 1")
 	asker.sub("inbox 2")
 	for i, pattern := range []string{">", "_R_.>", "*.*.*", "exact", "*.*.exact", "_R_.*.exact", "other", "*.*"} {
-		inbox, _ := asker.asks(svc, "svc", "inbox")
+		inbox, _ := asker.sendRequest(svc, "svc", "inbox")
 		exact := inbox[strings.LastIndexByte(inbox, '.')+1:]
 		subject := strings.Replace(pattern, "exact", exact, 1)
 		switch pattern {
@@ -158,9 +158,9 @@ func TestResponsesAreOverheard(t *testing.T) {
 		sid := string('a' + rune(i))
 		spy.sub(subject + " " + sid)
 		svc.pub(inbox, "response")
-		asker.wants("2 inbox response")
+		asker.expectReceived("2 inbox response")
 		want := pattern != "other" && pattern != "*.*"
-		if got := spy.got(); (len(got) == 1) != want {
+		if got := spy.takeReceived(); (len(got) == 1) != want {
 			t.Errorf("%s: overheard %q", pattern, got)
 		}
 		spy.UnsubscribeSID([]byte(sid), 0)

@@ -14,9 +14,9 @@ type HeaderField struct{ Name, Value string }
 // samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which they are
 // checked. [ADR-3]
 var samplingHeaders = []struct {
-	name  string
-	says  func(value string) bool // reports whether the header's value means "sampled"
-	group string                  // name prefix of the related headers, which the latency report includes
+	name      string
+	isSampled func(value string) bool // reports whether the header's value means "sampled"
+	group     string                  // name prefix of the related headers, which the latency report includes
 }{
 	{"Uber-Trace-Id", sampledByJaeger, "Uber-Trace-Id"},
 	{"X-B3-Sampled", func(v string) bool { return v == "1" }, "X-B3-"},
@@ -36,7 +36,7 @@ func FindSamplingHeaders(hdr []byte) []HeaderField {
 			_, found = findHeader(fields, "X-B3-TraceId")
 			value = "1"
 		}
-		if !found || !s.says(value) {
+		if !found || !s.isSampled(value) {
 			continue
 		}
 		var shown []HeaderField

@@ -7,7 +7,7 @@ import (
 
 // The headers of tracing systems decide whether a request is sampled, with the same rules as in nats-server.
 // [ADR-3]
-func TestMatch(t *testing.T) {
+func TestFindSamplingHeaders(t *testing.T) {
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-"
 	for hdr, want := range map[string]string{
 		"Uber-Trace-Id: a:b:c:1": "[{Uber-Trace-Id a:b:c:1}]", "Uber-Trace-Id: a:b:c:0": "[]", "Uber-Trace-Id: a:b:c:2": "[]",
@@ -27,7 +27,7 @@ func TestMatch(t *testing.T) {
 }
 
 // FindSamplingHeaders must handle arbitrary header blocks.
-func FuzzMatch(f *testing.F) {
+func FuzzFindSamplingHeaders(f *testing.F) {
 	f.Add([]byte("NATS/1.0\r\nB3: t-s-1\r\n\r\n"))
 	f.Add([]byte("NATS/1.0\r\nUber-Trace-Id:1:2:3:4\r\n"))
 	f.Fuzz(func(t *testing.T, hdr []byte) {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// imports makes account IMP import a service of account EXP.
-func (b *bench) imports(subj, local string, e *Export) {
+// importService makes account IMP import a service of account EXP.
+func (b *bench) importService(subj, local string, e *Export) {
 	b.t.Helper()
 	b.importInto("IMP", "EXP", subj, local, e)
 }
@@ -26,13 +26,13 @@ func (b *bench) importInto(importer, exporter, subj, local string, e *Export) {
 	}
 }
 
-// asks sends a request and returns it as the client svc received it: its reply subject, and the request in the form
+// sendRequest sends a request and returns it as the client svc received it: its reply subject, and the request in the form
 // "subject header payload".
-func (m *member) asks(svc *member, subj, reply string) (inbox, request string) {
+func (m *benchConn) sendRequest(svc *benchConn, subj, reply string) (inbox, request string) {
 	m.bench.t.Helper()
-	m.queue(subj, reply, "ask")
+	m.pubInBatch(subj, reply, "ask")
 	m.Publisher().EndBatch()
-	m.bench.settle()
+	m.bench.awaitWrites()
 	text := string(svc.sock.take())
 	line, body, ok := strings.Cut(text, crlf)
 	if !ok {
@@ -49,11 +49,11 @@ func (m *member) asks(svc *member, subj, reply string) (inbox, request string) {
 // delivered once, to the requester's own reply subject. [A-10]
 func TestServiceRequest(t *testing.T) {
 	b := newBench(t)
-	b.imports("svc.*", "my.*", new(Export))
+	b.importService("svc.*", "my.*", new(Export))
 	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 	svc.sub("svc.> 1")
 	asker.sub("inbox.* 2")
-	inbox, request := asker.asks(svc, "my.add", "inbox.1")
+	inbox, request := asker.sendRequest(svc, "my.add", "inbox.1")
 	if !strings.HasPrefix(inbox, "_R_.") || len(inbox) != len("_R_.123456.123456") {
 		t.Errorf("reply subject %q", inbox)
 	}
@@ -66,7 +66,7 @@ func TestServiceRequest(t *testing.T) {
 	if !svc.pub(inbox, "response") || svc.pub(inbox, "again") {
 		t.Error("one response should pass, and one only")
 	}
-	asker.wants("2 inbox.1 response")
+	asker.expectReceived("2 inbox.1 response")
 	if n := svc.Account().PendingResponses(); n != 0 {
 		t.Errorf("%d responses are awaited", n)
 	}
@@ -75,9 +75,9 @@ func TestServiceRequest(t *testing.T) {
 // If the service has no subscriber, the request counts as not delivered and no response is awaited. [A-13]
 func TestServiceWithoutResponder(t *testing.T) {
 	b := newBench(t)
-	b.imports("svc", "", new(Export))
+	b.importService("svc", "", new(Export))
 	asker := b.join(KindClient, "IMP")
-	if asker.queue("svc", "inbox", "ask") {
+	if asker.pubInBatch("svc", "inbox", "ask") {
 		t.Error("delivered")
 	}
 	if n := b.broker.Account("EXP").PendingResponses(); n != 0 {
@@ -89,13 +89,13 @@ func TestServiceWithoutResponder(t *testing.T) {
 func TestServiceStreamOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		b.imports("svc", "", &Export{Response: ResponseStream, ResponseThreshold: time.Second})
+		b.importService("svc", "", &Export{Response: ResponseStream, ResponseThreshold: time.Second})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		asker.sub("inbox 2")
-		inbox, _ := asker.asks(svc, "svc", "inbox")
+		inbox, _ := asker.sendRequest(svc, "svc", "inbox")
 		for range 5 {
-			pass(900 * time.Millisecond)
+			advanceClock(900 * time.Millisecond)
 			svc.pub(inbox, "chunk")
 		}
 		p := svc.Publisher()
@@ -110,7 +110,7 @@ func TestServiceStreamOfResponses(t *testing.T) {
 		if svc.pub(inbox, "late") {
 			t.Error("a response behind the last")
 		}
-		if got := fmt.Sprint(asker.got()); got != "[2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox NATS/1.0\r\nState: busy\r\n\r\n 2 inbox ]" {
+		if got := fmt.Sprint(asker.takeReceived()); got != "[2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox chunk 2 inbox NATS/1.0\r\nState: busy\r\n\r\n 2 inbox ]" {
 			t.Errorf("got %s", got)
 		}
 	})
@@ -121,24 +121,24 @@ func TestServiceStreamOfResponses(t *testing.T) {
 func TestServiceThreshold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
-		b.imports("slow", "", new(Export))
+		b.importService("slow", "", new(Export))
 		b.importInto("IMP2", "EXP", "fast", "", &Export{ResponseThreshold: time.Second})
 		svc, asker, hasty := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "IMP2")
 		svc.sub("> 1")
-		slow, _ := asker.asks(svc, "slow", "inbox")
-		fast, _ := hasty.asks(svc, "fast", "inbox")
-		pass(1100 * time.Millisecond)
+		slow, _ := asker.sendRequest(svc, "slow", "inbox")
+		fast, _ := hasty.sendRequest(svc, "fast", "inbox")
+		advanceClock(1100 * time.Millisecond)
 		if n := svc.Account().PendingResponses(); n != 1 {
 			t.Errorf("%d responses are awaited after a second", n)
 		}
 		svc.pub(fast, "late")
-		pass(2 * time.Minute)
+		advanceClock(2 * time.Minute)
 		svc.pub(slow, "late")
 		if n := svc.Account().PendingResponses(); n != 0 {
 			t.Errorf("%d responses are awaited after two minutes", n)
 		}
-		asker.wants()
-		hasty.wants()
+		asker.expectReceived()
+		hasty.expectReceived()
 	})
 }
 
@@ -146,10 +146,10 @@ func TestServiceThreshold(t *testing.T) {
 // has set is overwritten. [A-28] [A-10]
 func TestServiceHeaders(t *testing.T) {
 	b := newBench(t)
-	b.imports("svc", "", new(Export))
+	b.importService("svc", "", new(Export))
 	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 	svc.sub("svc 1")
-	if inbox, _ := asker.asks(svc, "svc", "$JS.ACK.x"); inbox != "$JS.ACK.x" {
+	if inbox, _ := asker.sendRequest(svc, "svc", "$JS.ACK.x"); inbox != "$JS.ACK.x" {
 		t.Errorf("reply %q", inbox)
 	}
 	p := asker.Publisher()
@@ -159,7 +159,7 @@ func TestServiceHeaders(t *testing.T) {
 	p.Publish(m)
 	p.Pop()
 	p.EndBatch()
-	if got := svc.got(); len(got) != 1 || got[0] != "1 svc NATS/1.0\r\nA: b\r\nNats-Request-Info: {\"acc\":\"IMP\"}\r\n\r\nask" {
+	if got := svc.takeReceived(); len(got) != 1 || got[0] != "1 svc NATS/1.0\r\nA: b\r\nNats-Request-Info: {\"acc\":\"IMP\"}\r\n\r\nask" {
 		t.Errorf("the service got %q", got)
 	}
 }
@@ -173,14 +173,14 @@ func TestServiceChain(t *testing.T) {
 	svc, asker := b.join(KindClient, "A"), b.join(KindClient, "C")
 	svc.sub("svc.* 1")
 	asker.sub("inbox 2")
-	inbox, request := asker.asks(svc, "svc.c", "inbox")
+	inbox, request := asker.sendRequest(svc, "svc.c", "inbox")
 	if want := `svc.a NATS/1.0|Nats-Request-Info: {"acc":"C","svc":"B"}||ask`; request != want {
 		t.Errorf("the service got %q, want %q", request, want)
 	}
 	if !svc.pub(inbox, "response") {
 		t.Error("the response was not delivered")
 	}
-	asker.wants("2 inbox response")
+	asker.expectReceived("2 inbox response")
 	for _, name := range []string{"A", "B"} {
 		if n := b.broker.Account(name).PendingResponses(); n != 0 {
 			t.Errorf("%s waits for %d responses", name, n)
@@ -200,10 +200,10 @@ func TestServiceCycle(t *testing.T) {
 	if !one.pub("x", "m") {
 		t.Error("not delivered")
 	}
-	if got := two.got(); len(got) != 1 {
+	if got := two.takeReceived(); len(got) != 1 {
 		t.Errorf("B got %q", got)
 	}
-	if n := len(one.got()); n == 0 || n > 2 {
+	if n := len(one.takeReceived()); n == 0 || n > 2 {
 		t.Errorf("A got %d", n)
 	}
 }
@@ -213,11 +213,11 @@ func TestServiceCycle(t *testing.T) {
 func TestServiceCrossesAtOrigin(t *testing.T) {
 	for from := range kindCount {
 		b := newBench(t)
-		b.imports("svc", "", new(Export))
+		b.importService("svc", "", new(Export))
 		svc := b.join(KindClient, "EXP")
 		svc.sub("svc 1")
 		b.join(from, "IMP").pub("svc", "ask")
-		if got, want := len(svc.got()) == 1, offeredToGateways&(1<<from) != 0; got != want {
+		if got, want := len(svc.takeReceived()) == 1, offeredToGateways&(1<<from) != 0; got != want {
 			t.Errorf("from %v: crossed %v", from, got)
 		}
 	}

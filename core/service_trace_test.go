@@ -10,13 +10,13 @@ import (
 )
 
 // tracedRequest makes m send a request to subj with the trace destination "my.traces".
-func (m *member) tracedRequest(subj string) {
+func (m *benchConn) tracedRequest(subj string) {
 	m.bench.t.Helper()
-	m.tracedBy(subj, "Nats-Trace-Dest: my.traces")
+	m.tracedRequestWithHeader(subj, "Nats-Trace-Dest: my.traces")
 }
 
-// tracedBy is like tracedRequest, but the caller supplies the header line that asks for tracing.
-func (m *member) tracedBy(subj, header string) {
+// tracedRequestWithHeader is like tracedRequest, but the caller supplies the header line that asks for tracing.
+func (m *benchConn) tracedRequestWithHeader(subj, header string) {
 	m.bench.t.Helper()
 	hdr := []byte("NATS/1.0\r\n" + header + "\r\n\r\n")
 	h, ok := trace.Scan(hdr)
@@ -31,14 +31,14 @@ func (m *member) tracedBy(subj, header string) {
 	p.Publish(msg)
 	p.Pop()
 	p.EndBatch()
-	m.bench.settle()
+	m.bench.awaitWrites()
 }
 
-// server adds a route to a fake server that subscribes to subj in the account. The traces argument says whether that
+// addRouteWithInterest adds a route to a fake server that subscribes to subj in the account. The traces argument says whether that
 // server supports tracing.
-func (b *bench) server(account, subj string, traces bool) *member {
+func (b *bench) addRouteWithInterest(account, subj string, traces bool) *benchConn {
 	b.t.Helper()
-	m := b.stranger(KindRoute)
+	m := b.unauthenticatedConn(KindRoute)
 	m.SetLink(protocol.AppendRouteMsg, true, traces)
 	if err := m.Bind(b.grant(account)); err != nil {
 		b.t.Fatal(err)
@@ -64,8 +64,8 @@ func traceOf(hop string, more ...string) string {
 func TestTracesOfAllServersComeBack(t *testing.T) {
 	b := newBench(t)
 	b.broker.SetServer(&trace.Server{Name: "one"})
-	b.imports("svc", "", &Export{AllowTrace: true})
-	far, asker := b.server("EXP", "svc", true), b.join(KindClient, "IMP")
+	b.importService("svc", "", &Export{AllowTrace: true})
+	far, asker := b.addRouteWithInterest("EXP", "svc", true), b.join(KindClient, "IMP")
 	asker.sub("my.traces 1")
 	asker.tracedRequest("svc")
 	exp := b.broker.Account("EXP")
@@ -78,7 +78,7 @@ func TestTracesOfAllServersComeBack(t *testing.T) {
 			back = string(r.id.Append(exp.responses.Load().prefix))
 		}
 	}
-	_ = asker.got() // the trace of this server
+	_ = asker.takeReceived() // the trace of this server
 	for i, step := range []struct {
 		body string
 		left int
@@ -88,7 +88,7 @@ func TestTracesOfAllServersComeBack(t *testing.T) {
 			t.Errorf("step %d: %d ways back, want %d", i, n, step.left)
 		}
 	}
-	asker.wants("1 my.traces garbage", "1 my.traces "+traceOf("1", "1.1"), "1 my.traces "+traceOf("1.1"))
+	asker.expectReceived("1 my.traces garbage", "1 my.traces "+traceOf("1", "1.1"), "1 my.traces "+traceOf("1.1"))
 }
 
 // No response table entry for trace messages is kept if the request goes to no other server, or only to one that does
@@ -96,9 +96,9 @@ func TestTracesOfAllServersComeBack(t *testing.T) {
 func TestNoTracesComeBack(t *testing.T) {
 	for _, there := range []bool{false, true} {
 		b := newBench(t)
-		b.imports("svc", "", &Export{AllowTrace: true})
+		b.importService("svc", "", &Export{AllowTrace: true})
 		if there {
-			b.server("EXP", "svc", false)
+			b.addRouteWithInterest("EXP", "svc", false)
 		}
 		b.join(KindClient, "IMP").tracedRequest("svc")
 		if n := b.broker.Account("EXP").PendingResponses(); n != 0 {
@@ -111,9 +111,9 @@ func TestNoTracesComeBack(t *testing.T) {
 // the import are not asked to publish trace messages. [O-2]
 func TestExportedRequestWantsNoTraces(t *testing.T) {
 	b := newBench(t)
-	b.imports("svc", "", &Export{AllowTrace: true})
-	far := b.server("EXP", "svc", true)
-	b.join(KindClient, "IMP").tracedBy("svc", "traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
+	b.importService("svc", "", &Export{AllowTrace: true})
+	far := b.addRouteWithInterest("EXP", "svc", true)
+	b.join(KindClient, "IMP").tracedRequestWithHeader("svc", "traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
 	if got := string(far.sock.take()); !strings.Contains(got, "traceparent") || strings.Contains(got, trace.DestHeader) {
 		t.Errorf("the server behind got %q, want a traceparent and no %s", got, trace.DestHeader)
 	}
@@ -124,10 +124,10 @@ func TestExportedRequestWantsNoTraces(t *testing.T) {
 
 // If an export allows tracing, the subscription for returning trace messages exists before the first traced request.
 // Otherwise the subscription could travel by a different path than the request, and reach another server too late.
-func TestTracesAreExpectedBeforeTheFirst(t *testing.T) {
+func TestTraceReturnSubscriptionExistsInAdvance(t *testing.T) {
 	for _, traced := range []bool{false, true} {
 		b := newBench(t)
-		b.imports("svc", "", &Export{AllowTrace: traced})
+		b.importService("svc", "", &Export{AllowTrace: traced})
 		exp := b.broker.Account("EXP")
 		if got := exp.HasInterest([]byte("_R_." + string(exp.replyToken.Append(nil)) + ".x")); got != traced {
 			t.Errorf("allow_trace %v: interest in traces %v", traced, got)
@@ -136,7 +136,7 @@ func TestTracesAreExpectedBeforeTheFirst(t *testing.T) {
 }
 
 // queueIn publishes a message in the given account, as a link does with the messages that it receives.
-func (m *member) queueIn(acc *Account, subj, payload string) {
+func (m *benchConn) queueIn(acc *Account, subj, payload string) {
 	p := m.Publisher()
 	msg := p.Push()
 	msg.Account, msg.Subject = acc, []byte(subj)

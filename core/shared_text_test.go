@@ -21,7 +21,7 @@ func TestOwnMessageAfterOneWithoutHeaders(t *testing.T) {
 	for name, publish := range publish {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
-			var all []*member
+			var all []*benchConn
 			for i, headers := range []bool{false, true, false, true} {
 				c := b.join(KindClient, "A")
 				c.SetDeliveryOptions(headers, true)
@@ -34,7 +34,7 @@ func TestOwnMessageAfterOneWithoutHeaders(t *testing.T) {
 			p := b.broker.NewPublisher(KindSystem)
 			publish(p, b.broker.Account("A"))
 			p.EndBatch()
-			b.settle()
+			b.awaitWrites()
 			for i, c := range all {
 				want := string(payload)
 				if i%2 == 1 {
@@ -62,7 +62,7 @@ func TestHandlerPublishesMeanwhile(t *testing.T) {
 	p := b.broker.NewPublisher(KindSystem)
 	p.PublishInternal(acc, []byte("news"), nil, nil, []byte("hello"))
 	p.EndBatch()
-	got := before.got()
+	got := before.takeReceived()
 	slices.Sort(got)
 	if want := []string{"1 echo NATS/1.0\r\nOther: header\r\n\r\nHELLO", "1 news hello"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -73,18 +73,18 @@ func TestHandlerPublishesMeanwhile(t *testing.T) {
 
 // linkTo adds a route to a fake server that subscribes to subj in the account. The headers argument says whether that
 // server supports headers.
-func (b *bench) linkTo(account, subj string, headers bool) *member {
+func (b *bench) linkTo(account, subj string, headers bool) *benchConn {
 	b.t.Helper()
-	m := b.server(account, subj, true)
+	m := b.addRouteWithInterest(account, subj, true)
 	m.SetLink(protocol.AppendRouteMsg, headers, true)
 	return m
 }
 
 // checkOne checks that exactly one message was written, with the content want, and that the size fields of its control
 // line match that content.
-func (m *member) checkOne(want string) {
+func (m *benchConn) checkOne(want string) {
 	m.bench.t.Helper()
-	m.bench.settle()
+	m.bench.awaitWrites()
 	line, body, _ := strings.Cut(string(m.sock.take()), crlf)
 	header := 0
 	if at := strings.Index(want, "\r\n\r\n"); at >= 0 {

@@ -54,7 +54,7 @@ func TestStreamMessageOnLinks(t *testing.T) {
 		p.EndBatch()
 	}
 	send()
-	b.settle()
+	b.awaitWrites()
 	if got, want := string(client.sock.take()), "MSG stored 1 $JS.ACK.S.D.1.2.3.4.5 1\r\nx\r\n"; got != want {
 		t.Errorf("the client got %q, want %q", got, want)
 	}

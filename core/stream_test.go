@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// streams sets the stream imports of account IMP from account EXP. Each argument is a pair of exported subject and
+// importStreams sets the stream imports of account IMP from account EXP. Each argument is a pair of exported subject and
 // local subject.
-func (b *bench) streams(list ...[2]string) {
+func (b *bench) importStreams(list ...[2]string) {
 	b.t.Helper()
 	var ims []*StreamImport
 	for _, l := range list {
@@ -36,12 +36,12 @@ func TestStreamImport(t *testing.T) {
 		{"ev.a", "", "ev.b", "[]"},
 	} {
 		b := newBench(t)
-		b.streams([2]string{row.subj, row.local})
+		b.importStreams([2]string{row.subj, row.local})
 		m, pub := b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
 		m.sub(row.sub + " 1")
 		pub.pub("ev.a", "m")
 		pub.pub("ev.b", "m")
-		if got := fmt.Sprint(m.got()); got != row.want {
+		if got := fmt.Sprint(m.takeReceived()); got != row.want {
 			t.Errorf("%s as %q, SUB %s: got %s, want %s", row.subj, row.local, row.sub, got, row.want)
 		}
 		m.UnsubscribeSID([]byte("1"), 0)
@@ -55,15 +55,15 @@ func TestStreamImport(t *testing.T) {
 // maximum counts messages from both accounts. [P-14] [P-17]
 func TestStreamImportCounts(t *testing.T) {
 	b := newBench(t)
-	b.streams([2]string{"str.>", "imp.str.>"})
+	b.importStreams([2]string{"str.>", "imp.str.>"})
 	m, pub := b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
 	pub.sub("str.x q 1")
 	m.sub("imp.str.x q 2")
 	for range 100 {
-		pub.queue("str.x", "", "")
+		pub.pubInBatch("str.x", "", "")
 	}
 	pub.Publisher().EndBatch()
-	here, there := len(pub.got()), len(m.got())
+	here, there := len(pub.takeReceived()), len(m.takeReceived())
 	if here+there != 100 || here == 0 || there == 0 {
 		t.Errorf("the group shared %d and %d", here, there)
 	}
@@ -74,7 +74,7 @@ func TestStreamImportCounts(t *testing.T) {
 	m.pub("imp.str.y", "own")
 	pub.pub("str.y", "theirs")
 	pub.pub("str.y", "late")
-	m.wants("3 imp.str.y own", "3 imp.str.y theirs")
+	m.expectReceived("3 imp.str.y own", "3 imp.str.y theirs")
 	if n := b.broker.Totals().Subscriptions; n != 0 {
 		t.Errorf("%d subscriptions are left", n)
 	}
@@ -83,16 +83,16 @@ func TestStreamImportCounts(t *testing.T) {
 // Existing subscriptions are updated when the stream imports change.
 func TestStreamImportsChange(t *testing.T) {
 	b := newBench(t)
-	b.streams([2]string{"a", ""})
+	b.importStreams([2]string{"a", ""})
 	m, pub := b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
 	m.sub("* 1")
 	pub.pub("a", "1")
-	b.streams([2]string{"b", ""})
+	b.importStreams([2]string{"b", ""})
 	pub.pub("a", "2")
 	pub.pub("b", "3")
-	m.wants("1 a 1", "1 b 3")
+	m.expectReceived("1 a 1", "1 b 3")
 	m.Discard(0)
-	if n := b.broker.Totals().Subscriptions; n != 0 || !slices.Equal(m.got(), nil) {
+	if n := b.broker.Totals().Subscriptions; n != 0 || !slices.Equal(m.takeReceived(), nil) {
 		t.Errorf("%d subscriptions are left", n)
 	}
 	if _, err := NewStreamImport(b.broker.Account("EXP"), "a.*", "b", false); err == nil {

@@ -10,13 +10,13 @@ import (
 
 // If several reasons prevent a delivery, the trace reports "no echo" (the sender does not want its own messages) in
 // preference to the others. This holds for both trace-only and normal messages. [T-31]
-func TestNoEchoIsToldFirst(t *testing.T) {
+func TestTraceReportsNoEchoBeforeOtherReasons(t *testing.T) {
 	b := newBench(t)
 	c, other := b.join(KindClient, "A", access.Rules{SubscribeDeny: []string{"a.secret"}}), b.join(KindClient, "A")
 	c.SetDeliveryOptions(true, false)
 	c.sub("a.* 1")
 	sub := c.Subscriptions()[0]
-	for from, want := range map[*member]string{c: trace.NotDeliveredNoEcho, other: trace.NotDeliveredSubscriptionDenied} {
+	for from, want := range map[*benchConn]string{c: trace.NotDeliveredNoEcho, other: trace.NotDeliveredSubscriptionDenied} {
 		p := from.Publisher()
 		m := p.Push()
 		m.Account, m.Subject = c.Account(), []byte("a.secret")
@@ -30,7 +30,7 @@ func TestNoEchoIsToldFirst(t *testing.T) {
 
 // A trace-only message is not sent to a server that does not support tracing. Publish then reports the message as
 // undelivered, whether that server has a plain subscription or a queue group for it. [T-33]
-func TestTracedOnlyMessageForAnOlderServer(t *testing.T) {
+func TestTraceOnlyMessageSkipsServerWithoutTracing(t *testing.T) {
 	hdr := []byte("NATS/1.0\r\nNats-Trace-Dest: my.traces\r\nNats-Trace-Only: true\r\n\r\n")
 	h, ok := trace.Scan(hdr)
 	if !ok {
@@ -38,7 +38,7 @@ func TestTracedOnlyMessageForAnOlderServer(t *testing.T) {
 	}
 	for _, traces := range []bool{false, true} {
 		b := newBench(t)
-		asker, other := b.join(KindClient, "A"), b.server("A", "plain", traces)
+		asker, other := b.join(KindClient, "A"), b.addRouteWithInterest("A", "plain", traces)
 		if err := other.AddInterest(other.Account(), []byte("shared"), []byte("workers"), nil, []byte("key"), 1); err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func TestAutoUnsubscribe(t *testing.T) {
 				if delivered := m.pub("a", "x"); delivered != (s.want != "") {
 					t.Fatalf("step %d: delivered %v", i, delivered)
 				}
-				if got := fmt.Sprint(m.got()); got != fmt.Sprint([]string{s.want}) && s.want != "" || s.want == "" && got != "[]" {
+				if got := fmt.Sprint(m.takeReceived()); got != fmt.Sprint([]string{s.want}) && s.want != "" || s.want == "" && got != "[]" {
 					t.Fatalf("step %d: got %s, want %q", i, got, s.want)
 				}
 			}
@@ -57,11 +57,11 @@ func TestAutoUnsubscribeInBatch(t *testing.T) {
 	m.sub("a q 2")
 	m.UnsubscribeSID([]byte("1"), 3)
 	for range 100 {
-		m.queue("a", "", "")
+		m.pubInBatch("a", "", "")
 	}
 	m.Publisher().EndBatch()
 	counts := map[string]int{}
-	for _, line := range m.got() {
+	for _, line := range m.takeReceived() {
 		counts[line[:1]]++
 	}
 	if counts["1"] > 3 || counts["1"]+counts["2"] != 100 {
@@ -79,11 +79,11 @@ func TestDuplicateAndUnknownSID(t *testing.T) {
 	m.UnsubscribeSID([]byte("7"), 0)
 	m.pub("b", "x")
 	m.pub("a", "y")
-	m.wants("1 a y")
+	m.expectReceived("1 a y")
 	m.UnsubscribeSID([]byte("1"), 0)
 	m.sub("b 1")
 	m.pub("b", "z")
-	m.wants("1 b z")
+	m.expectReceived("1 b z")
 }
 
 // fakeObserver records the subscription changes that would be announced to other servers.

@@ -9,14 +9,14 @@ func (w *worker) Work() { w.work() }
 
 // Work that is deferred while a client's message is handled runs once, after all messages of the batch have been sent.
 // The publisher of a link (such as a route) refuses deferred work, so that it never runs on the link's goroutine.
-func TestWorkComesAfterTheBatch(t *testing.T) {
+func TestDeferredWorkRunsAfterBatch(t *testing.T) {
 	b := newBench(t)
 	c, listener, link := b.join(KindClient, ""), b.join(KindClient, ""), b.join(KindRoute, "")
 	listener.sub("out 1")
 	calls := 0
 	w := &worker{func() {
 		calls++
-		listener.wants("1 out first", "1 out second")
+		listener.expectReceived("1 out first", "1 out second")
 	}}
 	taken := 0
 	_, err := c.Account().Handle("in", "", func(p *Publisher, _ *Subscription, _ *Msg) bool {
@@ -29,8 +29,8 @@ func TestWorkComesAfterTheBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, payload := range []string{"first", "second"} {
-		c.queue("in", "", "")
-		c.queue("out", "", payload)
+		c.pubInBatch("in", "", "")
+		c.pubInBatch("out", "", payload)
 	}
 	if c.Publisher().EndBatch(); calls != 1 || taken != 2 {
 		t.Errorf("called %d times after the batch, want once; taken %d times, want 2", calls, taken)

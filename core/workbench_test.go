@@ -34,11 +34,11 @@ func newBench(t testing.TB) *bench {
 	return b
 }
 
-// settle waits until everything queued has been written.
-func (b *bench) settle() { b.group.Wait() }
+// awaitWrites waits until everything queued has been written.
+func (b *bench) awaitWrites() { b.group.Wait() }
 
-// member is a connection of the bench.
-type member struct {
+// benchConn is a connection of the bench.
+type benchConn struct {
 	*Conn
 	bench *bench
 	sock  *fakeSocket
@@ -47,9 +47,9 @@ type member struct {
 
 // join returns a new connection of the given kind that has been admitted to an account. An empty name selects the
 // global account.
-func (b *bench) join(kind Kind, account string, rules ...access.Rules) *member {
+func (b *bench) join(kind Kind, account string, rules ...access.Rules) *benchConn {
 	b.t.Helper()
-	m := b.stranger(kind)
+	m := b.unauthenticatedConn(kind)
 	if account == "" {
 		account = GlobalAccount
 	}
@@ -59,9 +59,9 @@ func (b *bench) join(kind Kind, account string, rules ...access.Rules) *member {
 	return m
 }
 
-// stranger returns a new connection that has not been authenticated.
-func (b *bench) stranger(kind Kind) *member {
-	m := &member{bench: b, sock: newFakeSocket(), peer: new(fakePeer)}
+// unauthenticatedConn returns a new connection that has not been authenticated.
+func (b *bench) unauthenticatedConn(kind Kind) *benchConn {
+	m := &benchConn{bench: b, sock: newFakeSocket(), peer: new(fakePeer)}
 	m.Conn = b.broker.NewConn(m.sock, kind, m.peer)
 	m.peer.Operations = NewOperations(m.Conn, protocol.Client, m.peer)
 	m.SetDeliveryOptions(true, true)
@@ -83,14 +83,14 @@ func (b *bench) grant(account string, rules ...access.Rules) *Grant {
 }
 
 // sub subscribes. The words argument has the form of the arguments of SUB: subject [queue] sid.
-func (m *member) sub(words string) {
+func (m *benchConn) sub(words string) {
 	m.bench.t.Helper()
 	if err := m.trySub(words); err != nil {
 		m.bench.t.Fatalf("SUB %s: %v", words, err)
 	}
 }
 
-func (m *member) trySub(words string) error {
+func (m *benchConn) trySub(words string) error {
 	f := bytes.Fields([]byte(words))
 	if len(f) == 2 {
 		return m.Subscribe(f[0], nil, f[1])
@@ -98,8 +98,8 @@ func (m *member) trySub(words string) error {
 	return m.Subscribe(f[0], f[1], f[2])
 }
 
-// queue publishes without ending the batch.
-func (m *member) queue(subject, reply, payload string) (delivered bool) {
+// pubInBatch publishes without ending the batch.
+func (m *benchConn) pubInBatch(subject, reply, payload string) (delivered bool) {
 	p := m.Publisher()
 	msg := p.Push()
 	msg.Account = m.Account()
@@ -115,30 +115,30 @@ func (m *member) queue(subject, reply, payload string) (delivered bool) {
 }
 
 // pub publishes one message in a batch of its own.
-func (m *member) pub(subject, payload string) (delivered bool) {
-	delivered = m.queue(subject, "", payload)
+func (m *benchConn) pub(subject, payload string) (delivered bool) {
+	delivered = m.pubInBatch(subject, "", payload)
 	m.Publisher().EndBatch()
 	return delivered
 }
 
-// got returns what was written since the last call: each message as
+// takeReceived returns what was written since the last call: each message as
 // "sid subject payload", other lines as they are.
-func (m *member) got() []string {
+func (m *benchConn) takeReceived() []string {
 	m.bench.t.Helper()
-	m.bench.settle()
-	return messages(m.bench.t, m.sock.take())
+	m.bench.awaitWrites()
+	return parseMessages(m.bench.t, m.sock.take())
 }
 
-// wants fails the test unless the messages written to the connection since the last check equal want.
-func (m *member) wants(want ...string) {
+// expectReceived fails the test unless the messages written to the connection since the last check equal want.
+func (m *benchConn) expectReceived(want ...string) {
 	m.bench.t.Helper()
-	if got := m.got(); !slices.Equal(got, want) {
+	if got := m.takeReceived(); !slices.Equal(got, want) {
 		m.bench.t.Fatalf("%s got %q, want %q", m.Conn, got, want)
 	}
 }
 
-// messages reads MSG and HMSG from a stream of bytes.
-func messages(t testing.TB, stream []byte) (list []string) {
+// parseMessages reads MSG and HMSG from a stream of bytes.
+func parseMessages(t testing.TB, stream []byte) (list []string) {
 	t.Helper()
 	for len(stream) > 0 {
 		line, rest, ok := bytes.Cut(stream, []byte(crlf))
@@ -160,9 +160,9 @@ func messages(t testing.TB, stream []byte) (list []string) {
 	return list
 }
 
-// end waits for pending writes and returns the reason why the connection was closed, or "open" if it is still open.
-func (m *member) end() string {
-	m.bench.settle()
+// closeReasonText waits for pending writes and returns the reason why the connection was closed, or "open" if it is still open.
+func (m *benchConn) closeReasonText() string {
+	m.bench.awaitWrites()
 	reason, closed := m.Closed()
 	if !closed {
 		return "open"
@@ -213,16 +213,16 @@ func (p *fakePeer) Closed(r protocol.CloseReason) {
 type fakeSocket struct {
 	onClose func() // optional; set before the socket is used
 
-	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced with each change
-	written  []byte
-	allowed  int // bytes that Write still accepts; negative for no limit
-	closed   bool
-	deadline time.Time
-	fail     error
+	mu           sync.Mutex
+	changed      chan struct{} // closed and replaced with each change
+	written      []byte
+	allowedBytes int // bytes that Write still accepts; negative for no limit
+	closed       bool
+	deadline     time.Time
+	fail         error
 }
 
-func newFakeSocket() *fakeSocket { return &fakeSocket{changed: make(chan struct{}), allowed: -1} }
+func newFakeSocket() *fakeSocket { return &fakeSocket{changed: make(chan struct{}), allowedBytes: -1} }
 
 func (s *fakeSocket) change(fn func()) {
 	s.mu.Lock()
@@ -241,22 +241,22 @@ func (s *fakeSocket) take() []byte {
 	return b
 }
 
-// hold makes writes block after n more bytes.
-func (s *fakeSocket) hold(n int) { s.change(func() { s.allowed = n }) }
+// blockWritesAfter makes writes block after n more bytes.
+func (s *fakeSocket) blockWritesAfter(n int) { s.change(func() { s.allowedBytes = n }) }
 
 // release makes the socket accept all writes again.
-func (s *fakeSocket) release() { s.change(func() { s.allowed = -1 }) }
+func (s *fakeSocket) release() { s.change(func() { s.allowedBytes = -1 }) }
 
-// breaks makes every further write fail.
-func (s *fakeSocket) breaks(err error) { s.change(func() { s.fail = err }) }
+// failWrites makes every further write fail.
+func (s *fakeSocket) failWrites(err error) { s.change(func() { s.fail = err }) }
 
 func (s *fakeSocket) Write(b []byte) (n int, err error) {
 	for {
 		s.mu.Lock()
 		can := len(b)
-		if s.allowed >= 0 {
-			can = min(can, s.allowed)
-			s.allowed -= can
+		if s.allowedBytes >= 0 {
+			can = min(can, s.allowedBytes)
+			s.allowedBytes -= can
 		}
 		changed, closed, deadline, fail := s.changed, s.closed, s.deadline, s.fail
 		if fail == nil && !closed {
@@ -313,5 +313,5 @@ func (s *fakeSocket) isClosed() bool {
 	return s.closed
 }
 
-// pass waits for d, which advances the fake clock of a synctest bubble.
-func pass(d time.Duration) { <-time.After(d) }
+// advanceClock waits for d, which advances the fake clock of a synctest bubble.
+func advanceClock(d time.Duration) { <-time.After(d) }

@@ -32,8 +32,8 @@ func start(t *testing.T, name, cluster string, change func(o *server.Options), r
 	return harness.Run(t, opts)
 }
 
-// member returns a function that configures a server as a member of a cluster, with routes to the given servers.
-func member(cluster string, routes ...*server.Server) func(o *server.Options) {
+// inCluster returns a function that configures a server as a member of a cluster, with routes to the given servers.
+func inCluster(cluster string, routes ...*server.Server) func(o *server.Options) {
 	return func(o *server.Options) {
 		o.Cluster = conf.ClusterOpts{Name: cluster, Host: "127.0.0.1", Port: -1}
 		for _, r := range routes {
@@ -79,10 +79,10 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 // With two servers in each cluster, messages reach every server, and a response reaches the requester even if it enters
 // the requester's cluster through the other server. [G-10] [G-21] [G-28] [G-31]
 func TestClustersOfTwo(t *testing.T) {
-	a1 := start(t, "A1", "GA", member("GA"))
-	a2 := start(t, "A2", "GA", member("GA", a1))
-	b1 := start(t, "B1", "GB", member("GB"), a1)
-	b2 := start(t, "B2", "GB", member("GB", b1))
+	a1 := start(t, "A1", "GA", inCluster("GA"))
+	a2 := start(t, "A2", "GA", inCluster("GA", a1))
+	b1 := start(t, "B1", "GB", inCluster("GB"), a1)
+	b2 := start(t, "B2", "GB", inCluster("GB", b1))
 	all := []*server.Server{a1, a2, b1, b2}
 	harness.Until(t, "everybody has a gateway", func() bool {
 		for _, s := range all {
@@ -119,7 +119,7 @@ func TestClustersOfTwo(t *testing.T) {
 
 // A message for a queue group goes to a member in the publisher's cluster, if there is one. Otherwise it is delivered
 // once in another cluster. [G-23]
-func TestQueueGroupAtHomeFirst(t *testing.T) {
+func TestQueueGroupPrefersLocalCluster(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
 	na, nb := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL())
@@ -198,7 +198,7 @@ func TestQueueGroupGetsResponses(t *testing.T) {
 }
 
 // A refused connection to the gateway port gets the reason. [G-2] [G-3] [G-5] [G-36]
-func TestStrangersAtTheGatewayPort(t *testing.T) {
+func TestGatewayPortRejectsInvalidConnections(t *testing.T) {
 	a := start(t, "A", "GA", func(o *server.Options) { o.Gateway.RejectUnknown = true })
 	for hello, want := range map[string]string{
 		"PING|":                     "-ERR 'Authorization Violation'",

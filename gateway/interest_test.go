@@ -8,7 +8,7 @@ import (
 
 // Plain (non-queue) subscriptions match only after the other server has sent its complete interest, whereas queue
 // groups match at once. Interest that has been withdrawn no longer matches. [G-12] [G-14] [G-20]
-func TestWants(t *testing.T) {
+func TestRemoteInterestMatch(t *testing.T) {
 	heard := make(map[link.Interest]int32) // what leafnodes are told
 	c := new(Conn)
 	w, known := &c.interest, new(matchCache)

@@ -21,8 +21,8 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 	}
 	a := start(t, "A", "GA", withLeafs)
 	b := start(t, "B", "GB", withLeafs, a)
-	la, lb := below(t, "LA", a), below(t, "LB", b)
-	servers := map[string]*server.Server{"a": a, "b": b, "la": la, "lb": lb, "lla": below(t, "LLA", la)}
+	la, lb := startLeafnode(t, "LA", a), startLeafnode(t, "LB", b)
+	servers := map[string]*server.Server{"a": a, "b": b, "la": la, "lb": lb, "lla": startLeafnode(t, "LLA", la)}
 	clients := make(map[string]*nats.Conn)
 	for name, s := range servers {
 		clients[name] = harness.ConnectTo(t, s.ClientURL())
@@ -66,8 +66,8 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 	}
 }
 
-// below starts a server that connects to hub as a leafnode. It logs in as user, if one is given.
-func below(t *testing.T, name string, hub *server.Server, user ...*url.Userinfo) *server.Server {
+// startLeafnode starts a server that connects to hub as a leafnode. It logs in as user, if one is given.
+func startLeafnode(t *testing.T, name string, hub *server.Server, user ...*url.Userinfo) *server.Server {
 	t.Helper()
 	_, addr, _ := strings.Cut(hub.PortsInfo(time.Minute).LeafNodes[0], "://")
 	at := &url.URL{Scheme: "nats", Host: addr}
@@ -97,7 +97,7 @@ func TestRestrictedLeafnodesRespond(t *testing.T) {
 			}
 			hub := start(t, "H", "GH", users)
 			far := start(t, "F", "GF", users, hub)
-			spoke := below(t, "L", hub, url.UserPassword("leaf", "pw"))
+			spoke := startLeafnode(t, "L", hub, url.UserPassword("leaf", "pw"))
 			asker, service := harness.ConnectTo(t, far.ClientURL(), nats.UserInfo("c", "pw")), harness.ConnectTo(t, spoke.ClientURL())
 			harness.Respond(t, service, "svc.a", func(*nats.Msg) []byte { return []byte("response") })
 			harness.Until(t, "a response", func() bool {

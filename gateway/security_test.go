@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// secured returns a function that configures a server's gateways with mutual TLS, using a certificate from ca, and with
+// withTLSAndUser returns a function that configures a server's gateways with mutual TLS, using a certificate from ca, and with
 // a user that both accepted and dialed connections log in as.
-func secured(t *testing.T, ca *harness.Authority, user string) func(o *server.Options) {
+func withTLSAndUser(t *testing.T, ca *harness.Authority, user string) func(o *server.Options) {
 	certFile, keyFile := ca.Issue(t, "gateway", "")
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
@@ -38,13 +38,13 @@ func secured(t *testing.T, ca *harness.Authority, user string) func(o *server.Op
 // differs. [G-6] [gateway.md 2]
 func TestGatewaysAreSecured(t *testing.T) {
 	ca := harness.NewAuthority(t)
-	a := start(t, "A", "GA", secured(t, ca, "gw"))
-	b := start(t, "B", "GB", secured(t, ca, "gw"), a)
+	a := start(t, "A", "GA", withTLSAndUser(t, ca, "gw"))
+	b := start(t, "B", "GB", withTLSAndUser(t, ca, "gw"), a)
 	harness.AwaitDelivery(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "here")
 	harness.AwaitDelivery(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "there")
 
-	stranger := start(t, "S", "GS", secured(t, harness.NewAuthority(t), "gw"), a)
-	nameless := start(t, "N", "GN", secured(t, ca, "somebody"), a)
+	stranger := start(t, "S", "GS", withTLSAndUser(t, harness.NewAuthority(t), "gw"), a)
+	nameless := start(t, "N", "GN", withTLSAndUser(t, ca, "somebody"), a)
 	nc := harness.ConnectTo(t, a.ClientURL())
 	for subject, s := range map[string]*server.Server{"stranger": stranger, "nameless": nameless} {
 		sub, err := harness.ConnectTo(t, s.ClientURL()).SubscribeSync(subject)

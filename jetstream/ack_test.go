@@ -11,14 +11,14 @@ import (
 
 // Messages that a consumer of an interest stream skips in a reset are removed from the
 // stream, if no other consumer needs them. [J-27] [J-105]
-func TestResetReleases(t *testing.T) {
+func TestResetRemovesSkippedMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*"}, "retention": "interest"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "D", "ack_policy": "explicit", "filter_subject": "a.2"}))
 	fill(t, b, "a.1", "a.2", "a.1", "a.1")
 	must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": 4}, nil))
-	holds(t, b, "after a reset to the last one", 2, 2)
+	expectStreamState(t, b, "after a reset to the last one", 2, 2)
 }
 
 // A reset beyond the end of the stream survives a restart: earlier messages are not delivered, and an interest
@@ -33,7 +33,7 @@ func TestResetBeyondTheEnd(t *testing.T) {
 		b.stop()
 		b = startBench(t, disk, nil)
 		fill(t, b, "a", "a", "a")
-		holds(t, b, retention, kept, 4-kept)
+		expectStreamState(t, b, retention, kept, 4-kept)
 		if got, err := b.fetch("S", "C", 3); err != nil || len(got) != 1 || got[0].seq() != 3 {
 			t.Errorf("%s: %+v, %v; want the third message alone", retention, got, err)
 		}
@@ -59,7 +59,7 @@ func TestResetAfterPurge(t *testing.T) {
 
 // A work queue removes a message that is acknowledged after a reset has skipped it, however far the reset
 // went. [J-27] [J-43] [J-105]
-func TestJobsDoneAfterReset(t *testing.T) {
+func TestWorkQueueAckAfterReset(t *testing.T) {
 	for _, reset := range []int{3, 4, 10} {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "workqueue"}))
@@ -69,9 +69,9 @@ func TestJobsDoneAfterReset(t *testing.T) {
 		must(t, err)
 		must(t, b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": reset}, nil))
 		b.send(got[0].reply, "", "", []byte("+ACK"))
-		holds(t, b, fmt.Sprintf("acknowledged after a reset to %d", reset), 2, 2)
+		expectStreamState(t, b, fmt.Sprintf("acknowledged after a reset to %d", reset), 2, 2)
 		b.send(got[1].reply, "", "", []byte("+TERM"))
-		holds(t, b, fmt.Sprintf("terminated after a reset to %d", reset), 1, 3)
+		expectStreamState(t, b, fmt.Sprintf("terminated after a reset to %d", reset), 1, 3)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestResetBelowStartTime(t *testing.T) {
 		start := time.Now().Add(time.Second)
 		<-time.After(time.Minute)
 		fill(t, b, "a")
-		must(t, b.createConsumer("S", consumerOf("C", "deliver_policy", "by_start_time", "opt_start_time", start)))
+		must(t, b.createConsumer("S", durableConsumerConfig("C", "deliver_policy", "by_start_time", "opt_start_time", start)))
 		for seq, want := range map[int]string{1: "invalid reset: below start time (10204)", 2: "<nil>"} {
 			if err := b.requestAPI("CONSUMER.RESET.S.C", map[string]any{"seq": seq}, nil); fmt.Sprint(err) != want {
 				t.Errorf("reset to %d: %v, want %s", seq, err, want)
@@ -169,18 +169,18 @@ func TestResetBelowStartTime(t *testing.T) {
 }
 
 // Without acknowledgements, an interest stream keeps a message until it has been delivered to every consumer. [J-27]
-func TestDeliveryWithoutAckReleases(t *testing.T) {
+func TestAckNoneDeliveryRemovesMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "interest"}))
-		must(t, b.createConsumer("S", consumerOf("C", "ack_policy", "none")))
-		must(t, b.createConsumer("S", consumerOf("D", "ack_policy", "none")))
+		must(t, b.createConsumer("S", durableConsumerConfig("C", "ack_policy", "none")))
+		must(t, b.createConsumer("S", durableConsumerConfig("D", "ack_policy", "none")))
 		fill(t, b, "a", "a")
 		for i, name := range []string{"C", "D"} {
 			_, err := b.fetch("S", name, 1)
 			must(t, err)
 			synctest.Wait()
-			holds(t, b, "after a delivery to "+name, uint64(2-i), uint64(1+i))
+			expectStreamState(t, b, "after a delivery to "+name, uint64(2-i), uint64(1+i))
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 // stream's goroutine.
 const allocBurst = 200
 
-// counted counts the messages on a subject, and signals each complete burst.
-func (b *bench) counted(t *testing.T, subj string) chan struct{} {
+// signalEachBurst counts the messages on a subject, and signals each complete burst.
+func (b *bench) signalEachBurst(t *testing.T, subj string) chan struct{} {
 	t.Helper()
 	full, n := make(chan struct{}, 1), 0 // buffered, because the goroutine that waits may itself deliver the last message
 	_, err := b.account.Handle(subj, "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
@@ -32,7 +32,7 @@ func (b *bench) counted(t *testing.T, subj string) chan struct{} {
 func TestPublishAllocs(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory", "max_msgs": 1000}))
-	acked := b.counted(t, "acks")
+	acked := b.signalEachBurst(t, "acks")
 	subj, reply, payload := []byte("a"), []byte("acks"), make([]byte, 100)
 	burst := func() {
 		for range allocBurst {
@@ -62,7 +62,7 @@ func TestPullAllocs(t *testing.T) {
 	}
 	_, err := b.put("a", "last")
 	must(t, err)
-	got := b.counted(t, "got")
+	got := b.signalEachBurst(t, "got")
 	subj, reply := []byte(api.Prefix+api.PullPrefix+"S.C"), []byte("got")
 	body := fmt.Append(nil, allocBurst)
 	pull := func() {

@@ -45,7 +45,7 @@ func TestOpenBatchesAreBounded(t *testing.T) {
 }
 
 // A consumer's pending count excludes messages that were replaced within their own batch. [J-33]
-func TestBatchReplacesItsOwn(t *testing.T) {
+func TestPendingExcludesMessagesReplacedInBatch(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_atomic": true, "max_msgs_per_subject": 1}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C"}))
@@ -88,9 +88,9 @@ func TestBatchOverSubjectLimit(t *testing.T) {
 		if err := commit("one", "a", "a", "b"); err == nil || err.Error() != "maximum messages per subject exceeded (10077)" {
 			t.Errorf("%s: three messages where two fit: %v", storage, err)
 		}
-		holds(t, b, storage+", after the batch that was refused", 1, 1)
+		expectStreamState(t, b, storage+", after the batch that was refused", 1, 1)
 		must(t, commit("two", "a", "b", "b"))
-		holds(t, b, storage+", after one that fits", 4, 1)
+		expectStreamState(t, b, storage+", after one that fits", 4, 1)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestAbandonedBatches(t *testing.T) {
 			if c.then != nil {
 				c.then(t, b)
 			}
-			if err := stage("3", c.third...); code(err) != c.wantCode {
+			if err := stage("3", c.third...); apiErrorCode(err) != c.wantCode {
 				t.Errorf("%s: the third message: %v, want %d", c.reason, err, c.wantCode)
 			}
 			var got struct{ Account, Stream, Batch, Reason string }
@@ -132,10 +132,10 @@ func TestAbandonedBatches(t *testing.T) {
 			if got.Account != "APP" || got.Stream != "S" || got.Batch != "one" || got.Reason != c.reason {
 				t.Errorf("%s: advisory %+v", c.reason, got)
 			}
-			if err := stage("3", "Nats-Batch-Commit", "eob"); code(err) != 10176 {
+			if err := stage("3", "Nats-Batch-Commit", "eob"); apiErrorCode(err) != 10176 {
 				t.Errorf("%s: a later commit: %v", c.reason, err)
 			}
-			holds(t, b, c.reason, 0, 0)
+			expectStreamState(t, b, c.reason, 0, 0)
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // The clock is an hour behind after a restart: timestamps do not decrease, message IDs are still known,
 // consumers continue, and start times select the right message. [jetstream-store.md 4.7]
-func TestClockStepsBack(t *testing.T) {
+func TestClockSetBackAcrossRestart(t *testing.T) {
 	disk := vfs.NewMem()
 	synctest.Test(t, func(t *testing.T) {
 		<-time.After(time.Hour) // each synctest bubble starts at the same fake time
@@ -55,7 +55,7 @@ func TestClockStepsBack(t *testing.T) {
 
 // The wall clock is set back by an hour while the server runs. Redeliveries, expiry and intervals are not
 // delayed, but a schedule with an absolute time waits for the wall clock. [jetstream-store.md 4.7]
-func TestClockSetBack(t *testing.T) {
+func TestClockSetBackWhileRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var behind atomic.Int64
 		b := startBench(t, vfs.NewMem(), func(o *Options) {

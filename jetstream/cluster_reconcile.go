@@ -143,7 +143,7 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		Group: rep.Group(), DesiredServers: rep.DesiredServers(), Removed: rep.IsRemoved(), DroppedByRescue: rep.DroppedByRescue(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
-	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
+	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isOtherReplicaRemoved(rep)
 	if rep.Leadership().Leader == "" && !rep.HasGroup() && rep.FailedAt() == nil {
 		have.Replica.NeverJoined = rep.NeverHadMessages()
 		have.Replica.LostRaftState = !have.Replica.NeverJoined && !rep.IsRemoved()
@@ -292,9 +292,9 @@ func (ce *clusterEngine) isSettledElsewhere(k meta.Key, want *meta.Assignment) b
 	})
 }
 
-// isPartnerRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
+// isOtherReplicaRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
 // removed from the cluster.
-func (ce *clusterEngine) isPartnerRemoved(rep *replica.Replica) bool {
+func (ce *clusterEngine) isOtherReplicaRemoved(rep *replica.Replica) bool {
 	partner := rep.LostPartner()
 	return partner != "" && ce.node.State().Memberships[partner].Removed
 }

@@ -31,7 +31,7 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 	}
 	// An account clears half-deleted directories when it is loaded, but a purged account may never be loaded again.
 	if p.account == nil && want.IsPurge() {
-		list = append(list, layout.ListRemains(fs, p.engine.dir(), p.accountName)...)
+		list = append(list, layout.ListLeftoverDirs(fs, p.engine.dir(), p.accountName)...)
 	}
 	if acc := p.account; acc != nil && acc.offlineReason(k.Stream) != "" && acc.stream(k.Stream) == nil {
 		if s, ok := layout.ReadStored(fs, path.Join(acc.directory(), k.Stream), p.accountName); ok && want.RecordsDeletionOf(s.ID) {

@@ -398,7 +398,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	// No event signals a change in a group's membership. So the leader's server runs the reconciler every second to
 	// look for one.
 	who := rep.Leadership()
-	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isPartnerRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
+	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isOtherReplicaRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
 		ce.reconciler.Retry(k)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // A consumer that is or becomes durable is not deleted for inactivity. Neither its earlier threshold applies,
 // nor the default for consumers without a durable name, which clients often omit in an update. [J-32] [J-47]
-func TestDurableConsumersStay(t *testing.T) {
+func TestDurableConsumersDoNotExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
@@ -64,13 +64,13 @@ func TestDeliverSubjectChangesOnlyWhenUnbound(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 		deliverTo := func(in *inbox) error {
-			return b.createConsumer("S", consumerOf("C", "deliver_subject", in.subject, "ack_wait", time.Hour))
+			return b.createConsumer("S", durableConsumerConfig("C", "deliver_subject", in.subject, "ack_wait", time.Hour))
 		}
 		old, next := b.listen("old"), b.listen("next")
 		must(t, deliverTo(old))
 		fill(t, b, "a")
 		expectStatus(t, old, "")
-		if err := deliverTo(next); code(err) != 10013 {
+		if err := deliverTo(next); apiErrorCode(err) != 10013 {
 			t.Errorf("while the consumer is bound: %v", err)
 		}
 		expectSilence(t, next, "after the refused update")

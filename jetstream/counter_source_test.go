@@ -59,7 +59,7 @@ func TestCounterSkipsSourcedText(t *testing.T) {
 		}
 		must(t, b.createStream(streamConfig{"name": "S", "allow_msg_counter": true, "sources": []any{map[string]any{"name": "FROM"}}}))
 		<-time.After(time.Second)
-		if got, _ := contents(b, "S", 0); len(got) != 1 || got[0] != `{"val":"7"}` {
+		if got, _ := payloadsAfter(b, "S", 0); len(got) != 1 || got[0] != `{"val":"7"}` {
 			t.Errorf("the stream has %q, want only the value 7", got)
 		}
 	})

@@ -54,8 +54,8 @@ func (r rig) crashesDuring(cuts int, work func()) (disks []*vfs.Mem) {
 	return disks
 }
 
-// createNamed creates or updates consumer C of stream S.
-func (r rig) createNamed(threshold time.Duration) error {
+// createConsumerWithThreshold creates or updates consumer C of stream S.
+func (r rig) createConsumerWithThreshold(threshold time.Duration) error {
 	config := map[string]any{"name": "C", "ack_policy": "explicit", "inactive_threshold": threshold}
 	return r.requestAPI("CONSUMER.CREATE.S.C", map[string]any{"stream_name": "S", "config": config}, nil)
 }
@@ -64,7 +64,7 @@ func (r rig) createNamed(threshold time.Duration) error {
 func startWithUsedConsumer(t *testing.T, syncAlways bool, threshold time.Duration) rig {
 	r := startRig(t, vfs.NewMem(), syncAlways)
 	must(t, r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-	must(t, r.createNamed(threshold))
+	must(t, r.createConsumerWithThreshold(threshold))
 	fill(t, r.bench, "a", "a", "a")
 	if got, err := r.fetch("S", "C", 3); len(got) != 3 {
 		t.Fatalf("got %v, %v", got, err)
@@ -82,7 +82,7 @@ func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 		for _, threshold := range []time.Duration{time.Hour, time.Minute} {
 			t.Run(fmt.Sprintf("sync always %v, threshold %v", syncAlways, threshold), func(t *testing.T) {
 				createAgain := func(r rig, cuts int) {
-					for _, disk := range r.crashesDuring(cuts, func() { must(t, r.createNamed(threshold)) }) {
+					for _, disk := range r.crashesDuring(cuts, func() { must(t, r.createConsumerWithThreshold(threshold)) }) {
 						after := startRig(t, disk, syncAlways)
 						if info, err := after.consumerInfo("S", "C"); err == nil && info.NumPending != 3 {
 							t.Fatalf("the new consumer has %d of 3 messages before it, and is at %+v", info.NumPending, info.Delivered)
@@ -108,10 +108,10 @@ func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 // Short-lived and long-lived consumers are stored in different directories, so a new inactive threshold may move a
 // consumer. A crash during the move does not duplicate the consumer, and the consumer does not come back after it is
 // deleted. [J-73]
-func TestConsumerMovesOnceInACrash(t *testing.T) {
+func TestCrashDuringConsumerMoveLeavesNoDuplicate(t *testing.T) {
 	for from, to := range map[time.Duration]time.Duration{time.Minute: time.Hour, time.Hour: time.Minute} {
 		r := startWithUsedConsumer(t, true, from)
-		for _, disk := range r.crashesDuring(2, func() { must(t, r.createNamed(to)) }) {
+		for _, disk := range r.crashesDuring(2, func() { must(t, r.createConsumerWithThreshold(to)) }) {
 			after := startRig(t, disk, true)
 			info, err := after.streamInfo("S")
 			must(t, err)
@@ -137,7 +137,7 @@ func TestPowerCutAfterAKill(t *testing.T) {
 	defer r.stop()
 	steps := []func(r rig) error{
 		func(r rig) error { return r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}) },
-		func(r rig) error { return r.createNamed(time.Hour) },
+		func(r rig) error { return r.createConsumerWithThreshold(time.Hour) },
 		func(r rig) error { _, err := r.put("a", "text", "Nats-Msg-Id", "1"); return err },
 	}
 	for done, step := range steps {
@@ -164,7 +164,7 @@ func TestCrashBringsNoOldConfigurationBack(t *testing.T) {
 		latest := time.Hour
 		for range updates + 1 {
 			latest += time.Hour
-			must(t, r.createNamed(latest))
+			must(t, r.createConsumerWithThreshold(latest))
 		}
 		for _, disk := range r.crashesDuring(4, func() { must(t, r.requestAPI("CONSUMER.DELETE.S.C", nil, nil)) }) {
 			after := startRig(t, disk, true)

@@ -33,11 +33,11 @@ func crashUnderLoad(seed uint64) error {
 	l := newLedger(rng, []string{"limits", "workqueue", "interest"}[seed%3])
 	disk := vfs.NewMem()
 	for life := range 3 {
-		if err := l.live(disk, 1+rng.IntN(300), math.MaxInt, errPower); err != nil {
+		if err := l.runUntilDiskFails(disk, 1+rng.IntN(300), math.MaxInt, errPower); err != nil {
 			return fmt.Errorf("life %d: %w\n%s", life, err, l.bench.logged)
 		}
 		disk = killOrCut(disk, rng)
-		if err := l.recovers(disk); err != nil {
+		if err := l.restartAndAudit(disk); err != nil {
 			return fmt.Errorf("after life %d: %w\n%s", life, err, l.bench.logged)
 		}
 	}
@@ -60,9 +60,9 @@ func TestFaultUnderLoad(t *testing.T) {
 		for _, cause := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
 			l := newLedger(rand.New(rand.NewPCG(uint64(call), 5)), []string{"limits", "workqueue", "interest"}[call%3])
 			disk := vfs.NewMem()
-			err := l.live(disk, call, 1, cause)
+			err := l.runUntilDiskFails(disk, call, 1, cause)
 			if err == nil {
-				err = l.recovers(disk)
+				err = l.restartAndAudit(disk)
 			}
 			if err != nil {
 				t.Fatalf("%v at call %d: %v\n%s", cause, call, err, l.bench.logged)
@@ -82,10 +82,10 @@ func TestFaultsThenCrash(t *testing.T) {
 		disk := vfs.NewMem()
 		for life := range 3 {
 			cause := []error{vfs.ErrIO, vfs.ErrNoSpace, syscall.EMFILE}[rng.IntN(3)]
-			err := l.live(disk, 1+rng.IntN(200), 1+rng.IntN(8), cause)
+			err := l.runUntilDiskFails(disk, 1+rng.IntN(200), 1+rng.IntN(8), cause)
 			if err == nil {
 				disk = killOrCut(disk, rng)
-				err = l.recovers(disk)
+				err = l.restartAndAudit(disk)
 			}
 			if err != nil {
 				t.Fatalf("seed %d: life %d, %v: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, life, cause, err, seed, l.bench.logged)
@@ -94,10 +94,10 @@ func TestFaultsThenCrash(t *testing.T) {
 	}
 }
 
-// live starts a server, runs the workload until the disk fails or a fixed number of steps is done, and stops the
+// runUntilDiskFails starts a server, runs the workload until the disk fails or a fixed number of steps is done, and stops the
 // server. The call argument is the number of the first disk call that fails with cause, and lasts is how many
 // consecutive calls fail.
-func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
+func (l *ledger) runUntilDiskFails(disk vfs.FS, call, lasts int, cause error) error {
 	faults := &vfs.Faults{FS: disk}
 	b, err := newBench(faults, nil)
 	if err != nil {
@@ -106,7 +106,7 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	l.bench = b
 	off := make(chan struct{})
 	powerOff := sync.OnceFunc(func() {
-		b.dying.Store(true)
+		b.shuttingDown.Store(true)
 		close(off)
 	})
 	from := faults.Calls()
@@ -120,7 +120,7 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	go func() {
 		<-off
 		b.stop() // all responses so far are in the inboxes
-		close(b.off)
+		close(b.responsesEnded)
 	}()
 	for range 60 {
 		if err = l.step(); err != nil { // stop here: the ledger can track only one unconfirmed removal
@@ -128,18 +128,18 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 		}
 	}
 	powerOff()
-	<-b.off
-	for err == nil || errors.Is(err, errOff) || cause != errPower && isAPIError(err) {
-		if len(l.waiting) == 0 {
+	<-b.responsesEnded
+	for err == nil || errors.Is(err, errPoweredOff) || cause != errPower && isAPIError(err) {
+		if len(l.responseCollectors) == 0 {
 			return nil
 		}
-		err = l.settle()
+		err = l.collectResponses()
 	}
 	return err
 }
 
-// recovers starts a server on the given disk, checks the recovered state against the ledger, and stops the server.
-func (l *ledger) recovers(disk vfs.FS) error {
+// restartAndAudit starts a server on the given disk, checks the recovered state against the ledger, and stops the server.
+func (l *ledger) restartAndAudit(disk vfs.FS) error {
 	b, err := newBench(disk, nil)
 	if err != nil {
 		return err

@@ -32,9 +32,9 @@ func TestDamagedAnywhere(t *testing.T) {
 		for at := range disk.Bytes(name) {
 			flipped, cut := disk.Clone(), disk.Clone()
 			flipped.Bytes(name)[at] ^= 1 << (at % 8)
-			cut.Cut(name, int64(at))
+			cut.TruncateDurably(name, int64(at))
 			for how, d := range map[string]*vfs.Mem{"flipped": flipped, "cut": cut} {
-				if err := asBefore(d); err != nil {
+				if err := checkIntactOrUnhealthy(d); err != nil {
 					t.Fatalf("%s %s at byte %d: %v", name, how, at, err)
 				}
 			}
@@ -42,9 +42,9 @@ func TestDamagedAnywhere(t *testing.T) {
 	}
 }
 
-// asBefore starts a server on disk, and returns an error unless the server either serves exactly what was stored or
+// checkIntactOrUnhealthy starts a server on disk, and returns an error unless the server either serves exactly what was stored or
 // reports a health problem.
-func asBefore(disk *vfs.Mem) error {
+func checkIntactOrUnhealthy(disk *vfs.Mem) error {
 	b, err := newBench(disk, nil)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func TestDamageAtStart(t *testing.T) {
 	for body, want := range map[string]string{`{"seq":1}`: "first", `{"seq":2}`: "", `{"seq":2,"next_by_subj":"a"}`: "third"} {
 		var m api.MsgGetResponse
 		err := b.requestAPI("STREAM.MSG.GET.S", json.RawMessage(body), &m)
-		if want == "" && code(err) != 10051 || want != "" && (err != nil || string(m.Message.Data) != want) {
+		if want == "" && apiErrorCode(err) != 10051 || want != "" && (err != nil || string(m.Message.Data) != want) {
 			t.Errorf("get %s: %v", body, err)
 		}
 		in := b.request("$JS.API.DIRECT.GET.S", "", []byte(body))
@@ -163,7 +163,7 @@ func TestDamagedValue(t *testing.T) {
 	for start := range 2 {
 		b = startBench(t, disk, nil)
 		for range 2 {
-			if v, err := get(); code(err) != 10051 {
+			if v, err := get(); apiErrorCode(err) != 10051 {
 				t.Errorf("start %d: %q, %v", start, v, err)
 			}
 		}

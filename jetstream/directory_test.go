@@ -26,7 +26,7 @@ func writeFile(t *testing.T, disk vfs.FS, name, text string) {
 // Files that others have put beside and among midge's stay untouched: when a stream is created, deleted and
 // recreated, when a consumer is deleted, when a restore fails, and at each start. Health reports them as
 // notices only.
-func TestOthersFilesStay(t *testing.T) {
+func TestForeignFilesAreLeftAlone(t *testing.T) {
 	disk := vfs.NewMem()
 	others := []string{
 		"data/reserve", "data/jetstream/notes.txt", "data/jetstream/APP/notes.txt",
@@ -91,8 +91,8 @@ func TestOthersFilesStay(t *testing.T) {
 
 // Streams, consumers and accounts whose names differ only in case get separate files on a case-insensitive
 // file system.
-func TestNamesThatFold(t *testing.T) {
-	disk := vfs.Folding{FS: vfs.NewMem()}
+func TestNamesThatDifferOnlyInCase(t *testing.T) {
+	disk := vfs.CaseInsensitiveFS{FS: vfs.NewMem()}
 	b := startBench(t, disk, nil)
 	names := []string{"ORDERS", "orders", "Orders"}
 	for _, name := range names {
@@ -124,10 +124,10 @@ func TestNamesThatFold(t *testing.T) {
 			t.Errorf("consumer %s: %+v, %v", name, i, err)
 		}
 	}
-	if _, err := b.streamInfo("orders"); code(err) != 10059 {
+	if _, err := b.streamInfo("orders"); apiErrorCode(err) != 10059 {
 		t.Errorf("the deleted stream: %v", err)
 	}
-	if _, err := b.consumerInfo("ORDERS", "orders"); code(err) != 10014 {
+	if _, err := b.consumerInfo("ORDERS", "orders"); apiErrorCode(err) != 10014 {
 		t.Errorf("the deleted consumer: %v", err)
 	}
 }

@@ -14,15 +14,15 @@ import (
 
 // change is an API request, with a check of what a restarted server shows once it has succeeded.
 type change struct {
-	send  func(r rig) error
-	holds func(r rig) bool
+	send       func(r rig) error
+	isInEffect func(r rig) bool
 }
 
 // changes lists the requests to test, by description. They apply to the rig that startWithUsedConsumer returns.
 var changes = map[string]change{
 	"delete the consumer": {
 		func(r rig) error { return r.requestAPI("CONSUMER.DELETE.S.C", nil, nil) },
-		func(r rig) bool { _, err := r.consumerInfo("S", "C"); return code(err) == 10014 },
+		func(r rig) bool { _, err := r.consumerInfo("S", "C"); return apiErrorCode(err) == 10014 },
 	},
 	"update the consumer":    changeThreshold(3 * time.Hour),
 	"make the consumer pass": changeThreshold(time.Minute),
@@ -33,7 +33,7 @@ var changes = map[string]change{
 		func(r rig) bool { info, err := r.consumerInfo("S", "C"); return err == nil && info.Paused },
 	},
 	"update the stream": {
-		func(r rig) error { return r.describeStream("new") },
+		func(r rig) error { return r.setStreamDescription("new") },
 		func(r rig) bool {
 			info, err := r.streamInfo("S")
 			return err == nil && info.Config.Description == "new"
@@ -41,13 +41,13 @@ var changes = map[string]change{
 	},
 	"delete the stream": {
 		func(r rig) error { return r.requestAPI("STREAM.DELETE.S", nil, nil) },
-		func(r rig) bool { _, err := r.streamInfo("S"); return code(err) == 10059 },
+		func(r rig) bool { _, err := r.streamInfo("S"); return apiErrorCode(err) == 10059 },
 	},
 }
 
 func changeThreshold(to time.Duration) change {
 	return change{
-		func(r rig) error { return r.createNamed(to) },
+		func(r rig) error { return r.createConsumerWithThreshold(to) },
 		func(r rig) bool {
 			info, err := r.consumerInfo("S", "C")
 			return err == nil && info.Config.InactiveThreshold == to && info.Delivered.Stream == 3
@@ -55,7 +55,7 @@ func changeThreshold(to time.Duration) change {
 	}
 }
 
-func (r rig) describeStream(text string) error {
+func (r rig) setStreamDescription(text string) error {
 	return r.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "description": text}, nil)
 }
 
@@ -64,8 +64,8 @@ func (r rig) describeStream(text string) error {
 // position. [J-60] [J-70]
 func TestSuccessHoldsAfterAFault(t *testing.T) {
 	first := startWithUsedConsumer(t, true, time.Hour)
-	must(t, first.createNamed(2*time.Hour)) // update both, so that each metadata file has an old generation too
-	must(t, first.describeStream("old"))
+	must(t, first.createConsumerWithThreshold(2*time.Hour)) // update both, so that each metadata file has an old generation too
+	must(t, first.setStreamDescription("old"))
 	for name, ch := range changes {
 		for _, fault := range []struct {
 			cause error
@@ -86,7 +86,7 @@ func TestSuccessHoldsAfterAFault(t *testing.T) {
 					err = ch.send(r)
 				}
 				after := startRig(t, r.disk.Kill(), true)
-				if err == nil && !ch.holds(after) {
+				if err == nil && !ch.isInEffect(after) {
 					t.Errorf("%s, %d times %q from call %d: it succeeded, and is undone\n%s%s", name, fault.calls, fault.cause, nth, r.logged, after.logged)
 				}
 				if info, err := after.consumerInfo("S", "C"); err == nil && info.Delivered.Stream != 3 {
@@ -139,13 +139,13 @@ func TestStopAfterADirectoryWasNotSynced(t *testing.T) {
 	r := startRig(t, vfs.NewMem(), true)
 	must(t, r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	r.faults.SetHook(vfs.FailNth(vfs.OpSyncDir, "consumers", 1, false, syscall.EMFILE))
-	if err := r.createNamed(time.Hour); err == nil {
+	if err := r.createConsumerWithThreshold(time.Hour); err == nil {
 		t.Fatal("the consumer is confirmed without a sync")
 	}
 	r.stop()
 	r = startRig(t, r.disk.Kill(), true)
 	defer r.stop()
-	must(t, r.createNamed(time.Hour))
+	must(t, r.createConsumerWithThreshold(time.Hour))
 	for seed := range uint64(16) {
 		after := startRig(t, r.disk.Crash(rand.New(rand.NewPCG(seed, 3))), true)
 		if _, err := after.consumerInfo("S", "C"); err != nil {
@@ -157,7 +157,7 @@ func TestStopAfterADirectoryWasNotSynced(t *testing.T) {
 
 // Whichever disk call fails, the last acknowledgement of a message on an interest stream either removes the message or
 // is not confirmed to the client. [J-72]
-func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
+func TestConfirmedAckRemovesMessageDespiteFault(t *testing.T) {
 	first := startRig(t, vfs.NewMem(), true)
 	must(t, first.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "interest"}))
 	replies := map[string]string{}
@@ -184,7 +184,7 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 		r.stop()
 		if _, confirmed := in.poll(); confirmed {
 			after := startRig(t, r.disk, true)
-			holds(t, after.bench, fmt.Sprint("fault at call ", nth), 0, 2)
+			expectStreamState(t, after.bench, fmt.Sprint("fault at call ", nth), 0, 2)
 			after.stop()
 		} else if !reached {
 			t.Error("it is not confirmed without a fault")

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// code returns the code of an API error, 0 for none.
-func code(err error) uint16 {
+// apiErrorCode returns the code of an API error, 0 for none.
+func apiErrorCode(err error) uint16 {
 	var e *api.Error
 	if errors.As(err, &e) {
 		return e.ErrCode
@@ -47,7 +47,7 @@ func TestFullDisk(t *testing.T) {
 		for i := range 10 {
 			text := fmt.Sprint(i)
 			_, err := b.put("a", text, "Nats-Msg-Id", text)
-			if c := code(err); err != nil && c != 10023 && c != 10077 {
+			if c := apiErrorCode(err); err != nil && c != 10023 && c != 10077 {
 				t.Fatalf("full at call %d: %v", nth, err)
 			}
 			if kept[text] = err == nil; err != nil {
@@ -115,7 +115,7 @@ func TestFullDiskDuplicate(t *testing.T) {
 	})
 	must(t, err)
 	for i := range asked {
-		if a, err := asked[i].ack(); code(err) != 10023 && code(err) != 10077 {
+		if a, err := asked[i].ack(); apiErrorCode(err) != 10023 && apiErrorCode(err) != 10077 {
 			t.Errorf("response %d: %+v, %v", i, a, err)
 		}
 	}
@@ -138,7 +138,7 @@ func TestFailingDisk(t *testing.T) {
 		for s := b.engine.account("APP").stream("S"); len(s.HealthProblems()) == 0; {
 			runtime.Gosched()
 		}
-		if a, err := b.put("a", "three"); code(err) != 10023 {
+		if a, err := b.put("a", "three"); apiErrorCode(err) != 10023 {
 			t.Errorf("%s: a publish after the error gets the response %+v, %v", op, a, err)
 		}
 		if m, ok := lost.poll(); ok {
@@ -263,8 +263,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// flip flips one bit in the named metadata file. If both is set, it also damages the file's previous generation.
-func flip(t *testing.T, disk *vfs.Mem, name string, both bool) {
+// corruptMetaFile flips one bit in the named metadata file. If both is set, it also damages the file's previous generation.
+func corruptMetaFile(t *testing.T, disk *vfs.Mem, name string, both bool) {
 	t.Helper()
 	n := 0
 	for _, file := range disk.Files() {
@@ -303,17 +303,17 @@ func TestDamagedStreamMeta(t *testing.T) {
 	b.stop()
 
 	one, both := disk.Clone(), disk.Clone()
-	flip(t, one, "S/stream", false)
+	corruptMetaFile(t, one, "S/stream", false)
 	b = startBench(t, one, nil)
 	if a, err := b.put("b.1", "two"); err != nil || a.Seq != 2 {
 		t.Errorf("with one good generation: %+v, %v\n%s", a, err, b.logged)
 	}
 	b.stop()
 
-	flip(t, both, "S/stream", true)
+	corruptMetaFile(t, both, "S/stream", true)
 	b = startBench(t, both, nil)
 	for _, subj := range []string{"a", "b.x.y"} {
-		if a, err := b.put(subj, "two"); code(err) != 10194 || a.Stream != "S" {
+		if a, err := b.put(subj, "two"); apiErrorCode(err) != 10194 || a.Stream != "S" {
 			t.Errorf("publish to %s of a stream that is offline: %+v, %v", subj, a, err)
 		}
 	}
@@ -321,11 +321,11 @@ func TestDamagedStreamMeta(t *testing.T) {
 		t.Errorf("another stream: %v", err)
 	}
 	for _, subj := range []string{"STREAM.INFO.S", "STREAM.DELETE.S", "STREAM.PURGE.S"} {
-		if err := b.requestAPI(subj, nil, nil); code(err) != 10194 {
+		if err := b.requestAPI(subj, nil, nil); apiErrorCode(err) != 10194 {
 			t.Errorf("%s: %v", subj, err)
 		}
 	}
-	if err := b.createStream(cfg); code(err) != 10194 {
+	if err := b.createStream(cfg); apiErrorCode(err) != 10194 {
 		t.Errorf("create in its place: %v", err)
 	}
 	if problems := b.engine.Health("", "", ""); len(problems) != 1 || problems[0].Stream != "S" {
@@ -356,12 +356,12 @@ func TestDamagedConsumerMeta(t *testing.T) {
 	_, err := b.put("a", "one")
 	must(t, err)
 	b.stop()
-	flip(t, disk, "consumers/C", true)
+	corruptMetaFile(t, disk, "consumers/C", true)
 	b = startBench(t, disk, nil)
-	if _, err := b.consumerInfo("S", "C"); code(err) != 10195 {
+	if _, err := b.consumerInfo("S", "C"); apiErrorCode(err) != 10195 {
 		t.Errorf("info: %v", err)
 	}
-	if err := b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}); code(err) != 10195 {
+	if err := b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}); apiErrorCode(err) != 10195 {
 		t.Errorf("create in its place: %v", err)
 	}
 	_, err = b.put("a", "two")
@@ -445,7 +445,7 @@ func TestStalledDisk(t *testing.T) {
 }
 
 // Streams that were busy and are idle now hold almost no memory: a server may have thousands of them.
-func TestQuietStreams(t *testing.T) {
+func TestIdleStreamsUseLittleMemory(t *testing.T) {
 	const streams, messages, size = 20, 64, 64 << 10
 	b := startBench(t, vfs.OS{}, func(o *Options) { o.Dir = t.TempDir() })
 	held := func() int {

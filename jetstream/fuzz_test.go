@@ -170,10 +170,10 @@ func TestHostileArchives(t *testing.T) {
 	} {
 		if err := b.restoreFrom("S", data); err == nil {
 			t.Errorf("%s: restored", what)
-		} else if errors.Is(err, errSilent) {
+		} else if errors.Is(err, errResponseTimeout) {
 			t.Errorf("%s: no response", what)
 		}
-		if _, err := b.streamInfo("S"); code(err) != 10059 {
+		if _, err := b.streamInfo("S"); apiErrorCode(err) != 10059 {
 			t.Errorf("%s: the stream is there: %v", what, err)
 			must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 		}

@@ -9,13 +9,13 @@ import (
 
 // This file tests consumers with the deliver policy last_per_subject.
 
-// lastOnes returns the configuration of a last_per_subject consumer with the given filters.
-func lastOnes(filters ...string) map[string]any {
+// lastPerSubjectConfig returns the configuration of a last_per_subject consumer with the given filters.
+func lastPerSubjectConfig(filters ...string) map[string]any {
 	return map[string]any{"durable_name": "C", "ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subjects": filters}
 }
 
-// fetchAll checks a consumer's pending count, and the sequences that it then delivers.
-func fetchAll(t *testing.T, b *bench, when string, want ...uint64) {
+// expectDeliveries checks a consumer's pending count, and the sequences that it then delivers.
+func expectDeliveries(t *testing.T, b *bench, when string, want ...uint64) {
 	t.Helper()
 	info, err := b.consumerInfo("S", "C")
 	must(t, err)
@@ -54,12 +54,12 @@ func TestRemovedLastMessagesAreNotPending(t *testing.T) {
 			b := startBench(t, vfs.NewMem(), nil)
 			must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.*"}, "max_msgs_per_subject": 1, "allow_rollup_hdrs": true}))
 			fill(t, b, "k.1", "k.1", "k.3", "k.2")
-			must(t, b.createConsumer("S", lastOnes("k.*")))
+			must(t, b.createConsumer("S", lastPerSubjectConfig("k.*")))
 			if info, err := b.consumerInfo("S", "C"); err != nil || info.NumPending != 3 {
 				t.Fatalf("at first: %+v, %v; want 3 pending", info, err)
 			}
 			must(t, test.remove(b))
-			fetchAll(t, b, "afterwards", test.want...)
+			expectDeliveries(t, b, "afterwards", test.want...)
 		})
 	}
 }
@@ -71,27 +71,27 @@ func TestResetToLastMessages(t *testing.T) {
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.*"}}))
 	fill(t, b, "k.1", "k.2", "k.1", "k.3", "k.3")
-	must(t, b.createConsumer("S", lastOnes("k.*")))
+	must(t, b.createConsumer("S", lastPerSubjectConfig("k.*")))
 	got, err := b.fetch("S", "C", 2)
 	must(t, err)
 	b.send(got[0].reply, "", "", nil) // acknowledge 2; 3 stays unacknowledged, and is superseded below
 	fill(t, b, "k.1")
 	must(t, b.requestAPI("CONSUMER.RESET.S.C", nil, nil))
-	fetchAll(t, b, "after a reset", 5, 6)
+	expectDeliveries(t, b, "after a reset", 5, 6)
 
 	must(t, b.requestAPI("CONSUMER.RESET.S.C", nil, nil))
 	b.stop()
 	b = startBench(t, disk, nil)
 	fill(t, b, "k.3")
-	fetchAll(t, b, "after a reset and a restart", 5, 6, 7)
+	expectDeliveries(t, b, "after a reset and a restart", 5, 6, 7)
 }
 
 // Updated filters apply to the messages that are still to be delivered. [J-32]
-func TestOtherFiltersOfLastMessages(t *testing.T) {
+func TestFilterUpdateOfLastPerSubjectConsumer(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.*"}}))
 	fill(t, b, "k.1", "k.2", "k.2", "k.3", "k.4")
-	must(t, b.createConsumer("S", lastOnes("k.1", "k.3")))
-	must(t, b.createConsumer("S", lastOnes("k.1", "k.2", "k.4")))
-	fetchAll(t, b, "after an update", 1, 3, 5)
+	must(t, b.createConsumer("S", lastPerSubjectConfig("k.1", "k.3")))
+	must(t, b.createConsumer("S", lastPerSubjectConfig("k.1", "k.2", "k.4")))
+	expectDeliveries(t, b, "after an update", 1, 3, 5)
 }

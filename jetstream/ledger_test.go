@@ -22,38 +22,38 @@ type ledger struct {
 	created   bool // the stream's creation was confirmed
 	count     int  // number of payloads generated so far
 
-	stored  map[uint64]fact         // acknowledged messages that have not been removed, by sequence
-	given   map[uint64]string       // payload of every message that was ever acknowledged, by sequence
-	loose   map[string]fact         // messages that were published but not acknowledged, by payload
-	batches [][]string              // payloads of atomic batches without a response
-	removal func(uint64, fact) bool // selects the messages of an unconfirmed removal; nil if there is none
-	cursors map[string]*cursor
-	waiting []func() error // functions that collect the responses of the current step
+	stored             map[uint64]publishedMsg         // acknowledged messages that have not been removed, by sequence
+	ackedPayloads      map[uint64]string               // payload of every message that was ever acknowledged, by sequence
+	unacked            map[string]publishedMsg         // messages that were published but not acknowledged, by payload
+	batches            [][]string                      // payloads of atomic batches without a response
+	removal            func(uint64, publishedMsg) bool // selects the messages of an unconfirmed removal; nil if there is none
+	consumers          map[string]*consumerLedger
+	responseCollectors []func() error // functions that collect the responses of the current step
 }
 
-// fact is one message as it was published.
-type fact struct{ subject, payload, id string }
+// publishedMsg is one message as it was published.
+type publishedMsg struct{ subject, payload, id string }
 
-// cursor is what is known of one consumer.
-type cursor struct {
+// consumerLedger is what is known of one consumer.
+type consumerLedger struct {
 	promised, unresolved bool // its creation was confirmed; a create or delete has had no response
-	held                 []message
-	done                 map[uint64]bool // sequences whose acknowledgement the server has confirmed
-	tried                map[uint64]bool // sequences for which an ACK or TERM was sent, confirmed or not
+	fetchedMsgs          []message
+	ackConfirmed         map[uint64]bool // sequences whose acknowledgement the server has confirmed
+	ackSent              map[uint64]bool // sequences for which an ACK or TERM was sent, confirmed or not
 }
 
 func newLedger(rng *rand.Rand, retention string) *ledger {
 	l := &ledger{
-		rng: rng, retention: retention, stored: map[uint64]fact{}, given: map[uint64]string{}, loose: map[string]fact{},
-		cursors: map[string]*cursor{"C1": {}},
+		rng: rng, retention: retention, stored: map[uint64]publishedMsg{}, ackedPayloads: map[uint64]string{}, unacked: map[string]publishedMsg{},
+		consumers: map[string]*consumerLedger{"C1": {}},
 	}
 	if retention != "workqueue" {
-		l.cursors["C2"] = &cursor{}
+		l.consumers["C2"] = &consumerLedger{}
 	}
 	return l
 }
 
-// step performs a random operation and waits for the responses. It returns errOff if the power went off
+// step performs a random operation and waits for the responses. It returns errPoweredOff if the power went off
 // meanwhile.
 func (l *ledger) step() error {
 	if err := l.prepare(); err != nil {
@@ -73,16 +73,16 @@ func (l *ledger) step() error {
 	default:
 		return l.consume()
 	}
-	return l.settle()
+	return l.collectResponses()
 }
 
-// settle collects the responses. An operation whose response is missing at a power cut stays unresolved.
-func (l *ledger) settle() error {
+// collectResponses collects the responses. An operation whose response is missing at a power cut stays unresolved.
+func (l *ledger) collectResponses() error {
 	var off error
-	for len(l.waiting) > 0 {
-		fn := l.waiting[0]
-		l.waiting = l.waiting[1:]
-		if err := fn(); errors.Is(err, errOff) {
+	for len(l.responseCollectors) > 0 {
+		fn := l.responseCollectors[0]
+		l.responseCollectors = l.responseCollectors[1:]
+		if err := fn(); errors.Is(err, errPoweredOff) {
 			off = err
 		} else if err != nil {
 			return err
@@ -91,8 +91,10 @@ func (l *ledger) settle() error {
 	return off
 }
 
-// after queues a function that collects a response.
-func (l *ledger) after(fn func() error) { l.waiting = append(l.waiting, fn) }
+// queueCollector queues a function that collects a response.
+func (l *ledger) queueCollector(fn func() error) {
+	l.responseCollectors = append(l.responseCollectors, fn)
+}
 
 // prepare creates the stream and the consumers, unless they exist.
 func (l *ledger) prepare() error {
@@ -105,8 +107,8 @@ func (l *ledger) prepare() error {
 		}
 		l.created = true
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.cursors)) {
-		c := l.cursors[name]
+	for _, name := range slices.Sorted(maps.Keys(l.consumers)) {
+		c := l.consumers[name]
 		if c.promised {
 			continue
 		}
@@ -114,39 +116,39 @@ func (l *ledger) prepare() error {
 		if err := l.bench.createConsumer("S", map[string]any{"durable_name": name, "ack_policy": "explicit", "max_ack_pending": -1}); err != nil {
 			return err
 		}
-		*c = cursor{promised: true, done: map[uint64]bool{}, tried: map[uint64]bool{}}
+		*c = consumerLedger{promised: true, ackConfirmed: map[uint64]bool{}, ackSent: map[uint64]bool{}}
 	}
 	return nil
 }
 
-func (l *ledger) fact() fact {
+func (l *ledger) newMessage() publishedMsg {
 	l.count++
-	return fact{subject: fmt.Sprintf("s.%d", l.rng.IntN(4)), payload: fmt.Sprintf("m%d%s", l.count, strings.Repeat(".", l.rng.IntN(300)))}
+	return publishedMsg{subject: fmt.Sprintf("s.%d", l.rng.IntN(4)), payload: fmt.Sprintf("m%d%s", l.count, strings.Repeat(".", l.rng.IntN(300)))}
 }
 
 // publish sends a message and records the outcome.
-func (l *ledger) publish(f fact, header ...string) {
+func (l *ledger) publish(f publishedMsg, header ...string) {
 	if f.id != "" {
 		header = append(header, "Nats-Msg-Id", f.id)
 	}
 	in := l.bench.request(f.subject, headerBlock(header...), []byte(f.payload))
-	l.loose[f.payload] = f
-	l.after(func() error {
+	l.unacked[f.payload] = f
+	l.queueCollector(func() error {
 		a, err := in.ack()
 		if err != nil {
 			return err
 		}
-		return l.promise(f, a.Seq)
+		return l.recordAcked(f, a.Seq)
 	})
 }
 
-// promise records that the server has acknowledged message f with sequence seq.
-func (l *ledger) promise(f fact, seq uint64) error {
-	delete(l.loose, f.payload)
-	if other, ok := l.given[seq]; ok && other != f.payload {
+// recordAcked records that the server has acknowledged message f with sequence seq.
+func (l *ledger) recordAcked(f publishedMsg, seq uint64) error {
+	delete(l.unacked, f.payload)
+	if other, ok := l.ackedPayloads[seq]; ok && other != f.payload {
 		return fmt.Errorf("sequence %d was given to %q and then to %q", seq, other, f.payload)
 	}
-	l.given[seq] = f.payload
+	l.ackedPayloads[seq] = f.payload
 	l.stored[seq] = f
 	return nil
 }
@@ -154,7 +156,7 @@ func (l *ledger) promise(f fact, seq uint64) error {
 // burst publishes several messages without waiting for the responses in between.
 func (l *ledger) burst() {
 	for range 1 + l.rng.IntN(12) {
-		f := l.fact()
+		f := l.newMessage()
 		switch l.rng.IntN(8) {
 		case 0, 1, 2:
 			f.id = fmt.Sprintf("id%d", l.count)
@@ -162,24 +164,24 @@ func (l *ledger) burst() {
 		case 3:
 			l.publish(f, "Nats-TTL", "1h")
 		case 4:
-			l.refused(f, "Nats-Expected-Last-Sequence", "999999")
+			l.publishExpectingRefusal(f, "Nats-Expected-Last-Sequence", "999999")
 		case 5:
-			l.again(1)
+			l.publishDuplicates(1)
 		default:
 			l.publish(f)
 		}
 	}
 }
 
-// refused publishes a message that the stream must refuse.
-func (l *ledger) refused(f fact, header ...string) {
+// publishExpectingRefusal publishes a message that the stream must refuse.
+func (l *ledger) publishExpectingRefusal(f publishedMsg, header ...string) {
 	in := l.bench.request(f.subject, headerBlock(header...), []byte(f.payload))
-	l.after(func() error {
+	l.queueCollector(func() error {
 		_, err := in.ack()
 		if err == nil {
 			return fmt.Errorf("message %q is stored against its expectation", f.payload)
 		}
-		if errors.Is(err, errOff) || isAPIError(err) {
+		if errors.Is(err, errPoweredOff) || isAPIError(err) {
 			return nil
 		}
 		return err
@@ -191,15 +193,15 @@ func isAPIError(err error) bool {
 	return errors.As(err, &e)
 }
 
-// again republishes stored messages that have an ID, and expects duplicates.
-func (l *ledger) again(limit int) {
+// publishDuplicates republishes stored messages that have an ID, and expects duplicates.
+func (l *ledger) publishDuplicates(limit int) {
 	for _, seq := range slices.Sorted(maps.Keys(l.stored)) {
 		f := l.stored[seq]
 		if f.id == "" || l.rng.IntN(4) == 0 {
 			continue
 		}
 		in := l.bench.request(f.subject, headerBlock("Nats-Msg-Id", f.id), []byte(f.payload))
-		l.after(func() error {
+		l.queueCollector(func() error {
 			a, err := in.ack()
 			if err == nil && (!a.Duplicate || a.Seq != seq) {
 				err = fmt.Errorf("message %q, stored as %d, was stored once more: %+v", f.payload, seq, a)
@@ -216,11 +218,11 @@ func (l *ledger) again(limit int) {
 func (l *ledger) batch() {
 	n := 1 + l.rng.IntN(5)
 	id := fmt.Sprintf("b%d", l.count)
-	var all []fact
+	var all []publishedMsg
 	var payloads []string
 	var in *inbox
 	for i := range n {
-		f := l.fact()
+		f := l.newMessage()
 		h := []string{"Nats-Batch-Id", id, "Nats-Batch-Sequence", fmt.Sprint(i + 1)}
 		if i == n-1 {
 			h = append(h, "Nats-Batch-Commit", "1")
@@ -228,18 +230,18 @@ func (l *ledger) batch() {
 		} else {
 			l.bench.send(f.subject, "", headerBlock(h...), []byte(f.payload))
 		}
-		l.loose[f.payload] = f
+		l.unacked[f.payload] = f
 		all, payloads = append(all, f), append(payloads, f.payload)
 	}
 	l.batches = append(l.batches, payloads)
-	l.after(func() error {
+	l.queueCollector(func() error {
 		a, err := in.ack()
 		if err != nil {
 			return err
 		}
 		l.batches = nil
 		for i, f := range all {
-			if err := l.promise(f, a.Seq-uint64(n-1-i)); err != nil {
+			if err := l.recordAcked(f, a.Seq-uint64(n-1-i)); err != nil {
 				return err
 			}
 		}
@@ -265,43 +267,43 @@ func (l *ledger) remove() {
 			}
 		}
 		of = of[:max(len(of)-keep, 0)]
-		l.requestRemoval("STREAM.PURGE.S", map[string]any{"filter": subj, "keep": keep}, func(seq uint64, _ fact) bool { return slices.Contains(of, seq) })
+		l.requestRemoval("STREAM.PURGE.S", map[string]any{"filter": subj, "keep": keep}, func(seq uint64, _ publishedMsg) bool { return slices.Contains(of, seq) })
 	case k == 1:
-		l.requestRemoval("STREAM.PURGE.S", map[string]any{"seq": at}, func(seq uint64, _ fact) bool { return seq < at })
+		l.requestRemoval("STREAM.PURGE.S", map[string]any{"seq": at}, func(seq uint64, _ publishedMsg) bool { return seq < at })
 	default:
 		if l.mayBeGone(at, false) {
 			return
 		}
-		l.requestRemoval("STREAM.MSG.DELETE.S", map[string]any{"seq": at, "no_erase": l.rng.IntN(2) == 0}, func(seq uint64, _ fact) bool { return seq == at })
+		l.requestRemoval("STREAM.MSG.DELETE.S", map[string]any{"seq": at, "no_erase": l.rng.IntN(2) == 0}, func(seq uint64, _ publishedMsg) bool { return seq == at })
 	}
 }
 
 // requestRemoval sends a request that removes messages.
-func (l *ledger) requestRemoval(subj string, body any, which func(uint64, fact) bool) {
+func (l *ledger) requestRemoval(subj string, body any, which func(uint64, publishedMsg) bool) {
 	l.removal = which
-	l.after(func() error {
+	l.queueCollector(func() error {
 		if err := l.bench.requestAPI(subj, body, nil); err != nil {
 			return err
 		}
-		l.removed()
+		l.confirmRemoval()
 		return nil
 	})
 }
 
-// removed records that the requested removal has happened.
-func (l *ledger) removed() {
+// confirmRemoval records that the requested removal has happened.
+func (l *ledger) confirmRemoval() {
 	maps.DeleteFunc(l.stored, l.removal)
 	l.removal = nil
 }
 
 // rollup publishes a message that replaces those of its subject.
 func (l *ledger) rollup() {
-	f := l.fact()
+	f := l.newMessage()
 	l.publish(f, "Nats-Rollup", "sub")
-	l.removal = func(_ uint64, old fact) bool { return old.subject == f.subject && old.payload != f.payload }
-	l.after(func() error {
-		if _, open := l.loose[f.payload]; !open {
-			l.removed()
+	l.removal = func(_ uint64, old publishedMsg) bool { return old.subject == f.subject && old.payload != f.payload }
+	l.queueCollector(func() error {
+		if _, open := l.unacked[f.payload]; !open {
+			l.confirmRemoval()
 		}
 		return nil
 	})
@@ -309,73 +311,73 @@ func (l *ledger) rollup() {
 
 // replaceConsumer deletes a consumer; the next step recreates it.
 func (l *ledger) replaceConsumer() error {
-	c := l.cursors["C2"]
+	c := l.consumers["C2"]
 	c.unresolved = true
 	if err := l.bench.requestAPI("CONSUMER.DELETE.S.C2", nil, nil); err != nil {
 		return err
 	}
-	*c = cursor{}
+	*c = consumerLedger{}
 	return nil
 }
 
 // consume fetches messages and acknowledges some of them.
 func (l *ledger) consume() error {
-	names := slices.Sorted(maps.Keys(l.cursors))
+	names := slices.Sorted(maps.Keys(l.consumers))
 	name := names[l.rng.IntN(len(names))]
-	c := l.cursors[name]
+	c := l.consumers[name]
 	got, err := l.bench.fetch("S", name, 1+l.rng.IntN(8))
 	for i := range got {
 		m := &got[i]
-		if c.done[m.seq()] {
+		if c.ackConfirmed[m.seq()] {
 			return fmt.Errorf("consumer %s: message %d is delivered again after its acknowledgement was confirmed", name, m.seq())
 		}
 		if f, ok := l.stored[m.seq()]; ok && f.payload != m.payload {
 			return fmt.Errorf("consumer %s: message %d is %q, %q was stored", name, m.seq(), m.payload, f.payload)
 		}
 	}
-	c.held = append(c.held, got...)
+	c.fetchedMsgs = append(c.fetchedMsgs, got...)
 	if err != nil {
 		return err
 	}
-	for len(c.held) > 0 && l.rng.IntN(4) > 0 {
-		i := l.rng.IntN(len(c.held))
-		m := c.held[i]
-		c.held = slices.Delete(c.held, i, i+1)
+	for len(c.fetchedMsgs) > 0 && l.rng.IntN(4) > 0 {
+		i := l.rng.IntN(len(c.fetchedMsgs))
+		m := c.fetchedMsgs[i]
+		c.fetchedMsgs = slices.Delete(c.fetchedMsgs, i, i+1)
 		l.acknowledge(c, &m)
 	}
-	return l.settle()
+	return l.collectResponses()
 }
 
 // acknowledge sends a random kind of acknowledgement for a message.
-func (l *ledger) acknowledge(c *cursor, m *message) {
+func (l *ledger) acknowledge(c *consumerLedger, m *message) {
 	switch l.rng.IntN(8) {
 	case 0:
 		l.bench.send(m.reply, "", "", []byte("-NAK"))
 	case 1:
-		c.tried[m.seq()] = true
+		c.ackSent[m.seq()] = true
 		l.bench.send(m.reply, "", "", []byte("+TERM"))
 	case 2:
-		c.tried[m.seq()] = true
+		c.ackSent[m.seq()] = true
 		l.bench.send(m.reply, "", "", nil)
 	default:
-		c.tried[m.seq()] = true
+		c.ackSent[m.seq()] = true
 		in := l.bench.request(m.reply, "", []byte("+ACK"))
-		l.after(func() error {
+		l.queueCollector(func() error {
 			_, err := in.ack()
 			if err == nil {
-				c.done[m.seq()] = true
+				c.ackConfirmed[m.seq()] = true
 			}
 			return err
 		})
 	}
 }
 
-// found is the stream's messages after a restart, by sequence.
-type found map[uint64]store.Record
+// recoveredMsgs is the stream's messages after a restart, by sequence.
+type recoveredMsgs map[uint64]store.Record
 
 // read reads the stream, and the consumers' states.
-func (l *ledger) read(s *stream.Stream) (found, map[string]store.ConsumerState, uint64, error) {
-	all, states, last := found{}, map[string]store.ConsumerState{}, uint64(0)
+func (l *ledger) read(s *stream.Stream) (recoveredMsgs, map[string]store.ConsumerState, uint64, error) {
+	all, states, last := recoveredMsgs{}, map[string]store.ConsumerState{}, uint64(0)
 	var failed error
 	err := s.Call(func() {
 		last = s.Messages.State().LastSeq
@@ -413,7 +415,7 @@ func (l *ledger) audit() error {
 	if err != nil {
 		return err
 	}
-	if most := slices.Max(append(slices.Collect(maps.Keys(l.given)), 0)); last < most {
+	if most := slices.Max(append(slices.Collect(maps.Keys(l.ackedPayloads)), 0)); last < most {
 		return fmt.Errorf("the last sequence is %d, %d was acknowledged", last, most)
 	}
 	if err := l.auditMessages(all); err != nil {
@@ -422,11 +424,11 @@ func (l *ledger) audit() error {
 	if err := l.auditConsumers(all, states); err != nil {
 		return err
 	}
-	return l.repeat()
+	return l.retryUnacked()
 }
 
 // auditMessages checks the messages.
-func (l *ledger) auditMessages(all found) error {
+func (l *ledger) auditMessages(all recoveredMsgs) error {
 	present := map[string]bool{}
 	covered, kept := 0, 0
 	for seq, f := range l.stored {
@@ -448,11 +450,11 @@ func (l *ledger) auditMessages(all found) error {
 	if kept > 0 && kept < covered && l.retention == "limits" {
 		return fmt.Errorf("of %d messages that were to be removed at once %d are left", covered, kept)
 	}
-	stored := map[uint64]fact{}
+	stored := map[uint64]publishedMsg{}
 	for seq, r := range all {
 		f, ok := l.stored[seq]
 		if !ok {
-			if f, ok = l.loose[string(r.Payload)]; !ok {
+			if f, ok = l.unacked[string(r.Payload)]; !ok {
 				return fmt.Errorf("message %d %q was never published, or was removed", seq, r.Payload)
 			}
 		}
@@ -463,10 +465,10 @@ func (l *ledger) auditMessages(all found) error {
 			return fmt.Errorf("message %q is there twice", f.payload)
 		}
 		present[f.payload] = true
-		if other, ok := l.given[seq]; ok && other != f.payload {
+		if other, ok := l.ackedPayloads[seq]; ok && other != f.payload {
 			return fmt.Errorf("sequence %d was given to %q and then to %q", seq, other, f.payload)
 		}
-		l.given[seq] = f.payload
+		l.ackedPayloads[seq] = f.payload
 		stored[seq] = f
 	}
 	for _, payloads := range l.batches {
@@ -482,7 +484,7 @@ func (l *ledger) auditMessages(all found) error {
 	}
 	l.stored, l.removal, l.batches = stored, nil, nil
 	for p := range present {
-		delete(l.loose, p)
+		delete(l.unacked, p)
 	}
 	return nil
 }
@@ -493,8 +495,8 @@ func (l *ledger) mayBeGone(seq uint64, surely bool) bool {
 	if l.retention == "limits" {
 		return false
 	}
-	for _, c := range l.cursors {
-		if !c.promised || !c.done[seq] && (surely || !c.tried[seq]) {
+	for _, c := range l.consumers {
+		if !c.promised || !c.ackConfirmed[seq] && (surely || !c.ackSent[seq]) {
 			return false
 		}
 	}
@@ -502,21 +504,21 @@ func (l *ledger) mayBeGone(seq uint64, surely bool) bool {
 }
 
 // auditConsumers checks that consumers have neither lost nor skipped anything.
-func (l *ledger) auditConsumers(all found, states map[string]store.ConsumerState) error {
-	for name, c := range l.cursors {
+func (l *ledger) auditConsumers(all recoveredMsgs, states map[string]store.ConsumerState) error {
+	for name, c := range l.consumers {
 		st, ok := states[name]
 		if !ok {
 			if c.promised && !c.unresolved {
 				return fmt.Errorf("consumer %s is gone", name)
 			}
-			*c = cursor{}
+			*c = consumerLedger{}
 			continue
 		}
 		if !c.promised || c.unresolved {
 			// The consumer exists, although its create or delete request had no response. Accept that outcome.
 			c.unresolved = false
 			if !c.promised {
-				*c = cursor{promised: true, done: map[uint64]bool{}, tried: map[uint64]bool{}}
+				*c = consumerLedger{promised: true, ackConfirmed: map[uint64]bool{}, ackSent: map[uint64]bool{}}
 				continue
 			}
 		}
@@ -524,29 +526,29 @@ func (l *ledger) auditConsumers(all found, states map[string]store.ConsumerState
 		for seq := range all {
 			_, pending := st.GetPending(seq)
 			over := seq <= st.Delivered.Stream && !pending
-			if c.done[seq] && !over {
+			if c.ackConfirmed[seq] && !over {
 				return fmt.Errorf("consumer %s has forgotten the confirmed acknowledgement of %d: %+v", name, seq, st)
 			}
-			if over && !c.done[seq] && !c.tried[seq] {
+			if over && !c.ackConfirmed[seq] && !c.ackSent[seq] {
 				return fmt.Errorf("consumer %s has skipped message %d: %+v", name, seq, st)
 			}
 			done[seq] = over
 		}
 		maps.DeleteFunc(done, func(_ uint64, v bool) bool { return !v })
-		c.done, c.tried, c.held = done, map[uint64]bool{}, nil
+		c.ackConfirmed, c.ackSent, c.fetchedMsgs = done, map[uint64]bool{}, nil
 	}
 	return nil
 }
 
-// repeat republishes the messages that have an ID and had no response: those that were stored anyway must not
+// retryUnacked republishes the messages that have an ID and had no response: those that were stored anyway must not
 // be stored twice. [J-23]
-func (l *ledger) repeat() error {
-	for _, payload := range slices.Sorted(maps.Keys(l.loose)) {
-		if f := l.loose[payload]; f.id != "" {
+func (l *ledger) retryUnacked() error {
+	for _, payload := range slices.Sorted(maps.Keys(l.unacked)) {
+		if f := l.unacked[payload]; f.id != "" {
 			l.publish(f)
 		}
 	}
-	l.again(10)
-	clear(l.loose) // those without an ID were not stored, and nobody retries them
-	return l.settle()
+	l.publishDuplicates(10)
+	clear(l.unacked) // those without an ID were not stored, and nobody retries them
+	return l.collectResponses()
 }

@@ -29,12 +29,12 @@ type modelMsg struct {
 
 // modelConsumer is a pull consumer with explicit acknowledgements that redelivers only after a NAK.
 type modelConsumer struct {
-	filter    string
-	next      uint64   // the next sequence to look at
-	delivered uint64   // consumer sequence
-	lastSeq   uint64   // the last stream sequence delivered
-	pending   []uint64 // not acknowledged, sorted
-	again     []uint64 // to be redelivered, in this order
+	filter       string
+	next         uint64   // the next sequence to look at
+	delivered    uint64   // consumer sequence
+	lastSeq      uint64   // the last stream sequence delivered
+	pending      []uint64 // not acknowledged, sorted
+	redeliveries []uint64 // to be redelivered, in this order
 }
 
 // publish stores a message, or refuses it.
@@ -85,9 +85,9 @@ func (m *modelStream) numPending(c *modelConsumer) int {
 
 // pull returns the sequences that a pull of n gets.
 func (m *modelStream) pull(c *modelConsumer, n int) (got []uint64) {
-	for len(got) < n && len(c.again) > 0 {
-		seq := c.again[0]
-		c.again = c.again[1:]
+	for len(got) < n && len(c.redeliveries) > 0 {
+		seq := c.redeliveries[0]
+		c.redeliveries = c.redeliveries[1:]
 		if m.has(seq) && slices.Contains(c.pending, seq) {
 			c.delivered++
 			got = append(got, seq)
@@ -134,12 +134,12 @@ func TestModel(t *testing.T) {
 }
 
 type modelRun struct {
-	t     *testing.T
-	rng   *rand.Rand
-	bench *bench
-	model modelStream
-	steps int
-	tags  map[string]map[uint64]string // consumer -> sequence -> ack subject
+	t           *testing.T
+	rng         *rand.Rand
+	bench       *bench
+	model       modelStream
+	steps       int
+	ackSubjects map[string]map[uint64]string // consumer -> sequence -> ack subject
 }
 
 func (r *modelRun) run() error {
@@ -148,7 +148,7 @@ func (r *modelRun) run() error {
 		return err
 	}
 	defer b.stop()
-	r.bench, r.tags = b, map[string]map[uint64]string{}
+	r.bench, r.ackSubjects = b, map[string]map[uint64]string{}
 	m := &r.model
 	m.consumers = map[string]*modelConsumer{}
 	cfg := streamConfig{"name": "S", "subjects": []string{"s.>"}, "storage": []string{"file", "memory"}[r.rng.IntN(2)]}
@@ -196,7 +196,7 @@ func (r *modelRun) step() error {
 	case k < 11 && len(m.msgs) > 0:
 		seq := m.msgs[r.rng.IntN(len(m.msgs))].seq
 		m.remove(func(x modelMsg) bool { return x.seq == seq })
-		r.gone(func(at uint64) bool { return at == seq })
+		r.dropFromPending(func(at uint64) bool { return at == seq })
 		return b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": seq}, nil)
 	case k < 12:
 		return r.createConsumer()
@@ -222,7 +222,7 @@ func (r *modelRun) purge() error {
 	}
 	n := m.remove(func(x modelMsg) bool { return x.seq < below && (filter == "" || subject.Matches(x.subject, filter)) })
 	if n > 0 { // a purge also makes consumers notice earlier removals
-		r.gone(func(at uint64) bool { return !m.has(at) })
+		r.dropFromPending(func(at uint64) bool { return !m.has(at) })
 	}
 	var resp api.PurgeResponse
 	if err := r.bench.requestAPI("STREAM.PURGE.S", body, &resp); err != nil || resp.Purged != uint64(n) {
@@ -231,8 +231,8 @@ func (r *modelRun) purge() error {
 	return nil
 }
 
-// gone drops removed messages from the consumers' pending lists.
-func (r *modelRun) gone(which func(seq uint64) bool) {
+// dropFromPending drops removed messages from the consumers' pending lists.
+func (r *modelRun) dropFromPending(which func(seq uint64) bool) {
 	for _, c := range r.model.consumers {
 		c.pending = slices.DeleteFunc(c.pending, which)
 	}
@@ -250,7 +250,7 @@ func (r *modelRun) createConsumer() error {
 		first = m.msgs[0].seq
 	}
 	m.consumers[name] = &modelConsumer{filter: filter, next: first, lastSeq: first - 1}
-	r.tags[name] = map[uint64]string{}
+	r.ackSubjects[name] = map[uint64]string{}
 	return r.bench.createConsumer("S", map[string]any{"durable_name": name, "ack_policy": "explicit", "filter_subject": filter, "max_ack_pending": -1})
 }
 
@@ -266,7 +266,7 @@ func (r *modelRun) consume() error {
 		seqs := []uint64{}
 		for i := range got {
 			seqs = append(seqs, got[i].seq())
-			r.tags[name][got[i].seq()] = got[i].reply
+			r.ackSubjects[name][got[i].seq()] = got[i].reply
 		}
 		if !slices.Equal(seqs, want) {
 			return fmt.Errorf("%s: a pull of %d gave %d, the model %d", name, n, seqs, want)
@@ -279,8 +279,8 @@ func (r *modelRun) consume() error {
 			what := "+ACK"
 			switch r.rng.IntN(4) {
 			case 0:
-				if what = "-NAK"; !slices.Contains(c.again, seq) {
-					c.again = append(c.again, seq)
+				if what = "-NAK"; !slices.Contains(c.redeliveries, seq) {
+					c.redeliveries = append(c.redeliveries, seq)
 				}
 			case 1:
 				what = "+TERM"
@@ -288,7 +288,7 @@ func (r *modelRun) consume() error {
 			default:
 				r.model.ack(c, seq)
 			}
-			if _, err := r.bench.request(r.tags[name][seq], "", []byte(what)).ack(); err != nil {
+			if _, err := r.bench.request(r.ackSubjects[name][seq], "", []byte(what)).ack(); err != nil {
 				return err
 			}
 		}

@@ -12,7 +12,7 @@ import (
 
 // Creating a short-lived consumer does not wait for a sync. It survives a kill, and may or may not survive a
 // power cut; neither is a health problem. A long-lived consumer survives both. [J-60] [J-71]
-func TestPassingConsumers(t *testing.T) {
+func TestShortLivedConsumers(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
 	b := startBench(t, faults, nil)
@@ -68,7 +68,7 @@ func TestPassingConsumers(t *testing.T) {
 
 // A memory consumer is lost with the server. An interest stream then removes the messages that it kept only
 // for that consumer, as on a delete, and keeps those that others need. [J-27]
-func TestConsumersInMemoryLetGo(t *testing.T) {
+func TestLostMemoryConsumerReleasesMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*"}, "retention": "interest"}))
@@ -81,12 +81,12 @@ func TestConsumersInMemoryLetGo(t *testing.T) {
 		_, err := b.request(m.reply, "", nil).next()
 		must(t, err)
 	}
-	holds(t, b, "while both consumers are there", 3, 1)
+	expectStreamState(t, b, "while both consumers are there", 3, 1)
 	killed := disk.Clone()
 	b.stop()
 	for how, disk := range map[string]*vfs.Mem{"stopped": disk, "killed": killed} {
 		b := startBench(t, disk, nil)
-		holds(t, b, "after the server was "+how, 1, 3)
+		expectStreamState(t, b, "after the server was "+how, 1, 3)
 		if _, err := b.consumerInfo("S", "M"); err == nil {
 			t.Errorf("%s: the consumer in memory is still there", how)
 		}

@@ -157,7 +157,7 @@ func TestFastBatchRefusals(t *testing.T) {
 		expect("idle.10.ok.1.0", "", `"type":"ack"`)
 		<-time.After(11 * time.Second)
 		expect("idle.10.ok.2.1", "", `"err_code":10208`)
-		holds(t, b, "with the first message of each batch", 2, 1)
+		expectStreamState(t, b, "with the first message of each batch", 2, 1)
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 
 // A pull whose max_bytes is used up exactly ends without a status, since the client counts the bytes too. A
 // pull that gets nothing pins no client. [J-38] [J-103]
-func TestPullsWithBytes(t *testing.T) {
+func TestPullsWithMaxBytes(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	fill(t, b, "a", "a")

@@ -100,7 +100,7 @@ func TestMaxWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-		must(t, b.createConsumer("S", consumerOf("C", "max_waiting", 1)))
+		must(t, b.createConsumer("S", durableConsumerConfig("C", "max_waiting", 1)))
 		const pull = api.Prefix + api.PullPrefix + "S.C"
 		first := b.listen("first")
 		b.send(pull, first.subject, "", nil)
@@ -127,7 +127,7 @@ func TestPinMovesToTheNextClient(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := startBench(t, vfs.NewMem(), nil)
 			must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-			must(t, b.createConsumer("S", consumerOf("C",
+			must(t, b.createConsumer("S", durableConsumerConfig("C",
 				"priority_groups", []string{"g"}, "priority_policy", "pinned_client", "priority_timeout", time.Minute, "ack_wait", time.Hour)))
 			pull := func(id string) *inbox {
 				return b.request(api.Prefix+api.PullPrefix+"S.C", "", fmt.Appendf(nil, `{"group":"g","id":%q}`, id))
@@ -149,7 +149,7 @@ func TestPinMovesToTheNextClient(t *testing.T) {
 			}
 			expectStatus(t, pull("other"), "423 Nats-Pin-Id mismatch")
 			standby, pinned := pull(""), pull(id)
-			if err := unpin("unknown"); code(err) != 10160 {
+			if err := unpin("unknown"); apiErrorCode(err) != 10160 {
 				t.Errorf("unpinning an unknown group: %v", err)
 			}
 			<-time.After(59 * time.Second)

@@ -15,25 +15,25 @@ import (
 func TestEndedSourceKeepsNothing(t *testing.T) {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
 	file, memory := streamConfig{"name": "DEST", "sources": []any{from}}, streamConfig{"name": "DEST", "sources": []any{from}, "storage": "memory"}
-	remove := func(p *pair) error { return p.hub.requestAPI("STREAM.DELETE.DEST", nil, nil) }
+	remove := func(p *edgeHubPair) error { return p.hub.requestAPI("STREAM.DELETE.DEST", nil, nil) }
 	for name, c := range map[string]struct {
 		hub          streamConfig
-		end          func(*pair) error
+		end          func(*edgeHubPair) error
 		kill, remade bool
 	}{
 		"deleted":           {hub: file, end: remove},
 		"deleted, killed":   {hub: file, end: remove, kill: true},
-		"in memory, killed": {hub: memory, end: func(*pair) error { return nil }, kill: true},
-		"source taken out, killed": {hub: file, end: func(p *pair) error {
+		"in memory, killed": {hub: memory, end: func(*edgeHubPair) error { return nil }, kill: true},
+		"source taken out, killed": {hub: file, end: func(p *edgeHubPair) error {
 			return p.hub.requestAPI("STREAM.UPDATE.DEST", streamConfig{"name": "DEST", "subjects": []string{"b"}}, nil)
 		}, kill: true},
 		"mirror deleted, killed":         {hub: streamConfig{"name": "DEST", "mirror": from}, end: remove, kill: true},
 		"deleted, made by hand since":    {hub: file, end: remove, remade: true},
-		"deleted, sourced again, killed": {hub: file, end: func(p *pair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true},
+		"deleted, sourced again, killed": {hub: file, end: func(p *edgeHubPair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPair(1) // seed 1 gives the edge an interest stream
+				p := newEdgeHubPair(1) // seed 1 gives the edge an interest stream
 				defer p.stop()
 				check := func(err error) {
 					t.Helper()
@@ -53,10 +53,10 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 					return a.Consumers
 				}
 				reader := names()
-				if kept, _ := contents(p.edge, "FROM", 0); len(reader) != 1 || len(kept) != 0 {
+				if kept, _ := payloadsAfter(p.edge, "FROM", 0); len(reader) != 1 || len(kept) != 0 {
 					t.Fatalf("the edge has consumers %v and %d messages that were sourced", reader, len(kept))
 				}
-				p.far.cut()
+				p.hubInterest.disconnect()
 				check(c.end(p))
 				if c.kill {
 					old := p.hub
@@ -72,7 +72,7 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 				<-time.After(10 * time.Minute)
 				check(p.connect())
 				<-time.After(time.Minute)
-				kept, _ := contents(p.edge, "FROM", 0)
+				kept, _ := payloadsAfter(p.edge, "FROM", 0)
 				if left := names(); (len(left) > 0) != c.remade || len(kept) > 0 {
 					t.Errorf("the edge has consumers %v and %d messages\n%s", left, len(kept), p.hub.logged)
 				}

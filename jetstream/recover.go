@@ -76,13 +76,13 @@ func (acc *account) recoverDir(dir string) error {
 	switch {
 	case what == layout.HoldsNothing && !acc.isDeletedOrMoved(path.Base(dir)):
 		return nil
-	case what == layout.HoldsOthers && slices.Contains(layout.NATSServerDirs, path.Base(dir)):
+	case what == layout.HoldsForeignFiles && slices.Contains(layout.NATSServerDirs, path.Base(dir)):
 		acc.recordIgnoredDir(dir, "has the files of a nats-server")
 		return nil
-	case what == layout.HoldsOthers:
+	case what == layout.HoldsForeignFiles:
 		acc.recordIgnoredDir(dir, "is not a stream of midge's")
 		return nil
-	case what == layout.HoldsRemains || what == layout.HoldsNothing || deleted:
+	case what == layout.HoldsLeftovers || what == layout.HoldsNothing || deleted:
 		if err := acc.clearDir(dir); err != nil {
 			acc.engine.log.Warnf("JetStream clear %s: %v", dir, err)
 		}

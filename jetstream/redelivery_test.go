@@ -27,7 +27,7 @@ func TestLaterNakWins(t *testing.T) {
 
 // A message that one consumer of an interest stream has delivered max_deliver times stays as a dead letter,
 // whatever other consumers do and across a restart, until that consumer is deleted. [J-27] [J-45]
-func TestGivenUpMessageStays(t *testing.T) {
+func TestMessageAtMaxDeliverStaysInInterestStream(t *testing.T) {
 	for _, deliveries := range []int{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := vfs.NewMem()
@@ -56,15 +56,15 @@ func TestGivenUpMessageStays(t *testing.T) {
 			}
 			read("mail")
 			read("bill")
-			holds(t, b, "when the others are through", 1, 1)
+			expectStreamState(t, b, "when the others are through", 1, 1)
 			b.stop()
 			b = startBench(t, disk, nil)
-			holds(t, b, "after a restart", 1, 1)
+			expectStreamState(t, b, "after a restart", 1, 1)
 			if info, err := b.consumerInfo("S", "bill"); err != nil || info.NumRedelivered != deliveries-1 {
 				t.Errorf("%d messages were delivered again, %v; want %d", info.NumRedelivered, err, deliveries-1)
 			}
 			must(t, b.requestAPI("CONSUMER.DELETE.S.bill", nil, nil))
-			holds(t, b, "when the consumer is gone", 0, 3)
+			expectStreamState(t, b, "when the consumer is gone", 0, 3)
 		})
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // A consumer forgets a message that has reached max_deliver when the message is removed. [J-45]
-func TestGivenUpIsForgottenWithItsMessage(t *testing.T) {
+func TestConsumerForgetsRemovedMessageAtMaxDeliver(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "max_msgs": 4}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "max_deliver": 2}))
@@ -38,7 +38,7 @@ func TestGivenUpIsForgottenWithItsMessage(t *testing.T) {
 
 // A message that has reached max_deliver leaves a work queue on a late ACK or TERM, and the consumer forgets
 // it. A TERM publishes an advisory with its reason. [J-45]
-func TestGivenUpIsEndedLate(t *testing.T) {
+func TestLateAckAfterMaxDeliver(t *testing.T) {
 	for _, end := range []string{"+ACK", "+TERM bad"} {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "workqueue"}))
@@ -56,7 +56,7 @@ func TestGivenUpIsEndedLate(t *testing.T) {
 		if info, err := b.consumerInfo("S", "C"); err != nil || info.NumRedelivered != 0 {
 			t.Errorf("%s: %d redelivered, %v; want none", end, info.NumRedelivered, err)
 		}
-		holds(t, b, end, 0, 2)
+		expectStreamState(t, b, end, 0, 2)
 		advisories := ""
 		for m, some := dead.poll(); some; m, some = dead.poll() {
 			advisories += m.payload
@@ -120,7 +120,7 @@ func TestNewFilterReleasesAckPending(t *testing.T) {
 	}
 	cfg["filter_subject"] = "b"
 	must(t, b.createConsumer("S", cfg))
-	holds(t, b, "after the change", 1, 2)
+	expectStreamState(t, b, "after the change", 1, 2)
 	if got, err := b.fetch("S", "C", 1); err != nil || len(got) != 1 || got[0].subject != "b" {
 		t.Errorf("%+v, %v; want the second message", got, err)
 	}
@@ -133,5 +133,5 @@ func TestNothingIsKeptBeforeTheStart(t *testing.T) {
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "deliver_policy": "by_start_sequence", "opt_start_seq": 4}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "D", "ack_policy": "explicit", "filter_subject": "b"}))
 	fill(t, b, "a", "b", "a", "a")
-	holds(t, b, "with a message for another consumer", 2, 2)
+	expectStreamState(t, b, "with a message for another consumer", 2, 2)
 }

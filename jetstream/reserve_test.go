@@ -39,7 +39,7 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 		}
 		stored := 0
 		for ; ; stored++ {
-			if _, err := b.put("a", strings.Repeat("x", size)); code(err) == 10023 {
+			if _, err := b.put("a", strings.Repeat("x", size)); apiErrorCode(err) == 10023 {
 				break
 			} else if err != nil {
 				t.Fatal(err)
@@ -51,7 +51,7 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 			t.Errorf("an acknowledgement gets the response %q, %v", m.payload, err)
 		}
 		must(t, b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 5}, nil))
-		if _, err := b.put("a", "what was kept back is not for messages"); code(err) != 10023 && !always {
+		if _, err := b.put("a", "what was kept back is not for messages"); apiErrorCode(err) != 10023 && !always {
 			t.Errorf("a message when the disk is full: %v", err)
 		}
 		var purged api.PurgeResponse
@@ -63,7 +63,7 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 			if err == nil {
 				break
 			}
-			if code(err) != 10023 || time.Now().After(late) {
+			if apiErrorCode(err) != 10023 || time.Now().After(late) {
 				t.Fatalf("after the purge: %v, %d bytes used\n%s", err, used(), b.logged)
 			}
 		}
@@ -91,10 +91,10 @@ func TestShortageEnds(t *testing.T) {
 					if o != op || !strings.Contains(file, ".seg") {
 						return nil
 					}
-					disk.Forget(file)
+					disk.SimulateFailedSync(file)
 					return cause
 				})
-				if _, err := b.put("a", "without"); code(err) != 10023 {
+				if _, err := b.put("a", "without"); apiErrorCode(err) != 10023 {
 					t.Errorf("%s, %s, round %d: without space: %v", name, op, round, err)
 				}
 				b.engine.eachStream((*stream.Stream).Maintain)
@@ -128,7 +128,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 }
 
 // A last_per_subject consumer skips no message when a segment file temporarily cannot be opened. [J-70]
-func TestUnreadIsNotRemoved(t *testing.T) {
+func TestLastPerSubjectSkipsNoUnreadableMessage(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*"}}))

@@ -65,7 +65,7 @@ func TestMissingStreamMeta(t *testing.T) {
 		}
 	}
 	b = startBench(t, disk, nil)
-	if err := b.requestAPI("STREAM.INFO.S", nil, nil); code(err) != 10194 {
+	if err := b.requestAPI("STREAM.INFO.S", nil, nil); apiErrorCode(err) != 10194 {
 		t.Errorf("info: %v", err)
 	}
 	if problems := b.engine.Health("", "", ""); len(problems) != 1 {

@@ -28,8 +28,8 @@ type backupContents struct {
 	consumers       []map[string]any
 }
 
-// entries returns the backup as nats-server 2.15 and midge write it.
-func (c backupContents) entries(t *testing.T) []byte {
+// entriesArchive returns the backup as nats-server 2.15 and midge write it.
+func (c backupContents) entriesArchive(t *testing.T) []byte {
 	text := []byte(archiveMagic)
 	for _, cfg := range c.consumers {
 		body, err := json.Marshal(map[string]any{"config": cfg})
@@ -114,10 +114,10 @@ func (b *bench) restore(cfg streamConfig, data []byte) error {
 	return b.upload(to, data)
 }
 
-// expectNothingOfS checks that a refused restore has left no stream, file or usage.
-func expectNothingOfS(t *testing.T, b *bench, disk *vfs.Mem) {
+// expectNoRestoreLeftovers checks that a refused restore has left no stream, file or usage.
+func expectNoRestoreLeftovers(t *testing.T, b *bench, disk *vfs.Mem) {
 	t.Helper()
-	if _, err := b.streamInfo("S"); code(err) != 10059 {
+	if _, err := b.streamInfo("S"); apiErrorCode(err) != 10059 {
 		t.Errorf("the stream is there: %v", err)
 	}
 	for _, file := range disk.Files() {
@@ -130,7 +130,7 @@ func expectNothingOfS(t *testing.T, b *bench, disk *vfs.Mem) {
 	}
 }
 
-func consumerOf(name string, more ...any) map[string]any {
+func durableConsumerConfig(name string, more ...any) map[string]any {
 	cfg := map[string]any{"durable_name": name, "ack_policy": "explicit"}
 	for i := 0; i < len(more); i += 2 {
 		cfg[more[i].(string)] = more[i+1]
@@ -153,7 +153,7 @@ func refusedRestores() []refusedRestore {
 	small := func(o *Options) { o.MaxStore, o.MaxMemory = 1<<20, 1<<20 }
 	with := func(c ...map[string]any) backupContents { return backupContents{consumers: c} }
 	large, one := backupContents{messages: 200, size: 10_000, subject: "a.1"}, backupContents{messages: 1, size: 10_000, subject: "a.1"}
-	two := with(consumerOf("A"), consumerOf("B"))
+	two := with(durableConsumerConfig("A"), durableConsumerConfig("B"))
 	return []refusedRestore{
 		{name: "account storage", want: "resource limits exceeded for account", backup: large},
 		{name: "server storage", want: "insufficient resources", account: unlimited, server: small, backup: large},
@@ -170,18 +170,18 @@ func refusedRestores() []refusedRestore {
 		{name: "max_payload", want: "raise max_payload", server: func(o *Options) { o.MaxPayload = 9999 }, backup: one},
 		{name: "header size", want: "header size exceeds", backup: backupContents{messages: 1, subject: "a.1", header: headerBlock("A", strings.Repeat("x", 80_000))}},
 		{name: "long subject", want: "too long", backup: backupContents{messages: 1, subject: "a." + strings.Repeat("x", 60_000)}},
-		{name: "long deliver subject", want: "too long", backup: with(consumerOf("A", "deliver_subject", strings.Repeat("x", 70_000)))},
+		{name: "long deliver subject", want: "too long", backup: with(durableConsumerConfig("A", "deliver_subject", strings.Repeat("x", 70_000)))},
 		{name: "bad subject", want: "malformed", backup: backupContents{messages: 1, subject: "a.1 b\r\n"}},
 		{name: "account max_consumers", want: "maximum consumers", account: func(l *api.AccountLimits) { l.MaxConsumers = 1 }, backup: two},
 		{name: "stream max_consumers", want: "maximum consumers", config: streamConfig{"max_consumers": 1}, backup: two},
 		{name: "server max_consumers", want: "maximum consumers", server: func(o *Options) { o.Limits.DefaultMaxConsumers = 1 }, backup: two},
-		{name: "max_ack_pending", want: "exceeds system limit", account: func(l *api.AccountLimits) { l.MaxAckPending = 5 }, backup: with(consumerOf("A", "max_ack_pending", 6))},
-		{name: "delivery cycle", want: "forms a cycle", backup: with(consumerOf("A", "deliver_subject", "a.1"))},
-		{name: "heartbeat", want: ">= 100ms", backup: with(consumerOf("A", "deliver_subject", "d", "idle_heartbeat", 1))},
-		{name: "filter", want: "filter subject is not valid", backup: with(consumerOf("A", "filter_subject", "a..b"))},
-		{name: "consumer name", want: "too long", backup: with(consumerOf(strings.Repeat("n", 256)))},
+		{name: "max_ack_pending", want: "exceeds system limit", account: func(l *api.AccountLimits) { l.MaxAckPending = 5 }, backup: with(durableConsumerConfig("A", "max_ack_pending", 6))},
+		{name: "delivery cycle", want: "forms a cycle", backup: with(durableConsumerConfig("A", "deliver_subject", "a.1"))},
+		{name: "heartbeat", want: ">= 100ms", backup: with(durableConsumerConfig("A", "deliver_subject", "d", "idle_heartbeat", 1))},
+		{name: "filter", want: "filter subject is not valid", backup: with(durableConsumerConfig("A", "filter_subject", "a..b"))},
+		{name: "consumer name", want: "too long", backup: with(durableConsumerConfig(strings.Repeat("n", 256)))},
 		{name: "work queue overlap", want: "not unique", config: streamConfig{"retention": "workqueue"},
-			backup: with(consumerOf("A", "filter_subject", "a.*"), consumerOf("B", "filter_subject", "a.1"))},
+			backup: with(durableConsumerConfig("A", "filter_subject", "a.*"), durableConsumerConfig("B", "filter_subject", "a.1"))},
 	}
 }
 
@@ -190,7 +190,7 @@ func refusedRestores() []refusedRestore {
 func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 	for _, c := range refusedRestores() {
 		for _, storage := range []string{"file", "memory"} {
-			for format, data := range map[string][]byte{"entries": c.backup.entries(t), "tar": c.backup.tar(t)} {
+			for format, data := range map[string][]byte{"entries": c.backup.entriesArchive(t), "tar": c.backup.tar(t)} {
 				t.Run(c.name+"/"+storage+"/"+format, func(t *testing.T) {
 					disk := vfs.NewMem()
 					b := startBench(t, disk, c.server)
@@ -205,10 +205,10 @@ func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 					if err := b.restore(cfg, data); !strings.Contains(fmt.Sprint(err), c.want) {
 						t.Errorf("got %v, want %q", err, c.want)
 					}
-					expectNothingOfS(t, b, disk)
+					expectNoRestoreLeftovers(t, b, disk)
 
 					must(t, b.requestAPI("STREAM.DELETE.other", nil, nil))
-					good := backupContents{messages: 100, size: 9000, subject: "a.1", consumers: []map[string]any{consumerOf("A")}}
+					good := backupContents{messages: 100, size: 9000, subject: "a.1", consumers: []map[string]any{durableConsumerConfig("A")}}
 					must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "storage": storage, "max_bytes": 1_000_000}, good.tar(t)))
 					if s, err := b.streamInfo("S"); err != nil || s.State.Messages != 100 || s.State.Consumers != 1 || s.Config.Subjects[0] != "a.*" {
 						t.Errorf("a good backup afterwards: %+v, %v", s, err)
@@ -229,7 +229,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 			limits := api.Unlimited
 			limits.MaxStore, limits.MaxStreams = 1<<20, c.maxStreams
 			must(t, b.engine.Enable(b.account, limits, nil))
-			data := backupContents{messages: c.messages, size: 10_000, subject: "a"}.entries(t)
+			data := backupContents{messages: c.messages, size: 10_000, subject: "a"}.entriesArchive(t)
 			var subjects []string
 			for i := range 5 {
 				to, err := b.beginRestore(streamConfig{"name": fmt.Sprint("S", i), "max_bytes": c.maxBytes})
@@ -245,7 +245,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 			for _, end := range ends {
 				if _, err := end.ack(); err == nil {
 					restored++
-				} else if code(err) != 10062 {
+				} else if apiErrorCode(err) != 10062 {
 					t.Error(err)
 				}
 			}
@@ -269,8 +269,8 @@ func TestRestoresOfAnAccountAreLimited(t *testing.T) {
 	if _, err := b.beginRestore(streamConfig{"name": "S"}); !strings.Contains(fmt.Sprint(err), "restores running") {
 		t.Errorf("one too many: %v", err)
 	}
-	must(t, b.upload(last, backupContents{}.entries(t)))
-	must(t, b.restore(streamConfig{"name": "S"}, backupContents{}.entries(t)))
+	must(t, b.upload(last, backupContents{}.entriesArchive(t)))
+	must(t, b.restore(streamConfig{"name": "S"}, backupContents{}.entriesArchive(t)))
 }
 
 // A backup of a few kilobytes cannot make the server allocate hundreds of megabytes, also in an
@@ -304,10 +304,10 @@ func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
 			runtime.ReadMemStats(&before)
 			err := b.restore(streamConfig{"name": "S"}, data)
 			runtime.ReadMemStats(&after)
-			if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; code(err) != 10062 || allocated > 100 {
+			if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; apiErrorCode(err) != 10062 || allocated > 100 {
 				t.Errorf("%d bytes made the server allocate %d MB: %v", len(data), allocated, err)
 			}
-			expectNothingOfS(t, b, disk)
+			expectNoRestoreLeftovers(t, b, disk)
 		})
 	}
 }
@@ -338,7 +338,7 @@ func TestRestoredScheduleNeedsAValidTarget(t *testing.T) {
 	for target, want := range map[string]int{"a.2": 1, "a.2 b": 0, "": 0} {
 		b := startBench(t, vfs.NewMem(), nil)
 		header := headerBlock("Nats-Schedule", "@every 1h", "Nats-Schedule-Target", target)
-		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true}, backupContents{messages: 1, subject: "a.1", header: header}.entries(t)))
+		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true}, backupContents{messages: 1, subject: "a.1", header: header}.entriesArchive(t)))
 		s, got := b.engine.account("APP").stream("S"), 0
 		must(t, s.Inspect(func() { got = len(s.Messages.Consumers()) })) // one for each schedule's next time
 		if got != want {

@@ -38,7 +38,7 @@ func TestRestoreMemoryDoesNotGrowWithTheUpload(t *testing.T) {
 		if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; !strings.Contains(fmt.Sprint(err), want) || allocated > 40 {
 			t.Errorf("%d MB allocated, got %v, want %q", allocated, err, want)
 		}
-		expectNothingOfS(t, b, disk)
+		expectNoRestoreLeftovers(t, b, disk)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestRestoresShareTheServersMemory(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	others := b.engine.restoreMemory.NewShare()
 	contents := backupContents{consumers: consumersWithMetadata(30)}
-	for i, data := range [][]byte{contents.entries(t), contents.tar(t)} {
+	for i, data := range [][]byte{contents.entriesArchive(t), contents.tar(t)} {
 		cfg := streamConfig{"name": fmt.Sprint("S", i)}
 		must(t, others.Resize(backup.PoolBytes-10<<20))
 		if err := b.restore(cfg, data); !strings.Contains(fmt.Sprint(err), "retry when the others have ended") {
@@ -62,7 +62,7 @@ func TestRestoresShareTheServersMemory(t *testing.T) {
 func consumersWithMetadata(n int) (all []map[string]any) {
 	metadata := map[string]string{"k": strings.Repeat("v", 100_000)}
 	for i := range n {
-		all = append(all, consumerOf(fmt.Sprint("C", i), "metadata", metadata))
+		all = append(all, durableConsumerConfig(fmt.Sprint("C", i), "metadata", metadata))
 	}
 	return all
 }
@@ -73,7 +73,7 @@ func TestRestoreOfManyLargeConsumers(t *testing.T) {
 		t.Skip("with the race detector, decoding 25 MB of JSON takes about as long as a request may")
 	}
 	contents := backupContents{consumers: consumersWithMetadata(250)}
-	for _, data := range [][]byte{contents.entries(t), contents.tar(t)} {
+	for _, data := range [][]byte{contents.entriesArchive(t), contents.tar(t)} {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.restore(streamConfig{"name": "S", "storage": "memory"}, data))
 		if s, err := b.streamInfo("S"); err != nil || s.State.Consumers != len(contents.consumers) {
@@ -130,7 +130,7 @@ func TestFailedRestoreRespondsToEveryChunk(t *testing.T) {
 	_, err = b.request(to, "", []byte("this is no archive")).ack()
 	must(t, err)
 	for i, data := range []string{"more", "more", "more", ""} {
-		if _, err := b.request(to, "", []byte(data)).ack(); code(err) != 10062 {
+		if _, err := b.request(to, "", []byte(data)).ack(); apiErrorCode(err) != 10062 {
 			t.Errorf("chunk %d: %v", i, err)
 		}
 	}
@@ -154,8 +154,8 @@ func TestRestoreOfHighSequences(t *testing.T) {
 // The backup of a replicated stream and its consumers can be restored as a stream with one replica.
 func TestRestoredConsumerFollowsTheStreamsReplicas(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
-	contents := backupContents{consumers: []map[string]any{consumerOf("A", "num_replicas", 3)}}
-	must(t, b.restore(streamConfig{"name": "S", "num_replicas": 1}, contents.entries(t)))
+	contents := backupContents{consumers: []map[string]any{durableConsumerConfig("A", "num_replicas", 3)}}
+	must(t, b.restore(streamConfig{"name": "S", "num_replicas": 1}, contents.entriesArchive(t)))
 	var info api.ConsumerInfo
 	if err := b.requestAPI("CONSUMER.INFO.S.A", nil, &info); err != nil || info.Config.Replicas != 0 {
 		t.Errorf("restored: %+v, %v", info.Config, err)

@@ -13,7 +13,7 @@ import (
 
 // However slowly a client uploads a backup, others can create streams. A stream that takes the subjects
 // meanwhile keeps them. [J-121]
-func TestRestoreKeepsNobodyWaiting(t *testing.T) {
+func TestRestoreDoesNotBlockStreamCreation(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		b := startBench(t, vfs.NewMem(), nil)
 		var to api.RestoreResponse
@@ -50,7 +50,7 @@ func TestRecoverySparesARunningRestore(t *testing.T) {
 	b := startBench(t, disk, nil)
 	to, err := b.beginRestore(streamConfig{"name": "S"})
 	must(t, err)
-	data := backupContents{consumers: []map[string]any{consumerOf("C")}}.entries(t)
+	data := backupContents{consumers: []map[string]any{durableConsumerConfig("C")}}.entriesArchive(t)
 	_, err = b.request(to, "", data[:1]).ack()
 	must(t, err)
 	for _, acc := range b.engine.accountList() {
@@ -66,7 +66,7 @@ func TestSilentClientAbortsRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
 		b := startBench(t, disk, nil)
-		config, data := streamConfig{"name": "S"}, backupContents{messages: 3, subject: "S"}.entries(t)
+		config, data := streamConfig{"name": "S"}, backupContents{messages: 3, subject: "S"}.entriesArchive(t)
 		to, err := b.beginRestore(config)
 		must(t, err)
 		_, err = b.request(to, "", data[:len(data)-1]).ack()
@@ -76,8 +76,8 @@ func TestSilentClientAbortsRestore(t *testing.T) {
 			t.Errorf("a late chunk: %v", err)
 		}
 		<-time.After(time.Minute)
-		expectNothingOfS(t, b, disk)
+		expectNoRestoreLeftovers(t, b, disk)
 		must(t, b.restore(config, data))
-		holds(t, b, "after the second restore", 3, 1)
+		expectStreamState(t, b, "after the second restore", 3, 1)
 	})
 }

@@ -68,18 +68,18 @@ func TestScheduleIsCanceled(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "allow_msg_schedules": true}))
 		hourly := []string{"Nats-Schedule", "@every 1h", "Nats-Schedule-Target", "s.made"}
-		if _, err := b.put("s.hourly", "", append(hourly, "Nats-Schedule-TTL", "5m")...); code(err) != 10166 {
+		if _, err := b.put("s.hourly", "", append(hourly, "Nats-Schedule-TTL", "5m")...); apiErrorCode(err) != 10166 {
 			t.Errorf("a schedule with a TTL, which the stream does not allow: %v", err)
 		}
 		_, err := b.put("s.hourly", "", hourly...)
 		must(t, err)
 		fill(t, b, "s.plain")
 		for scheduler, want := range map[string]uint16{"s.plain": 10212, "s.hourly": 0, "s.unused": 0} {
-			if _, err := b.put("s.cancel", "", "Nats-Schedule-Next", "purge", "Nats-Scheduler", scheduler); code(err) != want {
+			if _, err := b.put("s.cancel", "", "Nats-Schedule-Next", "purge", "Nats-Scheduler", scheduler); apiErrorCode(err) != want {
 				t.Errorf("canceling %s: %v, want %d", scheduler, err, want)
 			}
 		}
 		<-time.After(2 * time.Hour)
-		holds(t, b, "with the ordinary message and two cancellations", 3, 2)
+		expectStreamState(t, b, "with the ordinary message and two cancellations", 3, 2)
 	})
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// scrubFirst is how long after startup a stream is first scrubbed, that is, read in full to look for damage.
-const scrubFirst = time.Hour
+// firstScrubDelay is how long after startup a stream is first scrubbed, that is, read in full to look for damage.
+const firstScrubDelay = time.Hour
 
 // The scrub finds and reports a damaged message that nobody reads. [J-66] [J-129]
-func TestRotIsFound(t *testing.T) {
+func TestScrubFindsDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, disk := restartWithThree(t)
+		b, disk := restartWithThreeMessages(t)
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
-		<-time.After(scrubFirst / 2)
-		rot(disk, "second")
+		<-time.After(firstScrubDelay / 2)
+		flipBitInText(disk, "second")
 		<-time.After(time.Minute)
 		if problems := b.engine.Health("", "", ""); len(problems) > 0 {
 			t.Fatalf("found before anybody has looked: %v", problems)
 		}
-		<-time.After(scrubFirst)
+		<-time.After(firstScrubDelay)
 		if _, err := in.next(); err != nil {
 			t.Errorf("no advisory: %v", err)
 		}
@@ -41,10 +41,10 @@ func TestRotIsFound(t *testing.T) {
 // Damage that a read finds in a stream which has long been idle is reported within seconds.
 func TestIdleStreamReportsDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, disk := restartWithThree(t)
+		b, disk := restartWithThreeMessages(t)
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
 		<-time.After(time.Minute)
-		rot(disk, "second")
+		flipBitInText(disk, "second")
 		if err := b.engine.accountList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
 			t.Fatalf("the damaged message is read with %v", err)
 		}
@@ -56,12 +56,12 @@ func TestIdleStreamReportsDamage(t *testing.T) {
 }
 
 // A publish ends a stream's idle state: its maintenance runs within a second, not within five.
-func TestPublishEndsTheSlowPace(t *testing.T) {
+func TestPublishEndsIdleMaintenanceInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, disk := restartWithThree(t)
+		b, disk := restartWithThreeMessages(t)
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
 		<-time.After(time.Minute + time.Second/2) // just after a tick for idle streams
-		rot(disk, "second")
+		flipBitInText(disk, "second")
 		if err := b.engine.accountList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
 			t.Fatalf("the damaged message is read with %v", err)
 		}
@@ -74,8 +74,8 @@ func TestPublishEndsTheSlowPace(t *testing.T) {
 	})
 }
 
-// rot simulates bit rot: in each file that contains text, it flips one bit of the first occurrence.
-func rot(disk *vfs.Mem, text string) {
+// flipBitInText simulates bit rot: in each file that contains text, it flips one bit of the first occurrence.
+func flipBitInText(disk *vfs.Mem, text string) {
 	for _, name := range disk.Files() {
 		if at := bytes.Index(disk.Bytes(name), []byte(text)); at >= 0 {
 			disk.Bytes(name)[at] ^= 4
@@ -83,8 +83,8 @@ func rot(disk *vfs.Mem, text string) {
 	}
 }
 
-// restartWithThree returns a server that was restarted with three messages in stream S.
-func restartWithThree(t *testing.T) (*bench, *vfs.Mem) {
+// restartWithThreeMessages returns a server that was restarted with three messages in stream S.
+func restartWithThreeMessages(t *testing.T) (*bench, *vfs.Mem) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))

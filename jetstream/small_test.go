@@ -12,28 +12,28 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// quickDisk is the real file system with syncs turned into no-ops. Syncs matter only in a power failure.
-type quickDisk struct{ vfs.OS }
+// noSyncDisk is the real file system with syncs turned into no-ops. Syncs matter only in a power failure.
+type noSyncDisk struct{ vfs.OS }
 
-type quickFile struct{ vfs.File }
+type noSyncFile struct{ vfs.File }
 
-func (quickFile) Sync() error { return nil }
+func (noSyncFile) Sync() error { return nil }
 
-func (d quickDisk) Create(name string) (vfs.File, error) {
+func (d noSyncDisk) Create(name string) (vfs.File, error) {
 	f, err := d.OS.Create(name)
-	return quickFile{f}, err
+	return noSyncFile{f}, err
 }
 
-func (d quickDisk) Open(name string) (vfs.File, error) {
+func (d noSyncDisk) Open(name string) (vfs.File, error) {
 	f, err := d.OS.Open(name)
-	return quickFile{f}, err
+	return noSyncFile{f}, err
 }
 
-func (quickDisk) SyncDir(string) error { return nil }
+func (noSyncDisk) SyncDir(string) error { return nil }
 
 // smallStreams creates streams with one message each, and returns the disk space per stream, in bytes.
 func smallStreams(t testing.TB, dir string, n int) int64 {
-	b := startBench(t, quickDisk{}, func(o *Options) { o.Dir = dir })
+	b := startBench(t, noSyncDisk{}, func(o *Options) { o.Dir = dir })
 	for i := range n {
 		name := fmt.Sprint("KV_", i)
 		if err := b.createStream(streamConfig{"name": name, "subjects": []string{name + ".>"}, "max_msgs_per_subject": 1}); err != nil {
@@ -68,7 +68,7 @@ func diskUse(t testing.TB, dir string) (used int64) {
 
 // A stream with a message takes no more than 64 kB of the disk, while the server runs
 // and when it has stopped.
-func TestSmallStreamsTakeLittle(t *testing.T) {
+func TestSmallStreamsUseLittleDiskSpace(t *testing.T) {
 	if each := smallStreams(t, t.TempDir(), 30); each > 64_000 {
 		t.Errorf("a stream with one message takes %d bytes of the disk", each)
 	}

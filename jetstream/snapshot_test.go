@@ -33,7 +33,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		config := streamConfig{"name": "S", "subjects": []string{"a"}}
 		must(t, b.createStream(config))
-		must(t, b.createConsumer("S", consumerOf("C")))
+		must(t, b.createConsumer("S", durableConsumerConfig("C")))
 		fill(t, b, "a", "a")
 		got, err := b.fetch("S", "C", 2)
 		must(t, err)
@@ -59,7 +59,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		synctest.Wait()
 		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 		must(t, b.restore(config, data))
-		holds(t, b, "after the restore", 3, 1)
+		expectStreamState(t, b, "after the restore", 3, 1)
 
 		synctest.Wait()
 		published := map[string]string{}

@@ -15,8 +15,8 @@ import (
 // sourcing stream keeps the key, since the origin may also have lost it. The log names the key, unless a limit
 // may have removed it or the sourcing stream does not allow rollups. [J-94] [J-97]
 func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
-	purge := func(keys ...string) func(*pair) error {
-		return func(p *pair) error {
+	purge := func(keys ...string) func(*edgeHubPair) error {
+		return func(p *edgeHubPair) error {
 			for _, key := range keys {
 				if _, err := p.edge.put(key, "", "KV-Operation", "PURGE", "Nats-Rollup", "sub", "Nats-TTL", "2s"); err != nil {
 					return err
@@ -33,7 +33,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 		keys   string
 		origin streamConfig // overrides for the origin's configuration
 		hub    func(streamConfig)
-		away   func(*pair) error
+		away   func(*edgeHubPair) error
 		want   string // text expected in the log
 	}{
 		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this stream has: 1, such as "a.b"`},
@@ -41,7 +41,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 		"rollups are not allowed":  {keys: "a b", hub: func(c streamConfig) { c["allow_rollup_hdrs"] = false }, away: purge("a.a")},
 		"a limit may have done it": {keys: "a b", origin: streamConfig{"max_msgs": 100}, away: purge("a.a")},
 		"it was too old":           {keys: "a b", origin: streamConfig{"max_age": 20 * time.Second}, hub: mirror, away: purge()},
-		"the stream was purged": {keys: "a b c", hub: mirror, want: "only this stream has: 3", away: func(p *pair) error {
+		"the stream was purged": {keys: "a b c", hub: mirror, want: "only this stream has: 3", away: func(p *edgeHubPair) error {
 			for range 5 {
 				if _, err := p.edge.put("a.a", "more"); err != nil {
 					return err
@@ -52,7 +52,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPair(2)
+				p := newEdgeHubPair(2)
 				defer p.stop()
 				check := func(err error) {
 					t.Helper()
@@ -78,7 +78,7 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 					check(err)
 				}
 				<-time.After(5 * time.Second)
-				p.far.cut()
+				p.hubInterest.disconnect()
 				check(c.away(p))
 				<-time.After(time.Minute)
 				_, err := p.edge.put("a.new", "value")

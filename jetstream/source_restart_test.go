@@ -18,13 +18,13 @@ func TestPartialSourceOverRestarts(t *testing.T) {
 		must(t, b.createStream(streamConfig{"name": "S", "sources": []any{map[string]any{"name": "FROM", "filter_subject": "a.wanted"}}}))
 		fill(t, b, "a.other", "a.other", "a.wanted", "a.other", "a.wanted")
 		<-time.After(time.Minute)
-		holds(t, b, "at first", 2, 1)
+		expectStreamState(t, b, "at first", 2, 1)
 		for restart := range uint64(3) {
 			b.stop()
 			b = startBench(t, disk, nil)
 			fill(t, b, "a.other", "a.wanted")
 			<-time.After(time.Minute)
-			holds(t, b, "after a restart", 3+restart, 1)
+			expectStreamState(t, b, "after a restart", 3+restart, 1)
 		}
 	})
 }

@@ -25,7 +25,7 @@ func TestSourcingLosesNothing(t *testing.T) {
 	from, to := testutil.Seeds(36)
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPair(seed)
+			p := newEdgeHubPair(seed)
 			defer p.stop()
 			err := p.run()
 			if err != nil {
@@ -35,36 +35,36 @@ func TestSourcingLosesNothing(t *testing.T) {
 	}
 }
 
-// pair is two test servers: an edge with the origin stream FROM, and a hub whose stream DEST mirrors or sources FROM.
-type pair struct {
+// edgeHubPair is two test servers: an edge with the origin stream FROM, and a hub whose stream DEST mirrors or sources FROM.
+type edgeHubPair struct {
 	rng               *rand.Rand
 	retention         string // of the edge's stream
 	mirror, narrow    bool   // mirror: DEST is a mirror; narrow: DEST has a small limit and discards new messages
 	edge, hub         *bench
 	edgeDisk, hubDisk *vfs.Mem
 	edgeFull, hubFull atomic.Bool // there is no space for messages
-	far               *farInterest
+	hubInterest       *hubInterestTracker
 
-	published int      // messages that were sent to the edge
-	sent      []string // payloads that the edge has acknowledged, in order
-	taken     []string // what was read from the hub's stream and purged there
-	read      uint64   // the last sequence that was taken from the hub's stream
+	published    int      // messages that were sent to the edge
+	acked        []string // payloads that the edge has acknowledged, in order
+	taken        []string // what was read from the hub's stream and purged there
+	lastTakenSeq uint64   // the last sequence that was taken from the hub's stream
 }
 
-func newPair(seed uint64) *pair {
-	return &pair{
+func newEdgeHubPair(seed uint64) *edgeHubPair {
+	return &edgeHubPair{
 		rng: rand.New(rand.NewPCG(seed, 7)), retention: []string{"workqueue", "interest", "limits"}[seed%3],
 		mirror: seed/3%2 == 1, narrow: seed/6%2 == 1, edgeDisk: vfs.NewMem(), hubDisk: vfs.NewMem(),
 	}
 }
 
-func (p *pair) String() string {
+func (p *edgeHubPair) String() string {
 	return fmt.Sprintf("%s, mirror %v, narrow %v", p.retention, p.mirror, p.narrow)
 }
 
-func (p *pair) stop() {
-	if p.far != nil {
-		p.far.cut()
+func (p *edgeHubPair) stop() {
+	if p.hubInterest != nil {
+		p.hubInterest.disconnect()
 	}
 	for _, b := range []*bench{p.edge, p.hub} {
 		if b != nil {
@@ -73,7 +73,7 @@ func (p *pair) stop() {
 	}
 }
 
-func (p *pair) run() error {
+func (p *edgeHubPair) run() error {
 	if err := errors.Join(p.startEdge(), p.startHub(), p.connect()); err != nil {
 		return err
 	}
@@ -89,10 +89,10 @@ func (p *pair) run() error {
 			return err
 		}
 	}
-	return p.settle()
+	return p.catchUpAndCompare()
 }
 
-func (p *pair) hubConfig() streamConfig {
+func (p *edgeHubPair) hubConfig() streamConfig {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
 	c := streamConfig{"name": "DEST", "sources": []any{from}}
 	if p.mirror {
@@ -104,14 +104,14 @@ func (p *pair) hubConfig() streamConfig {
 	return c
 }
 
-func (p *pair) startEdge() (err error) {
+func (p *edgeHubPair) startEdge() (err error) {
 	p.edge, err = newBench(fillableDisk(p.edgeDisk, &p.edgeFull), func(o *Options) { o.Domain = "EDGE" })
 	return err
 }
 
-func (p *pair) startHub() (err error) {
-	p.far = &farInterest{subjects: map[string]int32{}}
-	p.hub, err = newBench(fillableDisk(p.hubDisk, &p.hubFull), func(o *Options) { o.Domain = "HUB" }, p.far)
+func (p *edgeHubPair) startHub() (err error) {
+	p.hubInterest = &hubInterestTracker{subjects: map[string]int32{}}
+	p.hub, err = newBench(fillableDisk(p.hubDisk, &p.hubFull), func(o *Options) { o.Domain = "HUB" }, p.hubInterest)
 	return err
 }
 
@@ -125,14 +125,14 @@ func fillableDisk(disk *vfs.Mem, full *atomic.Bool) vfs.FS {
 	}}
 }
 
-func (p *pair) connect() error {
-	p.far.cut()
-	_, err := p.far.connect(p.edge, p.hub)
+func (p *edgeHubPair) connect() error {
+	p.hubInterest.disconnect()
+	_, err := p.hubInterest.connect(p.edge, p.hub)
 	return err
 }
 
 // step performs one random event.
-func (p *pair) step() error {
+func (p *edgeHubPair) step() error {
 	switch n := p.rng.IntN(21); {
 	case n < 9:
 		return p.publish(1 + p.rng.IntN(60))
@@ -140,29 +140,29 @@ func (p *pair) step() error {
 		<-time.After(time.Duration(p.rng.IntN(4000)) * time.Millisecond)
 		return nil
 	case n < 13:
-		if p.far.wire != nil {
-			p.far.wire.die()
+		if p.hubInterest.wire != nil {
+			p.hubInterest.wire.dropAllMessages()
 		}
 		return p.publish(p.rng.IntN(30))
 	case n < 15:
 		return p.connect()
 	case n < 16:
-		p.far.cut()
+		p.hubInterest.disconnect()
 		return p.audit()
 	case n < 17:
 		return p.resetConsumer()
 	case n < 18:
-		return p.take()
+		return p.takeFromHub()
 	case n < 19:
 		return p.fillDisk()
 	case n < 20:
-		p.far.cut()
+		p.hubInterest.disconnect()
 		old := p.edge
 		p.edgeDisk = killOrCut(p.edgeDisk, p.rng)
 		old.stop()
 		return errors.Join(p.startEdge(), p.audit(), p.connect())
 	}
-	p.far.cut()
+	p.hubInterest.disconnect()
 	old := p.hub
 	p.hubDisk = killOrCut(p.hubDisk, p.rng)
 	old.stop()
@@ -170,7 +170,7 @@ func (p *pair) step() error {
 }
 
 // publish sends n messages to the edge, which may refuse them if its disk is full.
-func (p *pair) publish(n int) error {
+func (p *edgeHubPair) publish(n int) error {
 	var list []*inbox
 	first := p.published
 	for range n {
@@ -180,8 +180,8 @@ func (p *pair) publish(n int) error {
 	for i, in := range list {
 		switch _, err := in.ack(); {
 		case err == nil:
-			p.sent = append(p.sent, fmt.Sprint(first+i))
-		case code(err) != 10023 || !p.edgeFull.Load():
+			p.acked = append(p.acked, fmt.Sprint(first+i))
+		case apiErrorCode(err) != 10023 || !p.edgeFull.Load():
 			return fmt.Errorf("message %d: %w", first+i, err)
 		}
 	}
@@ -189,7 +189,7 @@ func (p *pair) publish(n int) error {
 }
 
 // fillDisk makes the disk of one side full for a while.
-func (p *pair) fillDisk() error {
+func (p *edgeHubPair) fillDisk() error {
 	full := &p.hubFull
 	if p.rng.IntN(2) == 0 {
 		full = &p.edgeFull
@@ -204,7 +204,7 @@ func (p *pair) fillDisk() error {
 }
 
 // resetConsumer resets the sourcing consumer to a random sequence.
-func (p *pair) resetConsumer() error {
+func (p *edgeHubPair) resetConsumer() error {
 	var names struct{ Consumers []string }
 	if err := p.edge.requestAPI("CONSUMER.NAMES.FROM", nil, &names); err != nil {
 		return err
@@ -212,7 +212,7 @@ func (p *pair) resetConsumer() error {
 	for _, name := range names.Consumers {
 		var body any
 		if p.rng.IntN(2) == 0 {
-			body = map[string]any{"seq": 1 + p.rng.IntN(len(p.sent)+1)}
+			body = map[string]any{"seq": 1 + p.rng.IntN(len(p.acked)+1)}
 		}
 		if err := p.edge.requestAPI("CONSUMER.RESET.FROM."+name, body, nil); err != nil {
 			return err
@@ -221,18 +221,18 @@ func (p *pair) resetConsumer() error {
 	return nil
 }
 
-// take reads the hub's stream, and purges it there.
-func (p *pair) take() error {
-	got, last := contents(p.hub, "DEST", p.read)
+// takeFromHub reads the hub's stream, and purges it there.
+func (p *edgeHubPair) takeFromHub() error {
+	got, last := payloadsAfter(p.hub, "DEST", p.lastTakenSeq)
 	if len(got) == 0 {
 		return nil
 	}
-	p.taken, p.read = append(p.taken, got...), last
+	p.taken, p.lastTakenSeq = append(p.taken, got...), last
 	return p.hub.requestAPI("STREAM.PURGE.DEST", map[string]any{"seq": last + 1}, nil)
 }
 
-// contents returns the messages of a stream after a sequence, and the last sequence.
-func contents(b *bench, name string, behind uint64) (list []string, last uint64) {
+// payloadsAfter returns the messages of a stream after a sequence, and the last sequence.
+func payloadsAfter(b *bench, name string, behind uint64) (list []string, last uint64) {
 	s := b.engine.account("APP").stream(name)
 	var rec store.Record
 	for last = behind; ; {
@@ -245,38 +245,38 @@ func contents(b *bench, name string, behind uint64) (list []string, last uint64)
 }
 
 // audit checks that no acknowledged message is lost.
-func (p *pair) audit() error {
+func (p *edgeHubPair) audit() error {
 	synctest.Wait()
-	kept, _ := contents(p.edge, "FROM", 0)
-	sourced, _ := contents(p.hub, "DEST", p.read)
-	for _, id := range p.sent {
+	kept, _ := payloadsAfter(p.edge, "FROM", 0)
+	sourced, _ := payloadsAfter(p.hub, "DEST", p.lastTakenSeq)
+	for _, id := range p.acked {
 		if !slices.Contains(kept, id) && !slices.Contains(sourced, id) && !slices.Contains(p.taken, id) {
-			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d", id, len(p.sent), len(kept), len(sourced), len(p.taken))
+			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d", id, len(p.acked), len(kept), len(sourced), len(p.taken))
 		}
 	}
 	return nil
 }
 
-// settle lets both sides run without faults, and compares them.
-func (p *pair) settle() error {
+// catchUpAndCompare lets both sides run without faults, and compares them.
+func (p *edgeHubPair) catchUpAndCompare() error {
 	if err := p.connect(); err != nil {
 		return err
 	}
 	for range 600 {
 		<-time.After(time.Second)
-		if err := p.take(); err != nil {
+		if err := p.takeFromHub(); err != nil {
 			return err
 		}
-		if len(p.taken) >= len(p.sent) {
+		if len(p.taken) >= len(p.acked) {
 			break
 		}
 	}
-	if !slices.Equal(p.taken, p.sent) {
-		return fmt.Errorf("the hub has had %d messages, the edge took %d: %v", len(p.taken), len(p.sent), firstDifference(p.taken, p.sent))
+	if !slices.Equal(p.taken, p.acked) {
+		return fmt.Errorf("the hub has had %d messages, the edge took %d: %v", len(p.taken), len(p.acked), firstDifference(p.taken, p.acked))
 	}
 	<-time.After(5 * time.Second)
-	kept, _ := contents(p.edge, "FROM", 0)
-	if want := len(p.sent); p.retention == "limits" && len(kept) != want || p.retention != "limits" && len(kept) != 0 {
+	kept, _ := payloadsAfter(p.edge, "FROM", 0)
+	if want := len(p.acked); p.retention == "limits" && len(kept) != want || p.retention != "limits" && len(kept) != 0 {
 		return fmt.Errorf("the edge keeps %d messages of %d", len(kept), want)
 	}
 	return nil
@@ -307,14 +307,14 @@ func TestWorkQueueOfEndedSource(t *testing.T) {
 		must(t, err)
 		sourced = info.State.Messages == 2 && consumers.State.Consumers == 2
 	}
-	holds(t, b, "while one source is away", 3, 1)
+	expectStreamState(t, b, "while one source is away", 3, 1)
 	must(t, b.requestAPI("CONSUMER.DELETE.S.AWAY", nil, nil))
 	for left := uint64(3); left != 1; {
 		info, err := b.streamInfo("S")
 		must(t, err)
 		left = info.State.Messages
 	}
-	holds(t, b, "when it has ended", 1, 2)
+	expectStreamState(t, b, "when it has ended", 1, 2)
 }
 
 // A stream with a duplicate window stores a message id once, whichever source has it. [J-23] [J-93]
@@ -331,7 +331,7 @@ func TestSourcedDuplicates(t *testing.T) {
 			must(t, err)
 			<-time.After(time.Second)
 		}
-		if got, _ := contents(b, "S", 0); !slices.Equal(got, []string{"a1", "b2"}) {
+		if got, _ := payloadsAfter(b, "S", 0); !slices.Equal(got, []string{"a1", "b2"}) {
 			t.Errorf("the stream has %q, want a1 and b2", got)
 		}
 	})
@@ -348,7 +348,7 @@ func TestSourceWithSeveralTransforms(t *testing.T) {
 			map[string]any{"src": "a.*", "dest": "one.$1"}, map[string]any{"src": "b.*", "dest": "two.$1"}, map[string]any{"src": "kept.*"},
 		}}}}))
 		<-time.After(time.Second)
-		holds(t, b, "after sourcing", 3, 1)
+		expectStreamState(t, b, "after sourcing", 3, 1)
 		for i, want := range []string{"two.x", "one.x", "kept.x"} {
 			var got struct{ Message struct{ Subject string } }
 			must(t, b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": i + 1}, &got))

@@ -39,7 +39,7 @@ func BenchmarkPublish(b *testing.B) {
 }
 
 // The cost of a work queue message that is delivered, acknowledged and removed.
-func BenchmarkWork(b *testing.B) {
+func BenchmarkWorkQueue(b *testing.B) {
 	const together = 256
 	w := startBench(b, vfs.NewMem(), func(o *Options) { o.SyncAlways = false })
 	must(b, w.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "workqueue"}))

@@ -10,14 +10,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// leaderIs returns the name of the server that serves the streams while s is a standby, or "" if s is not a standby.
-func (s *Standby) leaderIs() string {
+// leaderName returns the name of the server that serves the streams while s is a standby, or "" if s is not a standby.
+func (s *Standby) leaderName() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.leader
 }
 
-func newServer(disk vfs.FS) *Standby {
+func newTestStandby(disk vfs.FS) *Standby {
 	return newSingleLeaderStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), OnClaimChange: func() {}})
 }
 
@@ -32,7 +32,7 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 	for _, order := range [][]string{{"new", "old", "older", "none"}, {"none", "older", "old", "new"}, {"old", "older", "new", "older", "old"}} {
 		disk := vfs.NewMem()
 		for _, life := range []Role{RoleUndecided, RoleStandby} {
-			e := newServer(disk)
+			e := newTestStandby(disk)
 			if role := e.InitialRole(false); role != life {
 				t.Fatalf("%v: the role is %d, want %d", order, role, life)
 			}
@@ -42,22 +42,22 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 					stood++
 				}
 			}
-			if e.leaderIs() != "older" || e.Claim() != nil || life == RoleUndecided && stood != 1 {
-				t.Errorf("%v: %q leads, stood by %d times", order, e.leaderIs(), stood)
+			if e.leaderName() != "older" || e.Claim() != nil || life == RoleUndecided && stood != 1 {
+				t.Errorf("%v: %q leads, stood by %d times", order, e.leaderName(), stood)
 			}
 		}
-		alone := newServer(disk)
-		if role := alone.InitialRole(true); role != RoleLeader || alone.leaderIs() != "" {
-			t.Errorf("a server that is alone stands by for %q", alone.leaderIs())
+		alone := newTestStandby(disk)
+		if role := alone.InitialRole(true); role != RoleLeader || alone.leaderName() != "" {
+			t.Errorf("a server that is alone stands by for %q", alone.leaderName())
 		}
 	}
 }
 
 // A server with streams takes precedence over servers without streams, even if they started earlier. If such a server
 // does not become a standby within competitorTimeout, the leader reports a health problem until it does.
-func TestLeaderComplains(t *testing.T) {
+func TestLeaderReportsCompetingServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newServer(vfs.NewMem())
+		e := newTestStandby(vfs.NewMem())
 		e.InitialRole(false)
 		e.policy.noteStreamOpened()
 		early := &api.Claim{Since: time.Now().Add(-time.Hour)}

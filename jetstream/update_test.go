@@ -16,8 +16,8 @@ func fill(t *testing.T, b *bench, subjects ...string) {
 	}
 }
 
-// holds checks the number of messages in stream S, and the stream's first sequence.
-func holds(t *testing.T, b *bench, when string, messages, first uint64) {
+// expectStreamState checks the number of messages in stream S, and the stream's first sequence.
+func expectStreamState(t *testing.T, b *bench, when string, messages, first uint64) {
 	t.Helper()
 	info, err := b.streamInfo("S")
 	must(t, err)
@@ -36,10 +36,10 @@ func TestLowerLimitsKeepMessages(t *testing.T) {
 	fill(t, b, "a.1", "a.2", "a.3")
 	config["max_msgs"] = 1
 	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
-	holds(t, b, "with a lower limit", 3, 1)
+	expectStreamState(t, b, "with a lower limit", 3, 1)
 	b.stop()
 	b = startBench(t, disk, nil)
-	holds(t, b, "after a restart", 3, 1)
+	expectStreamState(t, b, "after a restart", 3, 1)
 	const full = "maximum messages exceeded (10077)"
 	if _, err := b.put("a.4", "text"); err == nil || err.Error() != full {
 		t.Errorf("one more: %v, want %s", err, full)
@@ -63,11 +63,11 @@ func TestLimitsBecomeInterest(t *testing.T) {
 	}
 	config["retention"] = "interest"
 	must(t, b.requestAPI("STREAM.UPDATE.S", config, nil))
-	holds(t, b, "as a stream of interest", 2, 2)
+	expectStreamState(t, b, "as a stream of interest", 2, 2)
 	b.send(got[1].reply, "", "", nil)
-	holds(t, b, "when all is acknowledged", 1, 3)
+	expectStreamState(t, b, "when all is acknowledged", 1, 3)
 	must(t, b.requestAPI("CONSUMER.DELETE.S.C", nil, nil))
-	holds(t, b, "without the consumer", 1, 3)
+	expectStreamState(t, b, "without the consumer", 1, 3)
 }
 
 // In an interest stream, a rollup message that no consumer is interested in is not stored. The messages that it
@@ -85,7 +85,7 @@ func TestUnwantedRollup(t *testing.T) {
 	}{{"sub", 2, 2}, {"all", 0, 6}} {
 		_, err := b.put("a.1", "new", "Nats-Rollup", step.rollup)
 		must(t, err)
-		holds(t, b, "after a rollup of "+step.rollup, step.messages, step.first)
+		expectStreamState(t, b, "after a rollup of "+step.rollup, step.messages, step.first)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestFirstSequenceChangedLater(t *testing.T) {
 
 // When an idle consumer's filters are updated, it delivers the matching messages after its last delivery,
 // including those stored before the update. [J-32]
-func TestOtherFiltersMatchWhatIsThere(t *testing.T) {
+func TestUpdatedFiltersMatchStoredMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.*"}, "retention": "workqueue"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "filter_subject": "k.1"}))
@@ -172,7 +172,7 @@ func TestOtherFiltersMatchWhatIsThere(t *testing.T) {
 	if m, err := second.next(); err != nil || m.seq() != 2 {
 		t.Errorf("the pull that waits gets %+v, %v; want message 2", m, err)
 	}
-	fetchAll(t, b, "afterwards", 3)
+	expectDeliveries(t, b, "afterwards", 3)
 }
 
 // Times beyond the range of Unix nanoseconds count as the far future, not as the past.
@@ -211,5 +211,5 @@ func TestFarAwayTimes(t *testing.T) {
 	if _, err := b.consumerInfo("S", "I"); err != nil {
 		t.Errorf("a consumer with a threshold without an end: %v", err)
 	}
-	holds(t, b, "with an age without an end", 1, 1)
+	expectStreamState(t, b, "with an age without an end", 1, 1)
 }

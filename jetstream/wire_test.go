@@ -18,20 +18,20 @@ type wire struct {
 	fromEdge      map[string]*core.Subscription // owned by toEdge
 }
 
-// farInterest tracks the hub's subscriptions to the subjects that an edge may send to.
-type farInterest struct {
+// hubInterestTracker tracks the hub's subscriptions to the subjects that an edge may send to.
+type hubInterestTracker struct {
 	mu       sync.Mutex
 	subjects map[string]int32
 	wire     *wire // nil while disconnected
 }
 
-// carried lists the prefixes of the subjects that are forwarded from the edge to the hub.
-var carried = []string{"$JS.S.", "$JS.M.", "$JSC.R.", "deliver."}
+// forwardedPrefixes lists the prefixes of the subjects that are forwarded from the edge to the hub.
+var forwardedPrefixes = []string{"$JS.S.", "$JS.M.", "$JSC.R.", "deliver."}
 
 // SubscriptionChanged implements core.SubscriptionObserver.
-func (f *farInterest) SubscriptionChanged(s *core.Subscription, by int32) {
+func (f *hubInterestTracker) SubscriptionChanged(s *core.Subscription, by int32) {
 	subj := s.Subject()
-	for _, c := range carried {
+	for _, c := range forwardedPrefixes {
 		if !strings.HasPrefix(subj, c) {
 			continue
 		}
@@ -40,19 +40,19 @@ func (f *farInterest) SubscriptionChanged(s *core.Subscription, by int32) {
 		was := f.subjects[subj]
 		f.subjects[subj] += by
 		if w := f.wire; w != nil && (was == 0) != (f.subjects[subj] == 0) {
-			w.toEdge.add(func(*core.Publisher) { w.interest(subj, was == 0) })
+			w.toEdge.add(func(*core.Publisher) { w.setForwarding(subj, was == 0) })
 		}
 		return
 	}
 }
 
 // connect creates a wire between edge and hub, and starts forwarding messages.
-func (f *farInterest) connect(edge, hub *bench) (*wire, error) {
+func (f *hubInterestTracker) connect(edge, hub *bench) (*wire, error) {
 	w := &wire{edge: edge, hub: hub, toEdge: newLane(edge), toHub: newLane(hub), fromEdge: map[string]*core.Subscription{}}
 	for subj, to := range map[string]string{"FAR.API.>": api.Prefix, "$JS.FC.>": api.FlowPrefix} {
 		prefix := strings.TrimSuffix(subj, ">")
 		sub, err := hub.account.Handle(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			w.toEdge.carry(edge, m, to+strings.TrimPrefix(string(m.Subject), prefix))
+			w.toEdge.forwardMessage(edge, m, to+strings.TrimPrefix(string(m.Subject), prefix))
 			return true
 		})
 		if err != nil {
@@ -64,15 +64,15 @@ func (f *farInterest) connect(edge, hub *bench) (*wire, error) {
 	defer f.mu.Unlock()
 	for subj, n := range f.subjects {
 		if n > 0 {
-			w.toEdge.add(func(*core.Publisher) { w.interest(subj, true) })
+			w.toEdge.add(func(*core.Publisher) { w.setForwarding(subj, true) })
 		}
 	}
 	f.wire = w
 	return w, nil
 }
 
-// interest starts or stops forwarding a subject to the hub.
-func (w *wire) interest(subj string, some bool) {
+// setForwarding starts or stops forwarding a subject to the hub.
+func (w *wire) setForwarding(subj string, some bool) {
 	if old := w.fromEdge[subj]; old != nil {
 		w.edge.account.RemoveHandler(old)
 		delete(w.fromEdge, subj)
@@ -81,7 +81,7 @@ func (w *wire) interest(subj string, some bool) {
 		return
 	}
 	sub, err := w.edge.account.Handle(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		w.toHub.carry(w.hub, m, string(m.Subject))
+		w.toHub.forwardMessage(w.hub, m, string(m.Subject))
 		return true
 	})
 	if err != nil {
@@ -90,14 +90,14 @@ func (w *wire) interest(subj string, some bool) {
 	w.fromEdge[subj] = sub
 }
 
-// die makes the wire drop all messages silently.
-func (w *wire) die() {
+// dropAllMessages makes the wire drop all messages silently.
+func (w *wire) dropAllMessages() {
 	w.toEdge.end()
 	w.toHub.end()
 }
 
-// cut closes the wire and drops the messages in flight.
-func (f *farInterest) cut() {
+// disconnect closes the wire and drops the messages in flight.
+func (f *hubInterestTracker) disconnect() {
 	f.mu.Lock()
 	w := f.wire
 	f.wire = nil
@@ -105,7 +105,7 @@ func (f *farInterest) cut() {
 	if w == nil {
 		return
 	}
-	w.die()
+	w.dropAllMessages()
 	<-w.toEdge.done
 	<-w.toHub.done
 	for _, sub := range w.fromHub {
@@ -119,7 +119,7 @@ func (f *farInterest) cut() {
 // lane is one direction of a wire. It runs queued functions in order, on its own goroutine, on the receiving side.
 type lane struct {
 	publish *core.Publisher
-	more    chan struct{}
+	wake    chan struct{}
 	done    chan struct{}
 
 	mu    sync.Mutex
@@ -129,14 +129,14 @@ type lane struct {
 
 func newLane(to *bench) *lane {
 	nobody, _ := net.Pipe()
-	l := &lane{publish: to.broker.NewConn(nobody, core.KindClient, nil).Publisher(), more: make(chan struct{}, 1), done: make(chan struct{})}
+	l := &lane{publish: to.broker.NewConn(nobody, core.KindClient, nil).Publisher(), wake: make(chan struct{}, 1), done: make(chan struct{})}
 	go l.run()
 	return l
 }
 
 func (l *lane) run() {
 	defer close(l.done)
-	for range l.more {
+	for range l.wake {
 		l.mu.Lock()
 		list, ended := l.list, l.ended
 		l.list = nil
@@ -158,7 +158,7 @@ func (l *lane) add(do func(*core.Publisher)) {
 	}
 	l.mu.Unlock()
 	select {
-	case l.more <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
@@ -168,13 +168,13 @@ func (l *lane) end() {
 	l.ended = true
 	l.mu.Unlock()
 	select {
-	case l.more <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// carry publishes a message on the other side.
-func (l *lane) carry(to *bench, m *core.Msg, subj string) {
+// forwardMessage publishes a message on the other side.
+func (l *lane) forwardMessage(to *bench, m *core.Msg, subj string) {
 	reply, deliver, header, payload := string(m.Reply), string(m.DeliverSubject), string(m.Header()), string(m.Payload())
 	l.add(func(p *core.Publisher) {
 		if deliver == "" { // it may be a request, which a link carries too

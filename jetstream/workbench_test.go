@@ -23,18 +23,18 @@ import (
 // bench is a test server: an engine with one account on a given file system, and a client in the same process. The
 // client publishes through package core, and receives responses in inboxes.
 type bench struct {
-	group   *group.Group
-	broker  *core.Broker
-	account *core.Account
-	engine  *Engine
-	publish *core.Publisher // used only by the test's goroutine
-	off     chan struct{}   // closed when no more responses will arrive
-	logged  *testutil.Log
-	dying   atomic.Bool // errors are due to the engine's shutdown
+	group          *group.Group
+	broker         *core.Broker
+	account        *core.Account
+	engine         *Engine
+	publish        *core.Publisher // used only by the test's goroutine
+	responsesEnded chan struct{}   // closed when no more responses will arrive
+	logged         *testutil.Log
+	shuttingDown   atomic.Bool // errors are due to the engine's shutdown
 
-	mu      sync.Mutex
-	inboxes map[string]*inbox
-	last    int
+	mu          sync.Mutex
+	inboxes     map[string]*inbox
+	lastInboxID int
 }
 
 // inbox collects what is sent to one reply subject.
@@ -60,8 +60,8 @@ func (m *message) status() string {
 }
 
 var (
-	errSilent = errors.New("no response")
-	errOff    = errors.New("the power is off")
+	errResponseTimeout = errors.New("no response")
+	errPoweredOff      = errors.New("the power is off")
 )
 
 // waitTimeout is how long a test waits for something that should happen at once.
@@ -70,7 +70,7 @@ const waitTimeout = 20 * time.Second
 // newBench starts an engine on a disk.
 func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserver) (*bench, error) {
 	log := new(testutil.Log)
-	b := &bench{group: new(group.Group), off: make(chan struct{}), logged: log, inboxes: map[string]*inbox{}}
+	b := &bench{group: new(group.Group), responsesEnded: make(chan struct{}), logged: log, inboxes: map[string]*inbox{}}
 	b.broker = core.New(b.group, log)
 	system := b.broker.Account("$SYS")
 	b.account = b.broker.Account("APP")
@@ -150,8 +150,8 @@ func (in *inbox) add(m *core.Msg) bool {
 func (b *bench) inbox() *inbox {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.last++
-	in := &inbox{subject: fmt.Sprintf("_INBOX.%d", b.last), bench: b, arrived: make(chan struct{}, 1)}
+	b.lastInboxID++
+	in := &inbox{subject: fmt.Sprintf("_INBOX.%d", b.lastInboxID), bench: b, arrived: make(chan struct{}, 1)}
 	b.inboxes[in.subject] = in
 	return in
 }
@@ -187,13 +187,13 @@ func (in *inbox) next() (message, error) {
 	for {
 		select {
 		case <-in.arrived:
-		case <-in.bench.off:
+		case <-in.bench.responsesEnded:
 			if m, ok := in.poll(); ok {
 				return m, nil
 			}
-			return message{}, errOff
+			return message{}, errPoweredOff
 		case <-late.C:
-			return message{}, errSilent
+			return message{}, errResponseTimeout
 		}
 		if m, ok := in.poll(); ok {
 			return m, nil
@@ -276,10 +276,10 @@ func (in *inbox) ack() (pubAck, error) {
 	return a, nil
 }
 
-// refusal returns the error of a response, or errOff if the engine is shutting down.
+// refusal returns the error of a response, or errPoweredOff if the engine is shutting down.
 func (b *bench) refusal(err error) error {
-	if b.dying.Load() {
-		return errOff
+	if b.shuttingDown.Load() {
+		return errPoweredOff
 	}
 	return err
 }

@@ -193,7 +193,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
 	info := c.infoAfterConnect(grant)
 	c.conn.Send(info.Marshal())
-	if isOlder(connect.Version, own.MinVersion) {
+	if isOlderVersion(connect.Version, own.MinVersion) {
 		return link.Refuse(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
 	}
 	return c.manager.register(c)
@@ -307,8 +307,8 @@ func reverseRules(r access.Rules) access.Rules {
 	}
 }
 
-// isOlder reports whether version is older than minVersion. It reports false if minVersion is empty.
-func isOlder(version, minVersion string) bool {
+// isOlderVersion reports whether version is older than minVersion. It reports false if minVersion is empty.
+func isOlderVersion(version, minVersion string) bool {
 	return minVersion != "" && slices.Compare(versionNumbers(version), versionNumbers(minVersion)) < 0
 }
 

@@ -16,15 +16,15 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// run starts a server with the given leafnode options. The server is shut down when the test ends.
-func run(t *testing.T, name string, l conf.LeafNodeOpts) *server.Server {
+// runServer starts a server with the given leafnode options. The server is shut down when the test ends.
+func runServer(t *testing.T, name string, l conf.LeafNodeOpts) *server.Server {
 	t.Helper()
 	return harness.Run(t, &server.Options{ServerName: name, Host: "127.0.0.1", Port: -1, LeafNode: l})
 }
 
-// mode returns the compression mode with which s sends on its only leafnode connection, or "" if s has no leafnode
+// leafCompressionMode returns the compression mode with which s sends on its only leafnode connection, or "" if s has no leafnode
 // connection.
-func mode(t *testing.T, s *server.Server) string {
+func leafCompressionMode(t *testing.T, s *server.Server) string {
 	t.Helper()
 	w := httptest.NewRecorder()
 	s.MonitorHandler().ServeHTTP(w, httptest.NewRequest("GET", "/leafz", nil))
@@ -54,25 +54,25 @@ func TestCompressedLeafnodes(t *testing.T) {
 		{"not supported", "s2_fast", "not supported", "not supported"},
 	} {
 		t.Run(c.hub+" "+c.spoke, func(t *testing.T) {
-			h := run(t, "HUB", conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Compression: c.hub})
+			h := runServer(t, "HUB", conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Compression: c.hub})
 			u, err := url.Parse(h.PortsInfo(time.Minute).LeafNodes[0])
 			if err != nil {
 				t.Fatal(err)
 			}
-			s := run(t, "SPOKE", conf.LeafNodeOpts{Remotes: []*conf.RemoteLeafOpts{{URLs: []*url.URL{{Scheme: "nats", Host: u.Host}}, Compression: c.spoke}}})
+			s := runServer(t, "SPOKE", conf.LeafNodeOpts{Remotes: []*conf.RemoteLeafOpts{{URLs: []*url.URL{{Scheme: "nats", Host: u.Host}}, Compression: c.spoke}}})
 			above, below := connect(t, h), connect(t, s)
 			if _, err := above.Subscribe("echo", func(m *nats.Msg) { m.Respond(m.Data) }); err != nil {
 				t.Fatal(err)
 			}
-			asked(t, below, []byte("x"))
-			if got := mode(t, h); got != c.hubSends {
+			requireEcho(t, below, []byte("x"))
+			if got := leafCompressionMode(t, h); got != c.hubSends {
 				t.Errorf("the hub sends %q, want %q", got, c.hubSends)
 			}
-			if got := mode(t, s); got != c.spokeSends {
+			if got := leafCompressionMode(t, s); got != c.spokeSends {
 				t.Errorf("the spoke sends %q, want %q", got, c.spokeSends)
 			}
 			for size := 10; size <= 100_000; size *= 10 {
-				asked(t, below, bytes.Repeat([]byte{'z'}, size))
+				requireEcho(t, below, bytes.Repeat([]byte{'z'}, size))
 			}
 		})
 	}
@@ -88,9 +88,9 @@ func connect(t *testing.T, s *server.Server) *nats.Conn {
 	return nc
 }
 
-// asked sends payload as a request to the echo service on the other side of the leafnode connection, and checks that
+// requireEcho sends payload as a request to the echo service on the other side of the leafnode connection, and checks that
 // the same payload comes back. It retries while there are no responders.
-func asked(t *testing.T, nc *nats.Conn, payload []byte) {
+func requireEcho(t *testing.T, nc *nats.Conn, payload []byte) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
 	m, err := nc.Request("echo", payload, 10*time.Second)

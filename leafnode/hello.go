@@ -55,7 +55,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 // leafnodes. [leafnode.md 1]
 func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine int) {
 	switch {
-	case version != "" && isOlder(version, "2.10.0"):
+	case version != "" && isOlderVersion(version, "2.10.0"):
 		maxPayload = 0
 	case maxPayload <= 0:
 		maxPayload = c.conn.MaxPayload()

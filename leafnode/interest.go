@@ -167,21 +167,21 @@ func maySubscribe(p *access.Permissions, subj, queue string) bool {
 	}
 	r := p.Rules()
 	for _, d := range r.SubscribeDeny {
-		if s, ok := ruleFor(d, queue); ok && subject.IsSubset(subj, s) {
+		if s, ok := ruleSubjectForQueue(d, queue); ok && subject.IsSubset(subj, s) {
 			return false
 		}
 	}
 	for _, a := range r.SubscribeAllow {
-		if s, ok := ruleFor(a, queue); ok && subject.Overlaps(subj, s) {
+		if s, ok := ruleSubjectForQueue(a, queue); ok && subject.Overlaps(subj, s) {
 			return true
 		}
 	}
 	return len(r.SubscribeAllow) == 0
 }
 
-// ruleFor returns the subject of a permission rule, and reports whether the rule applies to the given queue group. A
+// ruleSubjectForQueue returns the subject of a permission rule, and reports whether the rule applies to the given queue group. A
 // rule that names no queue group always applies.
-func ruleFor(rule, queue string) (subj string, ok bool) {
+func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 	subj, group, named := strings.Cut(rule, " ")
 	return subj, !named || queue != "" && subject.Matches(queue, strings.TrimSpace(group))
 }

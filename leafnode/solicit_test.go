@@ -6,13 +6,13 @@ import (
 )
 
 // Versions are compared numerically, not as strings, so 2.9.10 is older than 2.10.0. [L-19]
-func TestOld(t *testing.T) {
+func TestVersionsCompareNumerically(t *testing.T) {
 	for version, want := range map[string]bool{"2.9.10": true, "2.10.0": false, "v2.10.0-beta": false, "2.15.2": false, "": true, "x": true} {
-		if isOlder(version, "2.10.0") != want {
+		if isOlderVersion(version, "2.10.0") != want {
 			t.Errorf("old(%q) is not %v", version, want)
 		}
 	}
-	if isOlder("1.0.0", "") {
+	if isOlderVersion("1.0.0", "") {
 		t.Error("too old where any will do")
 	}
 }

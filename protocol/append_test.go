@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestClientLines(t *testing.T) {
+func TestAppendClientControlLines(t *testing.T) {
 	subject, sid, reply := []byte("a"), []byte("1"), []byte("r")
 	for want, got := range map[string][]byte{
 		"MSG a 1 002\r\n":       AppendMsg(nil, subject, sid, nil, []byte("002")),
@@ -72,11 +72,11 @@ func checkMessage(t *testing.T, p *Parser, m *LinkMsg, line []byte) {
 	if !bytes.Equal(p.Origin, m.Origin) || !bytes.Equal(p.Account, m.Account) || !bytes.Equal(p.Subject, m.Subject) ||
 		!bytes.Equal(p.Reply, m.Reply) || !bytes.Equal(p.HdrText, m.HdrText) || !bytes.Equal(p.SizeText, m.SizeText) ||
 		!bytes.Equal(bytes.Join(p.Queues, []byte(" ")), bytes.Join(m.Queues, []byte(" "))) {
-		t.Errorf("%q read as %s", line, describe(op, p))
+		t.Errorf("%q read as %s", line, describeOp(op, p))
 	}
 }
 
-func TestLinkLines(t *testing.T) {
+func TestAppendLinkControlLines(t *testing.T) {
 	message := &LinkMsg{Account: []byte("$G"), Subject: []byte("a"), SizeText: []byte("2")}
 	fromLeaf := &LinkMsg{Origin: []byte("SPC"), Account: []byte("$G"), Subject: []byte("two"), Reply: []byte("r.2"), SizeText: []byte("1")}
 	plain := &Interest{Account: "$G", Subject: "a"}

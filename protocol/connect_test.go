@@ -27,7 +27,7 @@ func TestConnectFields(t *testing.T) {
 }
 
 // [client.md 3] The keys of CONNECT are case-insensitive. If a key occurs more than once, its last value is used.
-func TestConnectKeys(t *testing.T) {
+func TestConnectKeyCaseAndDuplicates(t *testing.T) {
 	for arg, verbose := range map[string]bool{
 		`{"VERBOSE":false}`:                   false,
 		`{"verbose":true,"Verbose":false}`:    false,

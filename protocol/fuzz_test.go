@@ -33,10 +33,10 @@ func FuzzParser(f *testing.F) {
 			p.MaxControlLine = 2 // the limit on links is 16 times this value
 		}
 		whole := p
-		want := feed(t, &whole, input, max(1, len(input)))
+		want := parseInSteps(t, &whole, input, max(1, len(input)))
 		for _, step := range []int{1, int(step)%7 + 2} {
 			cut := p
-			if got := feed(t, &cut, input, step); !slices.Equal(got, want) {
+			if got := parseInSteps(t, &cut, input, step); !slices.Equal(got, want) {
 				t.Errorf("%q in steps of %d:\n got  %q\n want %q", input, step, got, want)
 			}
 		}
@@ -57,8 +57,8 @@ func FuzzQuickPub(f *testing.F) {
 		p := Parser{MaxControlLine: 32, MaxPayload: 64, Headers: headers}
 		for _, word := range []string{"PUB", "hpub"} {
 			quick, general := p, p
-			got := feed(t, &quick, append([]byte(word+" "), rest...), len(rest)+5)
-			want := feed(t, &general, append([]byte(word+"\t"), rest...), len(rest)+5)
+			got := parseInSteps(t, &quick, append([]byte(word+" "), rest...), len(rest)+5)
+			want := parseInSteps(t, &general, append([]byte(word+"\t"), rest...), len(rest)+5)
 			if !slices.Equal(got[:min(1, len(got))], want[:min(1, len(want))]) {
 				t.Errorf("%s %q:\n got  %q\n want %q", word, rest, got, want)
 			}
@@ -70,8 +70,8 @@ func FuzzQuickPub(f *testing.F) {
 		}{{"RMSG", Route, false}, {"rmsg", Route, true}, {"RMSG", Gateway, false}, {"lmsg", Leaf, false}} {
 			p := Parser{MaxControlLine: 2, MaxPayload: 64, Headers: headers, Dialect: link.dialect, Dedicated: link.dedicated}
 			quick, general := p, p
-			got := feed(t, &quick, append([]byte(link.word+" "), rest...), len(rest)+5)
-			want := feed(t, &general, append([]byte(link.word+"\t"), rest...), len(rest)+5)
+			got := parseInSteps(t, &quick, append([]byte(link.word+" "), rest...), len(rest)+5)
+			want := parseInSteps(t, &general, append([]byte(link.word+"\t"), rest...), len(rest)+5)
 			if !slices.Equal(got[:min(1, len(got))], want[:min(1, len(want))]) {
 				t.Errorf("%s %q:\n got  %q\n want %q", link.word, rest, got, want)
 			}

@@ -15,9 +15,9 @@ func linkParser(d Dialect) *Parser {
 	return &Parser{Dialect: d, MaxControlLine: 4096, MaxPayload: -1, Headers: true}
 }
 
-// describe formats an operation, together with the Parser fields that the operation sets, as a string that tests can
+// describeOp formats an operation, together with the Parser fields that the operation sets, as a string that tests can
 // compare.
-func describe(op Op, p *Parser) string {
+func describeOp(op Op, p *Parser) string {
 	body := func() string {
 		return fmt.Sprintf("%q reply=%q hdr=%d/%q size=%d/%q wire=%q",
 			p.Subject, p.Reply, p.HdrLen, p.HdrText, p.Size, p.SizeText, p.Wire)
@@ -42,10 +42,10 @@ func describe(op Op, p *Parser) string {
 	return op.String()
 }
 
-// feed simulates a read loop in which the input arrives step bytes at a time. It returns a description of each parsed
+// parseInSteps simulates a read loop in which the input arrives step bytes at a time. It returns a description of each parsed
 // operation, and of the error if there is one. It also checks that no operation is complete with fewer bytes than the
 // parser said it needed.
-func feed(t *testing.T, p *Parser, input []byte, step int) []string {
+func parseInSteps(t *testing.T, p *Parser, input []byte, step int) []string {
 	t.Helper()
 	var out []string
 	start, end, needed := 0, 0, 0
@@ -73,7 +73,7 @@ func feed(t *testing.T, p *Parser, input []byte, step int) []string {
 			if end < needed {
 				t.Fatalf("%v complete at byte %d, said to need %d", op, end, needed)
 			}
-			out = append(out, describe(op, p))
+			out = append(out, describeOp(op, p))
 			start += n
 			if op == OpConnect {
 				p.ConnectFirst = false
@@ -86,12 +86,12 @@ func errorName(e *Error) string {
 	return fmt.Sprintf("error %q close=%v %v", e.Text, e.Close, e.Reason)
 }
 
-// expect parses the input twice, first all at once and then byte by byte, and checks that both results equal want.
-func expect(t *testing.T, p Parser, input string, want ...string) {
+// expectParsed parses the input twice, first all at once and then byte by byte, and checks that both results equal want.
+func expectParsed(t *testing.T, p Parser, input string, want ...string) {
 	t.Helper()
 	for _, step := range []int{len(input), 1} {
 		own := p
-		got := feed(t, &own, []byte(input), max(step, 1))
+		got := parseInSteps(t, &own, []byte(input), max(step, 1))
 		if strings.Join(got, "\n") != strings.Join(want, "\n") {
 			t.Errorf("%.120q in steps of %d:\n got  %s\n want %s", input, step,
 				strings.Join(got, "\n      "), strings.Join(want, "\n      "))

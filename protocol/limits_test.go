@@ -35,7 +35,7 @@ func TestOnlySeparatorsEndAnArgument(t *testing.T) {
 	}
 }
 
-func TestQuickSize(t *testing.T) {
+func TestParseSizeFast(t *testing.T) {
 	for text, want := range map[string]int{
 		"0\r\n": 0, "128\r\nx": 128, "999999999\r\n": 999_999_999,
 		"": -1, "\r\n": -1, "1": -1, "1\r": -1, "1\n": -1, "1 \r\n": -1, "1\rx": -1, "/\r\n": -1, ":\r\n": -1,

@@ -56,7 +56,7 @@ func TestRepeatReadsWhatNextWould(t *testing.T) {
 }
 
 // Repeat consumes nothing if the message is incomplete, malformed or over a limit. Such input is left to Next.
-func TestRepeatTakesNothingElse(t *testing.T) {
+func TestRepeatDeclinesInvalidOrIncompleteInput(t *testing.T) {
 	p := clientParser()
 	p.MaxPayload, p.MaxControlLine = 10, 12
 	if _, _, err := p.Next([]byte("PUB a 2\r\nhi\r\n")); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// modes returns the set of compression modes with which s sends on its routes.
-func modes(t *testing.T, s *server.Server) map[string]bool {
+// routeCompressionModes returns the set of compression modes with which s sends on its routes.
+func routeCompressionModes(t *testing.T, s *server.Server) map[string]bool {
 	t.Helper()
 	w := httptest.NewRecorder()
 	s.MonitorHandler().ServeHTTP(w, httptest.NewRequest("GET", "/routez", nil))
@@ -49,18 +49,18 @@ func TestCompressedRoutes(t *testing.T) {
 		{"not supported", "s2_fast", "not supported", "not supported"},
 	} {
 		t.Run(c.a+" "+c.b, func(t *testing.T) {
-			a := pooled(t, "A", conf.ClusterOpts{Compression: c.a})
-			b := pooled(t, "B", conf.ClusterOpts{Compression: c.b}, a.ClusterAddr().String())
-			become(t, a, "", "", "", "$SYS")
-			become(t, b, "", "", "", "$SYS")
-			if m := modes(t, a); len(m) != 1 || !m[c.sendsA] {
+			a := startPooledServer(t, "A", conf.ClusterOpts{Compression: c.a})
+			b := startPooledServer(t, "B", conf.ClusterOpts{Compression: c.b}, a.ClusterAddr().String())
+			awaitRouteAccounts(t, a, "", "", "", "$SYS")
+			awaitRouteAccounts(t, b, "", "", "", "$SYS")
+			if m := routeCompressionModes(t, a); len(m) != 1 || !m[c.sendsA] {
 				t.Errorf("A sends %v, want %s", m, c.sendsA)
 			}
-			if m := modes(t, b); len(m) != 1 || !m[c.sendsB] {
+			if m := routeCompressionModes(t, b); len(m) != 1 || !m[c.sendsB] {
 				t.Errorf("B sends %v, want %s", m, c.sendsB)
 			}
-			everywhere(t, a, b)
-			na, nb := as(t, a, "APP"), as(t, b, "APP")
+			checkDeliveryInAllAccounts(t, a, b)
+			na, nb := connectAs(t, a, "APP"), connectAs(t, b, "APP")
 			sub, err := nb.SubscribeSync("large")
 			if err != nil {
 				t.Fatal(err)
@@ -81,8 +81,8 @@ func TestCompressedRoutes(t *testing.T) {
 
 // When a peer requests compression, the server sends its INFO again, compressed. The server takes the connection's pool
 // slot or dedicated account from the peer's second INFO. A peer that requests an unsupported mode gets an error.
-func TestNegotiationOnTheWire(t *testing.T) {
-	a := pooled(t, "A", conf.ClusterOpts{})
+func TestCompressionNegotiationOnTheWire(t *testing.T) {
+	a := startPooledServer(t, "A", conf.ClusterOpts{})
 	dial := func(mode string) (net.Conn, *bufio.Reader) {
 		nc, err := net.Dial("tcp", a.ClusterAddr().String())
 		if err != nil {
@@ -124,5 +124,5 @@ func TestNegotiationOnTheWire(t *testing.T) {
 			break
 		}
 	}
-	become(t, a, "$SYS")
+	awaitRouteAccounts(t, a, "$SYS")
 }

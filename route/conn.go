@@ -48,8 +48,8 @@ type Conn struct {
 	compressionMode string     // compression mode, as negotiated
 	compressedConn  *link.Conn // nil without compression
 
-	open    atomic.Bool // the handshake is complete, so the connection may be used
-	refused atomic.Bool // the other server refused this dedicated connection
+	open              atomic.Bool // the handshake is complete, so the connection may be used
+	dedicationRefused atomic.Bool // the other server refused this dedicated connection
 
 	// timedOutProbe holds a channel for the last PING on which AwaitInterest timed out. The channel is closed when the
 	// PONG arrives.
@@ -128,7 +128,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Route Error '%s'", c.conn, p.Arg)
 		c.unauthorized = bytes.Contains(p.Arg, []byte(protocol.ErrAuthorization.Text))
-		c.refused.Store(c.dedicatedAccount != "" && !c.unauthorized)
+		c.dedicationRefused.Store(c.dedicatedAccount != "" && !c.unauthorized)
 		return protocol.ErrClientError
 	}
 	return nil // A+, A- and +OK are ignored on routes

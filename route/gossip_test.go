@@ -14,13 +14,13 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// stranger is a fake cluster member: a raw connection on which the test speaks the route protocol itself.
-type stranger struct {
+// fakeServer is a fake cluster member: a raw connection on which the test speaks the route protocol itself.
+type fakeServer struct {
 	net.Conn
 	lines *bufio.Reader
 }
 
-func joins(t *testing.T, s *server.Server, name, says string) *stranger {
+func joinAsFakeServer(t *testing.T, s *server.Server, name, says string) *fakeServer {
 	t.Helper()
 	nc, err := net.Dial("tcp", s.ClusterAddr().String())
 	if err != nil {
@@ -34,13 +34,13 @@ func joins(t *testing.T, s *server.Server, name, says string) *stranger {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &stranger{nc, bufio.NewReader(nc)}
-	for !strings.HasPrefix(p.line(t), "PONG") {
+	p := &fakeServer{nc, bufio.NewReader(nc)}
+	for !strings.HasPrefix(p.readLine(t), "PONG") {
 	}
 	return p
 }
 
-func (p *stranger) line(t *testing.T) string {
+func (p *fakeServer) readLine(t *testing.T) string {
 	t.Helper()
 	line, err := p.lines.ReadString('\n')
 	if err != nil {
@@ -49,11 +49,11 @@ func (p *stranger) line(t *testing.T) string {
 	return line
 }
 
-// hears returns the next INFO that the fake server receives, skipping all other lines.
-func (p *stranger) hears(t *testing.T) *protocol.Info {
+// nextInfo returns the next INFO that the fake server receives, skipping all other lines.
+func (p *fakeServer) nextInfo(t *testing.T) *protocol.Info {
 	t.Helper()
 	for {
-		if line, ok := strings.CutPrefix(p.line(t), "INFO "); ok {
+		if line, ok := strings.CutPrefix(p.readLine(t), "INFO "); ok {
 			info, err := protocol.ParseInfo([]byte(line))
 			if err != nil {
 				t.Fatal(err)
@@ -66,11 +66,11 @@ func (p *stranger) hears(t *testing.T) *protocol.Info {
 // A server whose route is accepted is announced to the other servers, with a gossip mode that tells them not to
 // announce it again. A server that disables gossip in its INFO is not announced. [R-43] [route.md 10]
 func TestGossip(t *testing.T) {
-	s := member(t, "S")
-	first := joins(t, s, "first", `"gossip_mode":0`)
-	joins(t, s, "quiet", `"gossip_mode":1`)
-	joins(t, s, "later", `"gossip_mode":0`)
-	info := first.hears(t)
+	s := startClusterMember(t, "S")
+	first := joinAsFakeServer(t, s, "first", `"gossip_mode":0`)
+	joinAsFakeServer(t, s, "quiet", `"gossip_mode":1`)
+	joinAsFakeServer(t, s, "later", `"gossip_mode":0`)
+	info := first.nextInfo(t)
 	if info.ServerID != "later" || info.GossipMode != 1 || info.Nonce != "" || info.IP != "nats-route://127.0.0.1:1/" {
 		t.Errorf("told of %q at %q, mode %d, nonce %q", info.ServerID, info.IP, info.GossipMode, info.Nonce)
 	}
@@ -84,22 +84,22 @@ func TestServerIsAnnouncedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
-	s := pooled(t, "S", conf.ClusterOpts{}, l.Addr().String())
+	s := startPooledServer(t, "S", conf.ClusterOpts{}, l.Addr().String())
 	nc, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
 	const id = "Z" // sorts after every real server ID, so the connection that the fake server dials is kept
-	other := joins(t, s, "other", `"gossip_mode":0`)
+	other := joinAsFakeServer(t, s, "other", `"gossip_mode":0`)
 	if _, err := fmt.Fprintf(nc, "INFO {\"server_id\":%q,\"server_name\":%[1]q,\"cluster\":\"C\",\"port\":1}\r\n", id); err != nil {
 		t.Fatal(err)
 	}
-	if info := other.hears(t); info.ServerID != id {
+	if info := other.nextInfo(t); info.ServerID != id {
 		t.Errorf("%q is announced, not the server that was dialed", info.ServerID)
 	}
-	joins(t, s, id, `"gossip_mode":0`)
-	if info := other.hears(t); info.ServerID != id {
+	joinAsFakeServer(t, s, id, `"gossip_mode":0`)
+	if info := other.nextInfo(t); info.ServerID != id {
 		t.Errorf("%q is announced, not the server that has dialed too", info.ServerID)
 	}
 }
@@ -107,8 +107,8 @@ func TestServerIsAnnouncedAgain(t *testing.T) {
 // /routez shows a route's round-trip time as soon as it lists the route, even if the other server has not yet responded
 // to a PING. [M-1]
 func TestRoundTripIsKnownAtOnce(t *testing.T) {
-	s := member(t, "A")
-	joins(t, s, "X", `"domain":"x"`)
+	s := startClusterMember(t, "A")
+	joinAsFakeServer(t, s, "X", `"domain":"x"`)
 	w := httptest.NewRecorder()
 	s.MonitorHandler().ServeHTTP(w, httptest.NewRequest("GET", "/routez", nil))
 	if page := w.Body.String(); !strings.Contains(page, `"remote_id": "X"`) || !strings.Contains(page, `"rtt": "`) {

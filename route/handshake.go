@@ -201,7 +201,7 @@ func (c *Conn) checkSlot(info *protocol.Info) error {
 	pooled, size := s.negotiatePool(info.RoutePoolSize)
 	if c.url != nil {
 		if c.dedicatedAccount != "" && !pooled {
-			c.refused.Store(true)
+			c.dedicationRefused.Store(true)
 			return dedicatedRouteError(c.dedicatedAccount)
 		}
 		return nil

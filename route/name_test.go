@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// named starts a server with the given cluster name and routes. If cluster is empty, the server generates a cluster
+// startWithClusterName starts a server with the given cluster name and routes. If cluster is empty, the server generates a cluster
 // name.
-func named(t *testing.T, cluster string, routes ...*server.Server) *server.Server {
+func startWithClusterName(t *testing.T, cluster string, routes ...*server.Server) *server.Server {
 	t.Helper()
 	opts := &server.Options{Host: "127.0.0.1", Port: -1, Cluster: conf.ClusterOpts{Name: cluster, Host: "127.0.0.1", Port: -1}}
 	for _, r := range routes {
@@ -37,10 +37,10 @@ func TestClusterNamesAgree(t *testing.T) {
 		{"a nameless one dials", "C", ""}, {"a nameless one is dialed", "", "C"}, {"both are nameless", "", ""},
 	} {
 		t.Run(test.about, func(t *testing.T) {
-			a := named(t, test.first)
+			a := startWithClusterName(t, test.first)
 			want := max(test.first, test.second)
 			was := a.ClusterName()
-			b := named(t, test.second, a)
+			b := startWithClusterName(t, test.second, a)
 			if want == "" {
 				want = max(was, b.ClusterName())
 			}
@@ -55,8 +55,8 @@ func TestClusterNamesAgree(t *testing.T) {
 
 // Servers with different configured cluster names never form a cluster, and keep their names.
 func TestConfiguredNamesStay(t *testing.T) {
-	a := named(t, "A")
-	b, c := named(t, "B", a), named(t, "A", a)
+	a := startWithClusterName(t, "A")
+	b, c := startWithClusterName(t, "B", a), startWithClusterName(t, "A", a)
 	harness.Until(t, "the one of the same name is there", func() bool { return a.NumRoutes() == 1 && c.NumRoutes() == 1 })
 	if b.NumRoutes() != 0 || a.ClusterName() != "A" || b.ClusterName() != "B" {
 		t.Errorf("%s has %d routes, %s has %d", a.ClusterName(), a.NumRoutes(), b.ClusterName(), b.NumRoutes())

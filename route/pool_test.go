@@ -18,9 +18,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// pooled starts a server of cluster C with the given name, cluster options and routes. The server has four accounts.
+// startPooledServer starts a server of cluster C with the given name, cluster options and routes. The server has four accounts.
 // Each account has one user, whose name is the account's name.
-func pooled(t *testing.T, name string, cluster conf.ClusterOpts, routes ...string) *server.Server {
+func startPooledServer(t *testing.T, name string, cluster conf.ClusterOpts, routes ...string) *server.Server {
 	t.Helper()
 	cluster.Name, cluster.Host = "C", "127.0.0.1"
 	if cluster.Port == 0 {
@@ -38,9 +38,9 @@ func pooled(t *testing.T, name string, cluster conf.ClusterOpts, routes ...strin
 	return harness.Run(t, opts)
 }
 
-// routes returns a sorted list with one element for each route connection of s: the account that the connection is
+// routeAccounts returns a sorted list with one element for each route connection of s: the account that the connection is
 // dedicated to, or "" for a pool connection.
-func routes(t *testing.T, s *server.Server) (accounts []string) {
+func routeAccounts(t *testing.T, s *server.Server) (accounts []string) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	s.MonitorHandler().ServeHTTP(w, httptest.NewRequest("GET", "/routez", nil))
@@ -59,14 +59,14 @@ func routes(t *testing.T, s *server.Server) (accounts []string) {
 	return accounts
 }
 
-// become waits until s has exactly one route connection for each element of want. An element is the name of a dedicated
+// awaitRouteAccounts waits until s has exactly one route connection for each element of want. An element is the name of a dedicated
 // account, or "" for a pool connection.
-func become(t *testing.T, s *server.Server, want ...string) {
+func awaitRouteAccounts(t *testing.T, s *server.Server, want ...string) {
 	t.Helper()
 	slices.Sort(want)
 	var got []string
 	deadline := time.Now().Add(20 * time.Second)
-	for got = routes(t, s); !slices.Equal(got, want) && time.Now().Before(deadline); got = routes(t, s) {
+	for got = routeAccounts(t, s); !slices.Equal(got, want) && time.Now().Before(deadline); got = routeAccounts(t, s) {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-t.Context().Done():
@@ -77,7 +77,7 @@ func become(t *testing.T, s *server.Server, want ...string) {
 	}
 }
 
-func as(t *testing.T, s *server.Server, user string) *nats.Conn {
+func connectAs(t *testing.T, s *server.Server, user string) *nats.Conn {
 	t.Helper()
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(user, "p"))
 	if err != nil {
@@ -87,11 +87,11 @@ func as(t *testing.T, s *server.Server, user string) *nats.Conn {
 	return nc
 }
 
-// everywhere checks that, in each account, messages are delivered in both directions between the servers a and b.
-func everywhere(t *testing.T, a, b *server.Server) {
+// checkDeliveryInAllAccounts checks that, in each account, messages are delivered in both directions between the servers a and b.
+func checkDeliveryInAllAccounts(t *testing.T, a, b *server.Server) {
 	t.Helper()
 	for _, acc := range []string{"APP", "BPP", "ACC1", "PIN"} {
-		na, nb := as(t, a, acc), as(t, b, acc)
+		na, nb := connectAs(t, a, acc), connectAs(t, b, acc)
 		harness.AwaitDelivery(t, na, nb, "to.b")
 		harness.AwaitDelivery(t, nb, na, "to.a")
 	}
@@ -101,33 +101,33 @@ func everywhere(t *testing.T, a, b *server.Server) {
 // one server restarts. [R-16] [R-17]
 func TestPool(t *testing.T) {
 	pinned := conf.ClusterOpts{PinnedAccounts: []string{"PIN"}}
-	a := pooled(t, "A", pinned)
-	b := pooled(t, "B", pinned, a.ClusterAddr().String())
-	become(t, a, "", "", "", "$SYS", "PIN")
-	become(t, b, "", "", "", "$SYS", "PIN")
-	everywhere(t, a, b)
+	a := startPooledServer(t, "A", pinned)
+	b := startPooledServer(t, "B", pinned, a.ClusterAddr().String())
+	awaitRouteAccounts(t, a, "", "", "", "$SYS", "PIN")
+	awaitRouteAccounts(t, b, "", "", "", "$SYS", "PIN")
+	checkDeliveryInAllAccounts(t, a, b)
 	if a.NumRoutes() != 1 {
 		t.Errorf("A has routes to %d servers", a.NumRoutes())
 	}
 	b.Shutdown()
-	become(t, a)
-	b = pooled(t, "B", pinned, a.ClusterAddr().String())
-	become(t, a, "", "", "", "$SYS", "PIN")
-	everywhere(t, a, b)
+	awaitRouteAccounts(t, a)
+	b = startPooledServer(t, "B", pinned, a.ClusterAddr().String())
+	awaitRouteAccounts(t, a, "", "", "", "$SYS", "PIN")
+	checkDeliveryInAllAccounts(t, a, b)
 }
 
 // Two servers dial each other, and a third dials one of them and learns of the other by gossip. Each pair of servers
 // ends up with exactly one pool. [R-42] [R-43]
 func TestPoolsOfServersThatDialEachOther(t *testing.T) {
 	port := harness.FreePort(t)
-	a := pooled(t, "A", conf.ClusterOpts{}, fmt.Sprintf("127.0.0.1:%d", port))
-	b := pooled(t, "B", conf.ClusterOpts{Port: port}, a.ClusterAddr().String())
-	c := pooled(t, "C", conf.ClusterOpts{}, a.ClusterAddr().String())
+	a := startPooledServer(t, "A", conf.ClusterOpts{}, fmt.Sprintf("127.0.0.1:%d", port))
+	b := startPooledServer(t, "B", conf.ClusterOpts{Port: port}, a.ClusterAddr().String())
+	c := startPooledServer(t, "C", conf.ClusterOpts{}, a.ClusterAddr().String())
 	for _, s := range []*server.Server{a, b, c} {
-		become(t, s, "", "", "", "", "", "", "$SYS", "$SYS")
+		awaitRouteAccounts(t, s, "", "", "", "", "", "", "$SYS", "$SYS")
 	}
-	everywhere(t, a, b)
-	everywhere(t, b, c)
+	checkDeliveryInAllAccounts(t, a, b)
+	checkDeliveryInAllAccounts(t, b, c)
 }
 
 // Two servers with different pool sizes use the larger size. If either server has pooling turned off, a single
@@ -144,19 +144,19 @@ func TestPoolsOfDifferentSize(t *testing.T) {
 		{-1, 3, []string{""}},
 	} {
 		t.Run(fmt.Sprint(size.a, size.b), func(t *testing.T) {
-			a := pooled(t, "A", conf.ClusterOpts{PoolSize: size.a})
-			b := pooled(t, "B", conf.ClusterOpts{PoolSize: size.b}, a.ClusterAddr().String())
-			become(t, a, size.want...)
-			become(t, b, size.want...)
-			everywhere(t, a, b)
+			a := startPooledServer(t, "A", conf.ClusterOpts{PoolSize: size.a})
+			b := startPooledServer(t, "B", conf.ClusterOpts{PoolSize: size.b}, a.ClusterAddr().String())
+			awaitRouteAccounts(t, a, size.want...)
+			awaitRouteAccounts(t, b, size.want...)
+			checkDeliveryInAllAccounts(t, a, b)
 		})
 	}
 }
 
 // A route is refused if it asks for a pool slot that does not exist, or for an account that cannot have a dedicated
 // connection. The error texts are the same as in nats-server. [R-18]
-func TestPlacesThatDoNotExist(t *testing.T) {
-	a := pooled(t, "A", conf.ClusterOpts{PinnedAccounts: []string{"GHOST"}})
+func TestInvalidPoolSlotOrAccountIsRefused(t *testing.T) {
+	a := startPooledServer(t, "A", conf.ClusterOpts{PinnedAccounts: []string{"GHOST"}})
 	for says, want := range map[string]string{
 		`"route_pool_size":3,"route_pool_idx":3`:        "Invalid route pool index: 3 - pool size is 3",
 		`"route_pool_size":3,"route_pool_idx":-1`:       "Invalid route pool index: -1 - pool size is 3",

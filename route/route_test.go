@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// member starts a server of cluster C that has routes to the given servers.
-func member(t *testing.T, name string, routes ...*server.Server) *server.Server {
+// startClusterMember starts a server of cluster C that has routes to the given servers.
+func startClusterMember(t *testing.T, name string, routes ...*server.Server) *server.Server {
 	t.Helper()
 	opts := &server.Options{
 		ServerName: name, Host: "127.0.0.1", Port: -1,
@@ -29,8 +29,8 @@ func member(t *testing.T, name string, routes ...*server.Server) *server.Server 
 // A server with a route to one cluster member discovers all the others. Messages and requests reach other servers in
 // one hop, and each message is delivered once. [R-32] [R-33] [R-42]
 func TestThreeServersFindEachOther(t *testing.T) {
-	a := member(t, "A")
-	b, c := member(t, "B", a), member(t, "C", a)
+	a := startClusterMember(t, "A")
+	b, c := startClusterMember(t, "B", a), startClusterMember(t, "C", a)
 	harness.Until(t, "everybody has two routes", func() bool {
 		return a.NumRoutes() == 2 && b.NumRoutes() == 2 && c.NumRoutes() == 2
 	})
@@ -71,8 +71,8 @@ func TestThreeServersFindEachOther(t *testing.T) {
 // The members of a queue group get equal shares of the messages, whichever server they are on. With one member on the
 // publisher's server and three on another server, the local member gets about a quarter. [P-18] [R-28]
 func TestQueueGroupOverServers(t *testing.T) {
-	a := member(t, "A")
-	b := member(t, "B", a)
+	a := startClusterMember(t, "A")
+	b := startClusterMember(t, "B", a)
 	na, nb := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL())
 	harness.AwaitDelivery(t, na, nb, "probe.1")
 	got := make(chan string, 4000)
@@ -107,9 +107,9 @@ func TestQueueGroupOverServers(t *testing.T) {
 }
 
 // A lost route is dialed again, and the servers exchange their interest again on the new connection. [R-25] [R-50]
-func TestRouteComesBack(t *testing.T) {
-	a := member(t, "A")
-	b := member(t, "B", a)
+func TestRouteReconnects(t *testing.T) {
+	a := startClusterMember(t, "A")
+	b := startClusterMember(t, "B", a)
 	na := harness.ConnectTo(t, a.ClientURL())
 	sub, err := na.SubscribeSync("still")
 	if err != nil {
@@ -119,7 +119,7 @@ func TestRouteComesBack(t *testing.T) {
 	harness.AwaitDelivery(t, nb, na, "probe.1")
 	b.Shutdown()
 	harness.Until(t, "the route is gone", func() bool { return a.NumRoutes() == 0 })
-	again := member(t, "B", a)
+	again := startClusterMember(t, "B", a)
 	harness.AwaitDelivery(t, harness.ConnectTo(t, again.ClientURL()), na, "probe.2")
 	if err := harness.ConnectTo(t, again.ClientURL()).Publish("still", nil); err != nil {
 		t.Fatal(err)
@@ -131,8 +131,8 @@ func TestRouteComesBack(t *testing.T) {
 
 // A connection that sends invalid input to the cluster port is refused, either with an -ERR that gives the reason or
 // without a response. The server still accepts routes afterwards. [R-2] [R-7] [R-9]
-func TestStrangersAtTheClusterPort(t *testing.T) {
-	a := member(t, "A")
+func TestInvalidConnectionsToClusterPort(t *testing.T) {
+	a := startClusterMember(t, "A")
 	for hello, want := range map[string]string{
 		"PING|":                                                     "-ERR 'Authorization Violation'",
 		`CONNECT {"lang":"go","cluster":"C"}|`:                      "-ERR 'attempted to connect to route port'",
@@ -147,6 +147,6 @@ func TestStrangersAtTheClusterPort(t *testing.T) {
 			t.Errorf("%q got the response %q, want %q", hello, response, want)
 		}
 	}
-	b := member(t, "B", a)
+	b := startClusterMember(t, "B", a)
 	harness.AwaitDelivery(t, harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), "probe")
 }

@@ -202,7 +202,7 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	reason, _ := c.conn.Closed()
 	info := c.info.Load()
 	switch {
-	case c.refused.Load():
+	case c.dedicationRefused.Load():
 		return false
 	case t.serverID != "":
 		return c.registered || m.Pause(dialPause)

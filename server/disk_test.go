@@ -16,7 +16,7 @@ func init() {
 	machine := findDisk
 	findDisk = func(dir string) (vfs.FS, func(string) int64) {
 		if v, ok := volumes.Load(dir); ok {
-			return v.(*volume), func(string) int64 { return v.(*volume).free() }
+			return v.(*volume), func(string) int64 { return v.(*volume).freeBytes() }
 		}
 		return machine(dir)
 	}
@@ -37,13 +37,13 @@ type volume struct {
 
 const pageBytes = 4096
 
-func toPages(n int64) int64 { return (n + pageBytes - 1) / pageBytes * pageBytes }
+func roundUpToPages(n int64) int64 { return (n + pageBytes - 1) / pageBytes * pageBytes }
 
 func newVolume(capacity int64) *volume {
 	return &volume{capacity: capacity, sizes: make(map[string]*int64)}
 }
 
-func (v *volume) free() int64 {
+func (v *volume) freeBytes() int64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return max(v.capacity-v.used, 0)
@@ -119,7 +119,7 @@ func (f *volumeFile) WriteAt(p []byte, off int64) (int, error) {
 	v := f.volume
 	v.mu.Lock()
 	end := min(off+int64(len(p)), *f.size+max(v.capacity-v.used, 0))
-	if grown := toPages(end) - *f.size; grown > 0 && end > off {
+	if grown := roundUpToPages(end) - *f.size; grown > 0 && end > off {
 		*f.size, v.used = *f.size+grown, v.used+grown
 	}
 	v.mu.Unlock()
@@ -134,7 +134,7 @@ func (f *volumeFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *volumeFile) Truncate(size int64) error {
 	v := f.volume
 	v.mu.Lock()
-	if freed := *f.size - toPages(size); freed > 0 {
+	if freed := *f.size - roundUpToPages(size); freed > 0 {
 		*f.size, v.used = *f.size-freed, v.used-freed
 	}
 	v.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 // A program written for nats-server's server package compiles after only its import path is changed, and the users,
 // permissions and accounts in its options take effect.
-func TestOptionsByTheNamesPeopleKnow(t *testing.T) {
+func TestNATSServerOptionNamesWork(t *testing.T) {
 	shop := server.NewAccount("SHOP")
 	s := harness.Run(t, &server.Options{
 		Host: server.DEFAULT_HOST, Port: server.RANDOM_PORT,

@@ -21,8 +21,8 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 )
 
-// onVolumes is a test cluster, or a single server, that runs on simulated disks which the test can fill; see volume.
-type onVolumes struct {
+// volumeCluster is a test cluster, or a single server, that runs on simulated disks which the test can fill; see volume.
+type volumeCluster struct {
 	t       *testing.T
 	dirs    []string
 	volumes []*volume
@@ -33,11 +33,11 @@ type onVolumes struct {
 	acked   map[string]uint64 // the last acknowledged sequence, by stream name
 }
 
-// startOnVolumes starts size servers, each on a volume of the given capacity and with max_file_store set to that
+// startVolumeCluster starts size servers, each on a volume of the given capacity and with max_file_store set to that
 // capacity. It creates two streams, BIG and KEPT, with a replica on every server.
-func startOnVolumes(t *testing.T, size int, capacity int64) *onVolumes {
+func startVolumeCluster(t *testing.T, size int, capacity int64) *volumeCluster {
 	t.Helper()
-	c := &onVolumes{t: t, servers: make([]*Server, size), routes: make([]string, size), acked: make(map[string]uint64)}
+	c := &volumeCluster{t: t, servers: make([]*Server, size), routes: make([]string, size), acked: make(map[string]uint64)}
 	for i := range size {
 		c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(testutil.Log))
 		volumes.Store(c.dirs[i], c.volumes[i])
@@ -45,7 +45,7 @@ func startOnVolumes(t *testing.T, size int, capacity int64) *onVolumes {
 	t.Cleanup(func() {
 		for i, s := range c.servers {
 			if s.Shutdown(); t.Failed() {
-				t.Logf("N%d, with %d bytes free:\n%s", i, c.volumes[i].free(), c.logs[i])
+				t.Logf("N%d, with %d bytes free:\n%s", i, c.volumes[i].freeBytes(), c.logs[i])
 			}
 		}
 	})
@@ -60,7 +60,7 @@ func startOnVolumes(t *testing.T, size int, capacity int64) *onVolumes {
 	return c
 }
 
-func (c *onVolumes) start(i int, limit int64) {
+func (c *volumeCluster) start(i int, limit int64) {
 	c.t.Helper()
 	text := fmt.Sprintf("server_name: N%d, listen: \"127.0.0.1:-1\", http: \"127.0.0.1:-1\"\n", i)
 	if len(c.dirs) == 1 {
@@ -85,8 +85,8 @@ func (c *onVolumes) start(i int, limit int64) {
 	}
 }
 
-// restartAll stops all servers, fills their disks to the last page, and starts them.
-func (c *onVolumes) restartAll() {
+// restartWithFullDisks stops all servers, fills their disks to the last page, and starts them.
+func (c *volumeCluster) restartWithFullDisks() {
 	for i, s := range c.servers {
 		s.Shutdown()
 		c.routes[i] = ""
@@ -98,7 +98,7 @@ func (c *onVolumes) restartAll() {
 	c.connect()
 }
 
-func (c *onVolumes) connect() {
+func (c *volumeCluster) connect() {
 	nc, err := nats.Connect(c.servers[0].ClientURL(), nats.NoReconnect())
 	c.check(err)
 	c.t.Cleanup(nc.Close)
@@ -106,7 +106,7 @@ func (c *onVolumes) connect() {
 	c.check(err)
 }
 
-func (c *onVolumes) check(err error) {
+func (c *volumeCluster) check(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
@@ -114,7 +114,7 @@ func (c *onVolumes) check(err error) {
 }
 
 // await repeats a request until it succeeds.
-func (c *onVolumes) await(what string, f func(ctx context.Context) error) {
+func (c *volumeCluster) await(what string, f func(ctx context.Context) error) {
 	c.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
@@ -127,12 +127,12 @@ func (c *onVolumes) await(what string, f func(ctx context.Context) error) {
 	}
 }
 
-func (c *onVolumes) create(ctx context.Context, name string) error {
+func (c *volumeCluster) create(ctx context.Context, name string) error {
 	_, err := c.client.CreateStream(ctx, js.StreamConfig{Name: name, Replicas: len(c.servers)})
 	return err
 }
 
-func (c *onVolumes) publish(ctx context.Context, stream string, size int) error {
+func (c *volumeCluster) publish(ctx context.Context, stream string, size int) error {
 	ack, err := c.client.Publish(ctx, stream, make([]byte, size))
 	if err == nil {
 		c.acked[stream] = ack.Sequence
@@ -140,31 +140,31 @@ func (c *onVolumes) publish(ctx context.Context, stream string, size int) error 
 	return err
 }
 
-// store publishes the given number of 64 KB messages to a stream, retrying each publish until it succeeds.
-func (c *onVolumes) store(stream string, messages int) {
+// publishWithRetry publishes the given number of 64 KB messages to a stream, retrying each publish until it succeeds.
+func (c *volumeCluster) publishWithRetry(stream string, messages int) {
 	c.t.Helper()
 	for range messages {
 		c.await("publish to "+stream, func(ctx context.Context) error { return c.publish(ctx, stream, 64<<10) })
 	}
 }
 
-func isRefusal(err error) bool {
+func isNoSpaceRefusal(err error) bool {
 	var refused *js.APIError
 	return errors.As(err, &refused) && refused.ErrorCode == 10023
 }
 
 // awaitRefusal publishes to the stream KEPT until a publish is refused for lack of space.
-func (c *onVolumes) awaitRefusal() {
+func (c *volumeCluster) awaitRefusal() {
 	c.t.Helper()
 	c.await("a refusal", func(ctx context.Context) error {
-		if err := c.publish(ctx, "KEPT", 64<<10); !isRefusal(err) {
+		if err := c.publish(ctx, "KEPT", 64<<10); !isNoSpaceRefusal(err) {
 			return fmt.Errorf("the response is %v", err)
 		}
 		return nil
 	})
 }
 
-func (c *onVolumes) purge(ctx context.Context) error {
+func (c *volumeCluster) purge(ctx context.Context) error {
 	s, err := c.client.Stream(ctx, "BIG")
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (c *onVolumes) purge(ctx context.Context) error {
 	return s.Purge(ctx)
 }
 
-func (c *onVolumes) delete(ctx context.Context) error {
+func (c *volumeCluster) delete(ctx context.Context) error {
 	if err := c.client.DeleteStream(ctx, "BIG"); !errors.Is(err, js.ErrStreamNotFound) { // an earlier attempt may have deleted the stream
 		return err
 	}
@@ -181,7 +181,7 @@ func (c *onVolumes) delete(ctx context.Context) error {
 
 // awaitHealth waits until /healthz of server i responds with the given HTTP status and with details that contain text.
 // If text is empty, the response must contain no notices.
-func (c *onVolumes) awaitHealth(i, status int, text string) {
+func (c *volumeCluster) awaitHealth(i, status int, text string) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("the health of N%d", i), func(context.Context) error {
 		r, err := http.Get(fmt.Sprintf("http://%s/healthz?details=true", net.Addr(c.servers[i].MonitorAddr())))
@@ -197,7 +197,7 @@ func (c *onVolumes) awaitHealth(i, status int, text string) {
 	})
 }
 
-func (c *onVolumes) awaitHealthy() {
+func (c *volumeCluster) awaitHealthy() {
 	c.t.Helper()
 	for i := range c.servers {
 		c.awaitHealth(i, http.StatusOK, "")
@@ -205,11 +205,11 @@ func (c *onVolumes) awaitHealthy() {
 }
 
 // awaitRecovery checks that all servers work again, and that each has every acknowledged message of the stream KEPT.
-func (c *onVolumes) awaitRecovery() {
+func (c *volumeCluster) awaitRecovery() {
 	c.t.Helper()
 	before := c.acked["KEPT"]
 	c.awaitHealthy()
-	c.store("KEPT", 1)
+	c.publishWithRetry("KEPT", 1)
 	c.await("create a stream", func(ctx context.Context) error { return c.create(ctx, "NEW") })
 	last := c.acked["KEPT"]
 	if last <= before {
@@ -232,19 +232,19 @@ func TestDisksFilledByOthers(t *testing.T) {
 	for _, x := range []struct {
 		servers, full int
 		restart       bool
-		remove        func(*onVolumes, context.Context) error
+		remove        func(*volumeCluster, context.Context) error
 	}{
-		{1, 1, true, (*onVolumes).purge},
-		{1, 1, false, (*onVolumes).delete},
-		{3, 3, true, (*onVolumes).purge},
-		{3, 3, false, (*onVolumes).delete},
-		{3, 2, false, (*onVolumes).purge},
+		{1, 1, true, (*volumeCluster).purge},
+		{1, 1, false, (*volumeCluster).delete},
+		{3, 3, true, (*volumeCluster).purge},
+		{3, 3, false, (*volumeCluster).delete},
+		{3, 2, false, (*volumeCluster).purge},
 	} {
 		t.Run(fmt.Sprintf("%d of %d, restart %v", x.full, x.servers, x.restart), func(t *testing.T) {
 			t.Parallel()
-			c := startOnVolumes(t, x.servers, 1<<30)
-			c.store("BIG", 200)
-			c.store("KEPT", 3)
+			c := startVolumeCluster(t, x.servers, 1<<30)
+			c.publishWithRetry("BIG", 200)
+			c.publishWithRetry("KEPT", 3)
 			for _, v := range c.volumes[:x.full] {
 				v.fill()
 			}
@@ -256,7 +256,7 @@ func TestDisksFilledByOthers(t *testing.T) {
 			})
 			c.keepFull(x.full)
 			if x.restart {
-				c.restartAll()
+				c.restartWithFullDisks()
 			}
 			c.awaitRefusal()
 			c.awaitHealth(0, http.StatusOK, jetstream.DiskFullRemedy)
@@ -273,12 +273,12 @@ func TestDisksFilledByOthers(t *testing.T) {
 
 // keepFull keeps filling the disks of the first n servers until their Raft journals have shrunk, so that the space
 // which the journals release is used up too.
-func (c *onVolumes) keepFull(n int) {
+func (c *volumeCluster) keepFull(n int) {
 	c.t.Helper()
 	for i, v := range c.volumes[:n] {
 		c.await("the journal is small", func(context.Context) error {
 			v.fill()
-			if size := sumFiles(filepath.Join(c.dirs[i], "cluster")); size > 2<<20 {
+			if size := totalFileBytes(filepath.Join(c.dirs[i], "cluster")); size > 2<<20 {
 				return fmt.Errorf("it has %d bytes", size)
 			}
 			return nil
@@ -291,17 +291,17 @@ func (c *onVolumes) keepFull(n int) {
 // the full disk falls behind, reports the problem in /healthz, and catches up after a purge. [J-70]
 func TestOneDiskOfThreeIsFull(t *testing.T) {
 	t.Parallel()
-	c := startOnVolumes(t, 3, 1<<30)
-	c.store("BIG", 200)
+	c := startVolumeCluster(t, 3, 1<<30)
+	c.publishWithRetry("BIG", 200)
 	full := c.findLeader()
 	c.volumes[full].fill()
-	c.store("BIG", 800) // about 400 may still fit in preallocated space and in space that the journal releases
+	c.publishWithRetry("BIG", 800) // about 400 may still fit in preallocated space and in space that the journal releases
 	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
 	c.await("purge", c.purge)
 	c.awaitRecovery()
 }
 
-func (c *onVolumes) findLeader() int {
+func (c *volumeCluster) findLeader() int {
 	s, err := c.client.Stream(c.t.Context(), "BIG")
 	c.check(err)
 	return int(s.CachedInfo().Cluster.Leader[1] - '0')
@@ -311,8 +311,8 @@ func (c *onVolumes) findLeader() int {
 // not block a later purge of the stream. [J-70]
 func TestPurgeBehindAMessageThatDoesNotFit(t *testing.T) {
 	t.Parallel()
-	c := startOnVolumes(t, 3, 1<<30)
-	c.store("BIG", 200)
+	c := startVolumeCluster(t, 3, 1<<30)
+	c.publishWithRetry("BIG", 200)
 	leader := c.findLeader()
 	for i, v := range c.volumes {
 		if i != leader {
@@ -330,11 +330,11 @@ func TestPurgeBehindAMessageThatDoesNotFit(t *testing.T) {
 // The servers recover after all disks fill up while large messages are in flight. [J-70]
 func TestDisksFilledUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := startOnVolumes(t, 3, 1<<30)
+	c := startVolumeCluster(t, 3, 1<<30)
 	c.await("the reserves have grown with the load", func(context.Context) error {
-		c.store("BIG", 100)
+		c.publishWithRetry("BIG", 100)
 		for _, dir := range c.dirs {
-			if size := sumFiles(filepath.Join(dir, reserveFile)); size < 2*diskReserveBytes {
+			if size := totalFileBytes(filepath.Join(dir, reserveFile)); size < 2*diskReserveBytes {
 				return fmt.Errorf("one has %d bytes", size)
 			}
 		}
@@ -358,7 +358,7 @@ func TestDisksFilledUnderLoad(t *testing.T) {
 func TestLimitIsTheWholeVolume(t *testing.T) {
 	t.Parallel()
 	const capacity, size = 64 << 20, 256 << 10
-	c := startOnVolumes(t, 3, capacity)
+	c := startVolumeCluster(t, 3, capacity)
 	stored := 0
 	c.await("the volume is nearly full", func(context.Context) error {
 		var acks []js.PubAckFuture
@@ -373,7 +373,7 @@ func TestLimitIsTheWholeVolume(t *testing.T) {
 			case <-ack.Ok():
 				stored += size
 			case err := <-ack.Err():
-				if refused++; !isRefusal(err) {
+				if refused++; !isNoSpaceRefusal(err) {
 					t.Fatalf("after %d bytes: %v", stored, err)
 				}
 			case <-time.After(time.Minute):
@@ -396,7 +396,7 @@ func TestLimitIsTheWholeVolume(t *testing.T) {
 	}
 }
 
-func sumFiles(dir string) (bytes int64) {
+func totalFileBytes(dir string) (bytes int64) {
 	_ = filepath.Walk(dir, func(_ string, info os.FileInfo, err error) error {
 		if err == nil { // a file may be removed during the walk
 			bytes += info.Size()

@@ -29,7 +29,7 @@ type identity struct {
 }
 
 func newIdentity(opts *Options) (*identity, error) {
-	curve, err := newCurve()
+	curve, err := newCurveKey()
 	if err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
@@ -59,21 +59,21 @@ func (id *identity) newID(opts *Options) (string, error) {
 		}
 		return keys.PublicKey()
 	}
-	public, err := nkeys.Encode(nkeys.PrefixByteServer, random32())
+	public, err := nkeys.Encode(nkeys.PrefixByteServer, random32Bytes())
 	return string(public), err
 }
 
-// newCurve creates an X25519 key from 32 random bytes. It avoids nkeys.CreateCurveKeys, which is slow because it
+// newCurveKey creates an X25519 key from 32 random bytes. It avoids nkeys.CreateCurveKeys, which is slow because it
 // generates an Ed25519 key just to obtain the random bytes.
-func newCurve() (nkeys.KeyPair, error) {
-	seed, err := nkeys.EncodeSeed(nkeys.PrefixByteCurve, random32())
+func newCurveKey() (nkeys.KeyPair, error) {
+	seed, err := nkeys.EncodeSeed(nkeys.PrefixByteCurve, random32Bytes())
 	if err != nil {
 		return nil, err
 	}
 	return nkeys.FromCurveSeed(seed)
 }
 
-func random32() []byte {
+func random32Bytes() []byte {
 	b := make([]byte, 32)
 	// rand.Read never returns an error; it crashes the program instead.
 	rand.Read(b)

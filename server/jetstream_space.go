@@ -71,7 +71,7 @@ func streamDiskUsage(dir string) (used int64) {
 					return nil // skip directories and unreadable entries
 				}
 				if info, err := d.Info(); err == nil {
-					used += allocated(info)
+					used += allocatedBytes(info)
 				}
 				return nil
 			})

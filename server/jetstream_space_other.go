@@ -4,5 +4,5 @@ package server
 
 import "io/fs"
 
-// allocated returns the disk space that a file uses, approximated by its size.
-func allocated(info fs.FileInfo) int64 { return info.Size() }
+// allocatedBytes returns the disk space that a file uses, approximated by its size.
+func allocatedBytes(info fs.FileInfo) int64 { return info.Size() }

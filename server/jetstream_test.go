@@ -11,22 +11,22 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// inBubble runs a test against a JetStream server inside a testing/synctest bubble, once with memory storage and once
+// forEachStorageWithFakeClock runs a test against a JetStream server inside a testing/synctest bubble, once with memory storage and once
 // with file storage. The bubble has a fake clock, so hours pass instantly and measured durations are exact.
-func inBubble(t *testing.T, test func(t *testing.T, nc *nats.Conn, js stored)) {
+func forEachStorageWithFakeClock(t *testing.T, test func(t *testing.T, nc *nats.Conn, js storageClient)) {
 	t.Helper()
 	for _, storage := range []jetstream.StorageType{jetstream.MemoryStorage, jetstream.FileStorage} {
-		t.Run(storage.String(), func(t *testing.T) { bubble(t, storage, test) })
+		t.Run(storage.String(), func(t *testing.T) { runWithFakeClock(t, storage, test) })
 	}
 }
 
-// stored is a JetStream client, together with the storage type of the streams that the test creates.
-type stored struct {
+// storageClient is a JetStream client, together with the storage type of the streams that the test creates.
+type storageClient struct {
 	jetstream.JetStream
 	storage jetstream.StorageType
 }
 
-func bubble(t *testing.T, storage jetstream.StorageType, test func(t *testing.T, nc *nats.Conn, js stored)) {
+func runWithFakeClock(t *testing.T, storage jetstream.StorageType, test func(t *testing.T, nc *nats.Conn, js storageClient)) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir()})
 		if err != nil {
@@ -43,13 +43,13 @@ func bubble(t *testing.T, storage jetstream.StorageType, test func(t *testing.T,
 		if err != nil {
 			t.Fatal(err)
 		}
-		test(t, nc, stored{js, storage})
+		test(t, nc, storageClient{js, storage})
 	})
 }
 
 // newStream creates the stream S on the subjects s.>. If change is not nil, it is called first to modify the
 // configuration.
-func newStream(t *testing.T, js stored, change func(*jetstream.StreamConfig)) jetstream.Stream {
+func newStream(t *testing.T, js storageClient, change func(*jetstream.StreamConfig)) jetstream.Stream {
 	t.Helper()
 	c := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: js.storage}
 	if change != nil {
@@ -71,7 +71,7 @@ func publish(t *testing.T, js jetstream.JetStream, subj string, opts ...jetstrea
 	return a
 }
 
-func consumer(t *testing.T, s jetstream.Stream, c jetstream.ConsumerConfig) jetstream.Consumer {
+func createConsumer(t *testing.T, s jetstream.Stream, c jetstream.ConsumerConfig) jetstream.Consumer {
 	t.Helper()
 	cons, err := s.CreateConsumer(t.Context(), c)
 	if err != nil {
@@ -80,8 +80,8 @@ func consumer(t *testing.T, s jetstream.Stream, c jetstream.ConsumerConfig) jets
 	return cons
 }
 
-// messages returns the number of messages in the stream.
-func messages(t *testing.T, s jetstream.Stream) uint64 {
+// countMessages returns the number of messages in the stream.
+func countMessages(t *testing.T, s jetstream.Stream) uint64 {
 	t.Helper()
 	i, err := s.Info(t.Context())
 	if err != nil {
@@ -90,9 +90,9 @@ func messages(t *testing.T, s jetstream.Stream) uint64 {
 	return i.State.Msgs
 }
 
-// about fails the test unless got is between want and want plus one second. The extra second allows for the server's
+// checkElapsed fails the test unless got is between want and want plus one second. The extra second allows for the server's
 // rounding.
-func about(t *testing.T, what string, got, want time.Duration) {
+func checkElapsed(t *testing.T, what string, got, want time.Duration) {
 	t.Helper()
 	if got < want || got > want+time.Second {
 		t.Errorf("%s came after %v, want %v", what, got, want)
@@ -101,10 +101,10 @@ func about(t *testing.T, what string, got, want time.Duration) {
 
 // Messages that are not acknowledged are delivered again after the ack wait, up to
 // max_deliver times. [J-45]
-func TestAckWaitPasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestRedeliveryAfterAckWait(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := consumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: 3 * time.Hour, MaxDeliver: 3})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: 3 * time.Hour, MaxDeliver: 3})
 		publish(t, js, "s.1")
 		start := time.Now()
 		for n := range 3 {
@@ -112,7 +112,7 @@ func TestAckWaitPasses(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			about(t, "a delivery", time.Since(start), time.Duration(n)*3*time.Hour)
+			checkElapsed(t, "a delivery", time.Since(start), time.Duration(n)*3*time.Hour)
 			if meta, err := m.Metadata(); err != nil || meta.NumDelivered != uint64(n+1) {
 				t.Errorf("delivery %d: %+v, %v", n+1, meta, err)
 			}
@@ -124,10 +124,10 @@ func TestAckWaitPasses(t *testing.T) {
 }
 
 // Each in-progress acknowledgement restarts the ack wait, and so postpones the message's redelivery. [J-43]
-func TestInProgressPutsOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestInProgressPostponesRedelivery(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := consumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour})
 		publish(t, js, "s.1")
 		m, err := c.Next()
 		if err != nil {
@@ -143,17 +143,17 @@ func TestInProgressPutsOff(t *testing.T) {
 		if _, err := c.Next(jetstream.FetchMaxWait(2 * time.Hour)); err != nil {
 			t.Fatal(err)
 		}
-		about(t, "the redelivery", time.Since(start), time.Hour)
+		checkElapsed(t, "the redelivery", time.Since(start), time.Hour)
 	})
 }
 
 // The delays between redeliveries follow the consumer's backoff list. The last delay in the list applies to all further
 // redeliveries. [J-45]
-func TestBackoffPasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestRedeliveryFollowsBackoff(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
 		waits := []time.Duration{time.Minute, 10 * time.Minute, time.Hour}
-		c := consumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, BackOff: waits, MaxDeliver: 6})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, BackOff: waits, MaxDeliver: 6})
 		publish(t, js, "s.1")
 		last := time.Now()
 		for n := range 6 {
@@ -161,7 +161,7 @@ func TestBackoffPasses(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n > 0 {
-				about(t, "a delivery", time.Since(last), waits[min(n-1, 2)])
+				checkElapsed(t, "a delivery", time.Since(last), waits[min(n-1, 2)])
 			}
 			last = time.Now()
 		}
@@ -169,10 +169,10 @@ func TestBackoffPasses(t *testing.T) {
 }
 
 // After a nak with a delay, the message is redelivered when that delay has passed. [J-43]
-func TestDelayedNakPasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestRedeliveryAfterNakDelay(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := consumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Minute})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Minute})
 		publish(t, js, "s.1")
 		m, err := c.Next()
 		if err != nil {
@@ -185,14 +185,14 @@ func TestDelayedNakPasses(t *testing.T) {
 		if _, err := c.Next(jetstream.FetchMaxWait(6 * time.Hour)); err != nil {
 			t.Fatal(err)
 		}
-		about(t, "the message", time.Since(start), 5*time.Hour)
+		checkElapsed(t, "the message", time.Since(start), 5*time.Hour)
 	})
 }
 
 // A message expires after max_age, or earlier if it has a shorter TTL. A message with the TTL "never" does not expire.
 // When a subject's last message expires, the stream stores a delete marker for the subject. [J-26] [J-97] [J-98]
-func TestMessagesAge(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestMessagesExpireByMaxAgeAndTTL(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, func(c *jetstream.StreamConfig) {
 			c.MaxAge, c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = 24*time.Hour, true, time.Hour
 		})
@@ -202,7 +202,7 @@ func TestMessagesAge(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-time.After(2*time.Hour - 2*time.Second)
-		if n := messages(t, s); n != 3 {
+		if n := countMessages(t, s); n != 3 {
 			t.Errorf("%d messages before anything is due, want 3", n)
 		}
 		<-time.After(3 * time.Second)
@@ -211,11 +211,11 @@ func TestMessagesAge(t *testing.T) {
 			t.Errorf("in place of the message that has ended: %+v, %v", m, err)
 		}
 		<-time.After(time.Hour)
-		if n := messages(t, s); n != 2 {
+		if n := countMessages(t, s); n != 2 {
 			t.Errorf("%d messages after the marker has ended, want 2", n)
 		}
 		<-time.After(22 * time.Hour)
-		if n := messages(t, s); n != 1 {
+		if n := countMessages(t, s); n != 1 {
 			t.Errorf("%d messages after two days, want the one that stays", n)
 		}
 	})
@@ -223,8 +223,8 @@ func TestMessagesAge(t *testing.T) {
 
 // A message with a repeated ID is detected as a duplicate within the duplicate window, and is stored as a new message
 // after the window has passed. [J-23]
-func TestDuplicateWindowPasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestDuplicateWindowExpires(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		newStream(t, js, func(c *jetstream.StreamConfig) { c.Duplicates = time.Hour })
 		publish(t, js, "s.1", jetstream.WithMsgID("x"))
 		<-time.After(time.Hour - time.Second)
@@ -240,10 +240,10 @@ func TestDuplicateWindowPasses(t *testing.T) {
 
 // An unused consumer is deleted after its inactive threshold. A consumer with a waiting pull request counts as active.
 // [J-47]
-func TestInactiveThresholdPasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestInactiveConsumerIsDeleted(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := consumer(t, s, jetstream.ConsumerConfig{Name: "C", AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: 2 * time.Hour})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Name: "C", AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: 2 * time.Hour})
 		if _, err := c.Next(jetstream.FetchMaxWait(10 * time.Hour)); !errors.Is(err, nats.ErrTimeout) {
 			t.Errorf("a pull that waits for ten hours: %v", err)
 		}
@@ -259,10 +259,10 @@ func TestInactiveThresholdPasses(t *testing.T) {
 }
 
 // A paused consumer resumes automatically when its pause deadline is reached. [J-104]
-func TestPausePasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *nats.Conn, js stored) {
+func TestPausedConsumerResumesAtDeadline(t *testing.T) {
+	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := consumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
 		publish(t, js, "s.1")
 		start := time.Now()
 		if _, err := s.PauseConsumer(t.Context(), "C", start.Add(7*time.Hour)); err != nil {
@@ -271,6 +271,6 @@ func TestPausePasses(t *testing.T) {
 		if _, err := c.Next(jetstream.FetchMaxWait(10 * time.Hour)); err != nil {
 			t.Fatal(err)
 		}
-		about(t, "the first message", time.Since(start), 7*time.Hour)
+		checkElapsed(t, "the first message", time.Since(start), 7*time.Hour)
 	})
 }

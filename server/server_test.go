@@ -43,8 +43,8 @@ func TestEmbedded(t *testing.T) {
 	}
 }
 
-// warned starts and stops a server with the given options, and returns the warnings that it logged.
-func warned(t *testing.T, opts *server.Options) []string {
+// startupWarnings starts and stops a server with the given options, and returns the warnings that it logged.
+func startupWarnings(t *testing.T, opts *server.Options) []string {
 	s, err := server.NewServer(opts)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestPlainPasswordsWarn(t *testing.T) {
 		"a list":   {server.Options{Users: []*server.User{{Username: "a", Password: hash}, {Username: "b", Password: "sesame"}}}, 1},
 	} {
 		c.opts.DontListen = true
-		if lines := warned(t, &c.opts); len(lines) != c.want || c.want == 1 && lines[0] != "WRN Plaintext passwords detected, use nkeys or bcrypt" {
+		if lines := startupWarnings(t, &c.opts); len(lines) != c.want || c.want == 1 && lines[0] != "WRN Plaintext passwords detected, use nkeys or bcrypt" {
 			t.Errorf("%s: warned %q", name, lines)
 		}
 	}
@@ -78,7 +78,7 @@ func TestPlainPasswordsWarn(t *testing.T) {
 // A max_payload above 8 MB is accepted, but causes a warning. [C-22]
 func TestLargeMaxPayloadWarns(t *testing.T) {
 	for size, want := range map[int32]int{8 << 20: 0, 8<<20 + 1: 1} {
-		lines := warned(t, &server.Options{DontListen: true, MaxPayload: size})
+		lines := startupWarnings(t, &server.Options{DontListen: true, MaxPayload: size})
 		if len(lines) != want {
 			t.Errorf("max_payload %d: warned %q", size, lines)
 		}
@@ -92,7 +92,7 @@ func TestLargeMaxPayloadWarns(t *testing.T) {
 
 // A server without sockets runs inside a testing/synctest bubble. A simulated day, with all its pings, passes
 // instantly, and the client is still connected afterwards.
-func TestADayInABubble(t *testing.T) {
+func TestConnectionSurvivesSimulatedDay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{DontListen: true})
 		if err != nil {
@@ -155,7 +155,7 @@ func TestFirstConnectionIsServed(t *testing.T) {
 
 // A server does not start if its port options are invalid or its pid file cannot be written. The only valid negative
 // port is -1, which selects a free port. [C-8] [C-21]
-func TestPortsThatCannotBe(t *testing.T) {
+func TestStartFailsOnInvalidPortsOrPidFile(t *testing.T) {
 	for want, opts := range map[string]*server.Options{
 		"invalid port": {Host: "127.0.0.1", Port: -2},
 		"can't specify both HTTP (-1) and HTTPs (-1) ports": {DontListen: true, HTTPPort: -1, HTTPSPort: -1},
@@ -176,7 +176,7 @@ func TestPortsThatCannotBe(t *testing.T) {
 
 // NewServer rejects an invalid client_advertise address. In contrast, a server that cannot write its ports file still
 // starts. [C-8] [C-13]
-func TestAnnouncedAddresses(t *testing.T) {
+func TestInvalidAdvertiseAndUnwritablePortsFile(t *testing.T) {
 	if _, err := server.NewServer(&server.Options{DontListen: true, ClientAdvertise: "host:b"}); err == nil || !strings.Contains(err.Error(), "client_advertise") {
 		t.Errorf("it advertises host:b: %v", err)
 	}

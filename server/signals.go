@@ -12,9 +12,9 @@ import (
 // signalState tracks the servers in this process that handle signals. After a terminating signal, the last of these
 // servers to stop exits the process, so that all of them can finish shutting down.
 var signalState struct {
-	mu      sync.Mutex
-	servers int  // number of servers that currently handle signals
-	ending  bool // a terminating signal was received
+	mu          sync.Mutex
+	servers     int  // number of servers that currently handle signals
+	terminating bool // a terminating signal was received
 }
 
 // startSignalHandling makes the server handle the process's signals until it has stopped. It does nothing if NoSigs is
@@ -29,7 +29,7 @@ func (s *Server) startSignalHandling(opts *Options) {
 	signalState.mu.Unlock()
 	signals := make(chan os.Signal, 8) // buffered, since several signals may arrive at once
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	for sig := range moreSignals {
+	for sig := range extraSignalHandlers {
 		signal.Notify(signals, sig)
 	}
 	s.mu.Lock()
@@ -61,7 +61,7 @@ func (s *Server) stopSignalHandling() {
 
 // handleSignal acts on a signal. If the signal starts a shutdown, handleSignal returns without waiting for it.
 func (s *Server) handleSignal(sig os.Signal) {
-	if more := moreSignals[sig]; more != nil {
+	if more := extraSignalHandlers[sig]; more != nil {
 		more(s)
 		return
 	}
@@ -76,7 +76,7 @@ func (s *Server) handleSignal(sig os.Signal) {
 // once all servers that handle signals have stopped.
 func (s *Server) stopAndExit(name string, stop func()) {
 	signalState.mu.Lock()
-	signalState.ending = true
+	signalState.terminating = true
 	signalState.mu.Unlock()
 	new(group.Group).Go(name, stop)
 }
@@ -87,7 +87,7 @@ func exitIfLastSignaled() {
 	signalState.mu.Lock()
 	defer signalState.mu.Unlock()
 	signalState.servers--
-	if signalState.ending && signalState.servers == 0 {
+	if signalState.terminating && signalState.servers == 0 {
 		os.Exit(0)
 	}
 }

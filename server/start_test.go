@@ -165,7 +165,7 @@ func TestStartAfterShutdown(t *testing.T) {
 // A program that configures otlp without linking the exporter is warned that no spans are exported.
 func TestOTLPWithoutExporterWarns(t *testing.T) {
 	for off, want := range map[bool]int{false: 1, true: 0} {
-		lines := warned(t, &server.Options{DontListen: true, OTLP: &conf.OTLP{Off: off}})
+		lines := startupWarnings(t, &server.Options{DontListen: true, OTLP: &conf.OTLP{Off: off}})
 		if len(lines) != want || want == 1 && !strings.Contains(lines[0], "No spans are exported") {
 			t.Errorf("off: %v, warnings: %q", off, lines)
 		}

@@ -21,7 +21,7 @@ func (n stuckNetwork) Dial(addr string, timeout time.Duration) (net.Conn, error)
 }
 
 // A shutdown that hangs logs what it waits for, and keeps waiting.
-func TestShutdownNamesWhatDoesNotEnd(t *testing.T) {
+func TestShutdownLogsStuckGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{
 			DontListen: true, Network: stuckNetwork{},

@@ -21,7 +21,7 @@ func Build() string {
 		if v := moduleVersion(info); v != "" {
 			return v
 		}
-		if v := commit(info); v != "" {
+		if v := shortCommit(info); v != "" {
 			return v
 		}
 	}
@@ -39,9 +39,9 @@ func moduleVersion(info *debug.BuildInfo) string {
 	return ""
 }
 
-// commit returns the abbreviated commit that midge was built from. It returns "" if the commit is unknown, or if
+// shortCommit returns the abbreviated commit that midge was built from. It returns "" if the commit is unknown, or if
 // midge is embedded in another module's program.
-func commit(info *debug.BuildInfo) string {
+func shortCommit(info *debug.BuildInfo) string {
 	if info.Main.Path != modulePath {
 		return ""
 	}
@@ -57,7 +57,7 @@ func commit(info *debug.BuildInfo) string {
 // of the startup log, as in nats-server.
 func revision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
-		if c := commit(info); c != "" {
+		if c := shortCommit(info); c != "" {
 			return c
 		}
 	}

@@ -29,7 +29,7 @@ func TestBuild(t *testing.T) {
 		{"no version control", program("(devel)", ""), "", ""},
 		{"embedded", embedding, "v1.2.3", ""},
 	} {
-		if v, r := moduleVersion(c.info), commit(c.info); v != c.version || r != c.commit {
+		if v, r := moduleVersion(c.info), shortCommit(c.info); v != c.version || r != c.commit {
 			t.Errorf("%s: version %q, commit %q, want %q, %q", c.name, v, r, c.version, c.commit)
 		}
 	}

@@ -98,13 +98,13 @@ func naiveHeader(t *testing.T, m map[string][]string) string {
 	return `"header":` + string(b)
 }
 
-// at moves an event to a fixed offset from the ingress.
-func (r *Recorder) at(i int, after time.Duration) *Recorder {
+// setEventOffset moves an event to a fixed offset from the ingress.
+func (r *Recorder) setEventOffset(i int, after time.Duration) *Recorder {
 	r.events[i].sinceIngress = after
 	return r
 }
 
-func scanned(t testing.TB, lines ...string) Headers {
+func mustScan(t testing.TB, lines ...string) Headers {
 	t.Helper()
 	h, ok := Scan(block(lines...))
 	if !ok {
@@ -129,12 +129,12 @@ func TestAppendCapturedMessage(t *testing.T) {
 		FeatureFlags: map[string]bool{"js_ack_fc_v2": false, "js_api_reply_v2": false, "js_raft_delete_range": true, "js_snapshot_sources": false},
 		JetStream:    true, Flags: 7,
 	}
-	r := NewRecorder(scanned(t, "Nats-Trace-Dest: tr", "Nats-Msg-Id: m1"),
+	r := NewRecorder(mustScan(t, "Nats-Trace-Dest: tr", "Nats-Msg-Id: m1"),
 		Ingress{Kind: Client, CID: 6, Name: "a", Account: "A", Subject: "js.1"}, 52, now)
 	r.Egress(Egress{Kind: Client, CID: 8, Name: "a", Subscription: "js.>"})
 	js := r.JetStream("T")
 	js.Complete(Outcome{Subject: "js.1"})
-	r.at(1, 1).at(2, time.Second)
+	r.setEventOffset(1, 1).setEventOffset(2, time.Second)
 	js.outcome.Load().sinceIngress = 303 * time.Millisecond
 
 	want := strings.ReplaceAll(`{"server":{"name":"S1","host":"127.0.0.1","id":"NCUQLZ5V","domain":"dom","ver":"2.15.2","tags":["a","b:c"],
@@ -197,7 +197,7 @@ func FuzzAppend(f *testing.F) {
 		r.Egress(Egress{Kind: Leaf, CID: 3, Name: text, Hop: hop, Account: account, Subscription: subject, Queue: text})
 		r.Egress(Egress{Kind: Route, CID: 4, Hop: hop, Account: text, Subscription: subject, Queue: text})
 		for i := range r.events {
-			r.at(i, 0)
+			r.setEventOffset(i, 0)
 		}
 		r.events[4].stream.outcome.Load().sinceIngress = 0
 
@@ -268,7 +268,7 @@ func TestParseReadsWhatAppendWrites(t *testing.T) {
 			lines = append(lines, "Accept-Encoding: "+accept)
 		}
 		start := time.Now()
-		r := NewRecorder(scanned(t, lines...), Ingress{Kind: Leaf, CID: 5, Name: "L1", Account: "A", Subject: "foo"}, 54, start)
+		r := NewRecorder(mustScan(t, lines...), Ingress{Kind: Leaf, CID: 5, Name: "L1", Account: "A", Subject: "foo"}, 54, start)
 		r.Egress(Egress{Kind: Gateway, CID: 9, Name: "G1", Hop: r.NextHop(), Error: DeliveredNoSupport})
 		r.JetStream("T").Complete(Outcome{NoInterest: true, Subject: "bar"})
 		plain := r.Append(nil, &Server{Name: "S", ID: "N", Version: "1"}, 3, start)

@@ -11,7 +11,7 @@ import (
 
 func record(t testing.TB, in Ingress, lines ...string) *Recorder {
 	t.Helper()
-	return NewRecorder(scanned(t, append([]string{"Nats-Trace-Dest: tr"}, lines...)...), in, 0, time.Now())
+	return NewRecorder(mustScan(t, append([]string{"Nats-Trace-Dest: tr"}, lines...)...), in, 0, time.Now())
 }
 
 // parsed returns the trace message as a receiver sees it.
@@ -197,13 +197,13 @@ func TestRecorderAllocs(t *testing.T) {
 	buf := make([]byte, 0, 4096)
 	// Each message arrives at the present time. With a fixed one, its ingress and egress would soon fall into
 	// different seconds, and evict each other from the cache of the formatted second.
-	if n := testing.AllocsPerRun(20_000, func() { one(hdr, buf, s, time.Now()) }); n > 2 {
+	if n := testing.AllocsPerRun(20_000, func() { traceOneMessage(hdr, buf, s, time.Now()) }); n > 2 {
 		t.Errorf("a traced message allocated %v times, want at most 2", n)
 	}
 }
 
-// one traces a message to two clients and a route.
-func one(hdr, buf []byte, s *Server, now time.Time) []byte {
+// traceOneMessage traces a message to two clients and a route.
+func traceOneMessage(hdr, buf []byte, s *Server, now time.Time) []byte {
 	h, _ := Scan(hdr)
 	r := NewRecorder(h, Ingress{Kind: Client, CID: 5, Name: "pub", Account: "$G", Subject: "orders.new"}, 52, now)
 	r.Egress(Egress{Kind: Client, CID: 6, Name: "app", Account: "$G", Subscription: "orders.>"})
@@ -222,7 +222,7 @@ func BenchmarkTraced(b *testing.B) {
 	var buf []byte
 	b.ReportAllocs()
 	for b.Loop() {
-		buf = one(hdr, buf, s, time.Now())
+		buf = traceOneMessage(hdr, buf, s, time.Now())
 	}
 	b.ReportMetric(float64(len(buf)), "bytes")
 }
@@ -239,7 +239,7 @@ func BenchmarkRecord(b *testing.B) {
 }
 
 func BenchmarkEncode(b *testing.B) {
-	payload := one(block("Nats-Trace-Dest: tr"), nil, &Server{Name: "S", ID: "N", Version: "1"}, time.Now())
+	payload := traceOneMessage(block("Nats-Trace-Dest: tr"), nil, &Server{Name: "S", ID: "N", Version: "1"}, time.Now())
 	for _, accept := range []string{"snappy", "gzip"} {
 		b.Run(accept, func(b *testing.B) {
 			b.ReportAllocs()

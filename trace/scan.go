@@ -127,9 +127,9 @@ func isTraceparent(name []byte) bool {
 		return false
 	}
 	// Compare the name as two overlapping 64-bit words, with each letter converted to lower case.
-	const small = 0x2020202020202020
+	const lowerCaseBits = 0x2020202020202020
 	first, last := binary.LittleEndian.Uint64(name), binary.LittleEndian.Uint64(name[len(TraceparentHeader)-8:])
-	return first|small == traceparentFirst && last|small == traceparentLast
+	return first|lowerCaseBits == traceparentFirst && last|lowerCaseBits == traceparentLast
 }
 
 // The first eight and the last eight letters of "traceparent", as 64-bit words for isTraceparent.

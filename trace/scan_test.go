@@ -195,7 +195,7 @@ func FuzzScan(f *testing.F) {
 
 // [T-1] Wanted and Scan cost nothing on ordinary blocks.
 func TestUntracedAllocs(t *testing.T) {
-	plain := ordinary()
+	plain := untracedHeaderBlock()
 	off := block("Nats-Trace-Dest: trace disabled", sampled)
 	unsampled := block("traceparent: 00-a-b-00")
 	if n := testing.AllocsPerRun(100, func() {
@@ -216,12 +216,12 @@ func TestUntracedAllocs(t *testing.T) {
 	}
 }
 
-func ordinary() []byte {
+func untracedHeaderBlock() []byte {
 	return block("Nats-Msg-Id: 7f3a9c1e-0b", "Content-Type: application/json", "X-Request-Id: 01HV6ZK4N1", "Nats-Expected-Stream: ORDERS")
 }
 
 func BenchmarkWanted(b *testing.B) {
-	hdr := ordinary()
+	hdr := untracedHeaderBlock()
 	for _, c := range []struct {
 		name     string
 		hdr      []byte

@@ -126,7 +126,7 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-func TestNearest(t *testing.T) {
+func TestClosestMatch(t *testing.T) {
 	for word, want := range map[string]string{"prot": "port", "Debgu": "debug", "zzz": "", "max_conections": "max_connections"} {
 		if got := closestMatch(word, []string{"port", "debug", "max_connections"}); got != want {
 			t.Errorf("nearest(%q) = %q, want %q", word, got, want)

@@ -32,7 +32,7 @@ func TestAuditOfTheDemo(t *testing.T) {
 
 // If a server's route permissions deny exporting a subject, the server does not learn of remote interest in that
 // subject. Only the audit reveals this.
-func TestAuditFindsWhatIsNotKnown(t *testing.T) {
+func TestAuditFindsMissingInterest(t *testing.T) {
 	config := func(permissions string) func(map[string]*server.Server) string {
 		return func(running map[string]*server.Server) string {
 			routes := ""

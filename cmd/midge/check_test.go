@@ -129,7 +129,7 @@ func TestTestReload(t *testing.T) {
 }
 
 // For any line and column, underline returns either nothing or a line that ends with a caret.
-func FuzzMarker(f *testing.F) {
+func FuzzUnderline(f *testing.F) {
 	f.Add("\tport: 4222", 2, 2)
 	f.Add("prot: 1", 1, 0)
 	f.Fuzz(func(t *testing.T, line string, lineNumber, column int) {

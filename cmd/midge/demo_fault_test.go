@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// decisive extracts from the demo's output the lines that explain why a message did not arrive. It removes or
+// failureReasonLines extracts from the demo's output the lines that explain why a message did not arrive. It removes or
 // normalizes the parts that vary between runs, such as times and client ids.
-func decisive(out string) string {
+func failureReasonLines(out string) string {
 	var b strings.Builder
 	_, out, _ = strings.Cut(out, "\nMessage on ")
 	trace, explanation, _ := strings.Cut(out, "\nEgress count: ")
@@ -50,7 +50,7 @@ func TestFaultsDocument(t *testing.T) {
 		if status := p.run(append(words[1:], "--html", page)); status != 0 {
 			t.Fatalf("%s: status %d, %s", line, status, p.errs.String())
 		}
-		blocks[i] = "console\n$ " + line + "\n" + decisive(p.out.String())
+		blocks[i] = "console\n$ " + line + "\n" + failureReasonLines(p.out.String())
 		if data, err := os.ReadFile(page); err != nil || reasons[fault] == "" || !strings.Contains(string(data), reasons[fault]) {
 			t.Errorf("the page of %s does not say %q: %v", fault, reasons[fault], err)
 		}

@@ -17,9 +17,9 @@ import (
 // documentedServer is how docs/how-to/explain.md names the running server.
 const documentedServer = "nats://127.0.0.1:4222"
 
-// shop starts a server with the given configuration, connects the subscribers described in docs/how-to/explain.md, and
+// startShopServer starts a server with the given configuration, connects the subscribers described in docs/how-to/explain.md, and
 // returns the server's URL.
-func shop(t *testing.T, config string) string {
+func startShopServer(t *testing.T, config string) string {
 	t.Helper()
 	o, _, err := conf.Load(config)
 	if err != nil {
@@ -58,7 +58,7 @@ func TestExplainDocument(t *testing.T) {
 	if err := os.WriteFile("shop.conf", []byte(strings.TrimPrefix(blocks[1], "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	url := shop(t, "shop.conf")
+	url := startShopServer(t, "shop.conf")
 	asked := 0
 	for i := 3; i < len(blocks); i += 2 {
 		line, _, _ := strings.Cut(strings.TrimPrefix(blocks[i], "console\n$ "), "\n")

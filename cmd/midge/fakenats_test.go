@@ -18,14 +18,14 @@ import (
 type fakeNATS struct {
 	// Immutable after construction.
 	version string
-	respond func(p published) []string // bodies to send to the trace destination, or lines that start with -ERR
+	respond func(p publishedMsg) []string // bodies to send to the trace destination, or lines that start with -ERR
 
 	mu  sync.Mutex // guards got
-	got []published
+	got []publishedMsg
 }
 
-// published is one HPUB.
-type published struct {
+// publishedMsg is one HPUB.
+type publishedMsg struct {
 	n              int // counts from 1
 	subject, reply string
 	header         nats.Header
@@ -34,7 +34,7 @@ type published struct {
 
 // newFakeNATS runs a server on a free port until the test ends and returns its
 // url.
-func newFakeNATS(t *testing.T, version string, respond func(published) []string) (*fakeNATS, string) {
+func newFakeNATS(t *testing.T, version string, respond func(publishedMsg) []string) (*fakeNATS, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -58,10 +58,10 @@ func newFakeNATS(t *testing.T, version string, respond func(published) []string)
 	return f, "nats://" + l.Addr().String()
 }
 
-func (f *fakeNATS) messages() []published {
+func (f *fakeNATS) messages() []publishedMsg {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return append([]published(nil), f.got...)
+	return append([]publishedMsg(nil), f.got...)
 }
 
 func (f *fakeNATS) serve(c net.Conn) {
@@ -106,7 +106,7 @@ func (f *fakeNATS) publish(w io.Writer, r io.Reader, sid string, args []string) 
 	if err != nil {
 		return err
 	}
-	p := published{subject: args[0], header: header, payload: string(body[headerSize:size])}
+	p := publishedMsg{subject: args[0], header: header, payload: string(body[headerSize:size])}
 	if len(args) == 4 {
 		p.reply = args[1]
 	}

@@ -16,7 +16,7 @@ import (
 
 // Without flags, the health check finds a way to reach the server, whichever ports the server's configuration opens. It
 // needs no credentials.
-func TestHealthcheckFinds(t *testing.T) {
+func TestHealthcheckFindsLocalServer(t *testing.T) {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	writeCertificate(t, cert, key)

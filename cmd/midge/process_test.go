@@ -30,15 +30,15 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// beMidge names the environment variable that makes the test binary act as the midge command. This lets tests check
+// runAsMidgeEnvVar names the environment variable that makes the test binary act as the midge command. This lets tests check
 // signals and exit statuses on a real process.
-const beMidge = "BE_MIDGE"
+const runAsMidgeEnvVar = "BE_MIDGE"
 
-// processLimit is the time after which a server process is killed, so that a test does not wait forever.
-const processLimit = 30 * time.Second
+// processTimeout is the time after which a server process is killed, so that a test does not wait forever.
+const processTimeout = 30 * time.Second
 
 func TestMain(m *testing.M) {
-	if os.Getenv(beMidge) != "" {
+	if os.Getenv(runAsMidgeEnvVar) != "" {
 		main()
 		return
 	}
@@ -59,10 +59,10 @@ func startProcess(t *testing.T, env []string, args ...string) *serverProcess {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), processLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), processTimeout)
 	t.Cleanup(cancel)
 	p := &serverProcess{Cmd: exec.CommandContext(ctx, exe, append(args, "--ready-json")...)}
-	p.Env = append(append(os.Environ(), beMidge+"=1"), env...)
+	p.Env = append(append(os.Environ(), runAsMidgeEnvVar+"=1"), env...)
 	out, err := p.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -100,8 +100,8 @@ func (p *serverProcess) waitLog(t *testing.T, text string) {
 	}
 }
 
-// end sends a signal and returns the exit status.
-func (p *serverProcess) end(t *testing.T, sig os.Signal) int {
+// signalAndWait sends a signal and returns the exit status.
+func (p *serverProcess) signalAndWait(t *testing.T, sig os.Signal) int {
 	t.Helper()
 	if err := p.Process.Signal(sig); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestServe(t *testing.T) {
 			t.Errorf("healthcheck %v: status %d, %s", args, status, c.errs.String())
 		}
 	}
-	if status := p.end(t, syscall.SIGTERM); status != 0 {
+	if status := p.signalAndWait(t, syscall.SIGTERM); status != 0 {
 		t.Errorf("exit status %d, want 0", status)
 	}
 }
@@ -166,7 +166,7 @@ func TestLogJSON(t *testing.T) {
 	if err := json.Unmarshal(line, &entry); err != nil || entry.Level == "" || entry.Msg != "Starting nats-server" {
 		t.Errorf("first line %s: %v", line, err)
 	}
-	if status := p.end(t, syscall.SIGTERM); status != 0 {
+	if status := p.signalAndWait(t, syscall.SIGTERM); status != 0 {
 		t.Errorf("exit status %d", status)
 	}
 }
@@ -198,7 +198,7 @@ func TestFlagsSurviveReload(t *testing.T) {
 	}
 	nc.Close()
 	p.waitLog(t, "[DBG]") // the disconnect is logged, so -D still applies
-	if status := p.end(t, os.Interrupt); status != 0 {
+	if status := p.signalAndWait(t, os.Interrupt); status != 0 {
 		t.Errorf("exit status %d, want 0", status)
 	}
 }
@@ -232,7 +232,7 @@ func TestReloadRefusedForFlags(t *testing.T) {
 	if nc.MaxPayload() == 200 {
 		t.Error("half of the reload counts")
 	}
-	if status := p.end(t, os.Interrupt); status != 0 {
+	if status := p.signalAndWait(t, os.Interrupt); status != 0 {
 		t.Errorf("exit status %d, want 0", status)
 	}
 }
@@ -277,7 +277,7 @@ func TestServeRefusals(t *testing.T) {
 		"-cluster nats://u:secret%zz@127.0.0.1:6222 -p -1": "midge: --cluster: invalid cluster url",
 	} {
 		c := exec.CommandContext(t.Context(), p.Path, strings.Fields(args)...)
-		c.Env = append(os.Environ(), beMidge+"=1")
+		c.Env = append(os.Environ(), runAsMidgeEnvVar+"=1")
 		c.Args[0] = "midge"
 		out, err := c.CombinedOutput()
 		if err == nil || c.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
@@ -287,7 +287,7 @@ func TestServeRefusals(t *testing.T) {
 			t.Errorf("%s: the password is shown:\n%s", args, out)
 		}
 	}
-	if status := p.end(t, syscall.SIGTERM); status != 0 {
+	if status := p.signalAndWait(t, syscall.SIGTERM); status != 0 {
 		t.Errorf("exit status %d", status)
 	}
 }

@@ -41,10 +41,10 @@ func TestCommandReference(t *testing.T) {
 // commandReference returns the generated part, in Markdown.
 func commandReference(root *cobra.Command) string {
 	var b strings.Builder
-	commands := documented(root)
+	commands := documentedCommands(root)
 	b.WriteString("\n| Command | Description |\n|---|---|\n| [`midge`](#server-flags) | Run a server |\n")
 	for _, c := range commands {
-		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", c.CommandPath(), manName(c), cell(c.Short))
+		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", c.CommandPath(), manName(c), markdownCell(c.Short))
 	}
 	b.WriteString("\n## Server flags\n")
 	for _, g := range serverFlags {
@@ -66,12 +66,12 @@ func commandReference(root *cobra.Command) string {
 	return b.String() + "\n"
 }
 
-// documented returns the subcommands of c that the reference describes. It omits those of "completion", which cobra
+// documentedCommands returns the subcommands of c that the reference describes. It omits those of "completion", which cobra
 // provides, one for each shell.
-func documented(c *cobra.Command) (list []*cobra.Command) {
+func documentedCommands(c *cobra.Command) (list []*cobra.Command) {
 	for _, sub := range c.Commands() {
 		if list = append(list, sub); sub.Name() != "completion" {
-			list = append(list, documented(sub)...)
+			list = append(list, documentedCommands(sub)...)
 		}
 	}
 	return list
@@ -90,7 +90,7 @@ func writeCommand(b *strings.Builder, c *cobra.Command, shared *pflag.FlagSet) {
 	if text == "" {
 		text = c.Short + "."
 	}
-	fmt.Fprintf(b, "\n## %s\n\n```\n%s\n```\n\n%s\n", c.CommandPath(), use, prose(text))
+	fmt.Fprintf(b, "\n## %s\n\n```\n%s\n```\n\n%s\n", c.CommandPath(), use, helpToMarkdown(text))
 	if c.Example != "" {
 		fmt.Fprintf(b, "\n```sh\n%s\n```\n", regexp.MustCompile(`(?m)^  `).ReplaceAllString(c.Example, ""))
 	}
@@ -158,15 +158,15 @@ func flagRow(name, variable, fallback, help string) string {
 	if variable != "" {
 		variable = "`" + variable + "`"
 	}
-	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", strings.ReplaceAll(name, "|", `\|`), variable, cell(fallback), cell(help))
+	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", strings.ReplaceAll(name, "|", `\|`), variable, markdownCell(fallback), markdownCell(help))
 }
 
 var markdownEscapes = strings.NewReplacer("<", `\<`, "*", `\*`, "|", `\|`, "$", `\$`)
 
-func cell(text string) string { return markdownEscapes.Replace(oneLine(text)) }
+func markdownCell(text string) string { return markdownEscapes.Replace(oneLine(text)) }
 
-// prose converts a help text to Markdown. A paragraph with indented lines is treated as a listing and keeps its layout.
-func prose(text string) string {
+// helpToMarkdown converts a help text to Markdown. A paragraph with indented lines is treated as a listing and keeps its layout.
+func helpToMarkdown(text string) string {
 	paragraphs := strings.Split(text, "\n\n")
 	for i, p := range paragraphs {
 		if strings.Contains("\n"+p, "\n ") {

@@ -156,7 +156,7 @@ func TestStoreInUse(t *testing.T) {
 }
 
 // A directory without a store is an error.
-func TestStoreOfNothing(t *testing.T) {
+func TestStoreCommandWithoutStore(t *testing.T) {
 	p := newTestProgram(nil)
 	if status := p.run([]string{"store", "check", t.TempDir()}); status != 1 || !strings.Contains(p.errs.String(), "no streams in") {
 		t.Errorf("status %d, %s", status, p.errs.String())

@@ -10,7 +10,7 @@ import (
 // With --follow, the message's stream events are printed after the trace, including events that arrived before the
 // trace.
 func TestTraceFollows(t *testing.T) {
-	_, url := newFakeNATS(t, "2.15.2", func(p published) []string {
+	_, url := newFakeNATS(t, "2.15.2", func(p publishedMsg) []string {
 		if p.header.Get("Nats-Trace-Only") != "" {
 			return []string{traceOfA, traceOfB}
 		}

@@ -46,7 +46,7 @@ func TestTraceReplacesNoOtherFile(t *testing.T) {
 // With --explain, the reason from the configuration file appears in the text output and on the HTML page. If the
 // configuration cannot be read, the page is still written.
 func TestTraceWithExplanation(t *testing.T) {
-	nobody := func(published) []string {
+	nobody := func(publishedMsg) []string {
 		return []string{`{"server":{"name":"A"},"events":[{"type":"in","ts":"2026-01-01T00:00:00Z","kind":0,"cid":1,"acc":"SHOP","subj":"foo"}]}`}
 	}
 	_, url := newFakeNATS(t, "2.15.2", nobody)

@@ -25,7 +25,7 @@ func TestTraceExpect(t *testing.T) {
 	}
 	file := write("foo.json", recorded)
 	expect := func(file string, traces ...string) (int, string, string) {
-		_, url := newFakeNATS(t, "2.15.2", func(published) []string { return traces })
+		_, url := newFakeNATS(t, "2.15.2", func(publishedMsg) []string { return traces })
 		p := newTestProgram(nil)
 		status := p.run([]string{"trace", "expect", file, "--server", url, "--timeout", "200ms"})
 		return status, p.out.String(), p.errs.String()
@@ -57,7 +57,7 @@ func TestTraceExpect(t *testing.T) {
 // queue group's messages are distributed.
 func TestTraceRoute(t *testing.T) {
 	first := strings.Replace(traceOfA, `"hop":"1"}`, `"hop":"1"},{"type":"eg","ts":"2026-01-01T00:00:00Z","kind":2,"name":"SILENT","hop":"2"}`, 1)
-	_, url := newFakeNATS(t, "2.15.2", func(p published) []string {
+	_, url := newFakeNATS(t, "2.15.2", func(p publishedMsg) []string {
 		member := "worker-1"
 		if p.n%4 == 0 {
 			member = "worker-2"

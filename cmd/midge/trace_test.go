@@ -17,7 +17,7 @@ const (
 		{"type":"eg","ts":"2026-01-01T00:00:00.003Z","kind":0,"cid":4,"name":"app","sub":"foo"}]}`
 )
 
-func bothTraces(published) []string { return []string{traceOfA, traceOfB} }
+func bothTraces(publishedMsg) []string { return []string{traceOfA, traceOfB} }
 
 // runTrace runs midge trace against the fake server at url, and returns the exit status and the output.
 func runTrace(t *testing.T, url string, args ...string) (status int, stdout, stderr string) {
@@ -69,7 +69,7 @@ func TestTraceAsDiagram(t *testing.T) {
 // Server B learns of the inbox subscription late, so it responds only to the second probe. The real message is
 // published only after that.
 func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
-	f, url := newFakeNATS(t, "2.15.2", func(p published) []string {
+	f, url := newFakeNATS(t, "2.15.2", func(p publishedMsg) []string {
 		if p.n == 1 {
 			return []string{traceOfA}
 		}
@@ -101,7 +101,7 @@ func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 
 // A server that never sends a trace does not keep the real message from being published.
 func TestTraceDeliversPastSilentServer(t *testing.T) {
-	f, url := newFakeNATS(t, "2.15.2", func(published) []string { return []string{traceOfA} })
+	f, url := newFakeNATS(t, "2.15.2", func(publishedMsg) []string { return []string{traceOfA} })
 	status, out, errs := runTrace(t, url, "foo", "--deliver", "--timeout", "1s")
 	if status != 0 || !strings.Contains(out, "missing") {
 		t.Fatalf("status %d, stderr %s, stdout %s", status, errs, out)
@@ -145,16 +145,16 @@ func TestTraceJSON(t *testing.T) {
 
 // Every error message includes advice on how to fix the problem.
 func TestTraceFailures(t *testing.T) {
-	silent := func(published) []string { return nil }
+	silent := func(publishedMsg) []string { return nil }
 	for _, c := range []struct {
 		name, version string
-		respond       func(published) []string
+		respond       func(publishedMsg) []string
 		args          []string
 		want          []string
 	}{
 		{"old server", "2.9.10", silent, []string{"foo"}, []string{`server "fake" (version "2.9.10") has no message tracing`, "nothing was published"}},
 		{"no trace", "2.15.2", silent, []string{"foo", "--timeout", "100ms"}, []string{`trace "foo": no trace came back from server "fake"`, "system account"}},
-		{"inbox denied", "2.15.2", func(p published) []string {
+		{"inbox denied", "2.15.2", func(p publishedMsg) []string {
 			return []string{`-ERR 'Permissions Violation for Publish to "` + p.header.Get("Nats-Trace-Dest") + `"'`}
 		}, []string{"foo"}, []string{"the server refused", "--inbox-prefix"}},
 		{"wildcard", "2.15.2", silent, []string{"foo.*"}, []string{`"foo.*" is not a subject to publish to`, "such as orders.new"}},
@@ -185,7 +185,7 @@ func TestTraceFailures(t *testing.T) {
 func TestTraceOfDeniedPublish(t *testing.T) {
 	denied := `{"server":{"name":"A"},"request":{},"events":[{"type":"in","ts":"2026-01-01T00:00:00Z","kind":0,"cid":1,
 		"acc":"$G","subj":"foo","error":"Permissions Violation for Publish to \"foo\""}]}`
-	_, url := newFakeNATS(t, "2.15.2", func(published) []string {
+	_, url := newFakeNATS(t, "2.15.2", func(publishedMsg) []string {
 		return []string{`-ERR 'Permissions Violation for Publish to "foo"'`, denied}
 	})
 	status, out, errs := runTrace(t, url, "foo")

@@ -22,7 +22,7 @@ func TestWatchdog(t *testing.T) {
 		t.Helper()
 		b := make([]byte, 256)
 		for {
-			if err := manager.SetReadDeadline(time.Now().Add(processLimit)); err != nil {
+			if err := manager.SetReadDeadline(time.Now().Add(processTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			n, err := manager.Read(b)
@@ -43,7 +43,7 @@ func TestWatchdog(t *testing.T) {
 		t.Fatal(err)
 	}
 	hear("STOPPING=1")
-	if status := p.end(t, syscall.Signal(0)); status != 0 {
+	if status := p.signalAndWait(t, syscall.Signal(0)); status != 0 {
 		t.Errorf("exit status %d", status)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-func hashed(t *testing.T, text string) string {
+func bcryptHash(t *testing.T, text string) string {
 	t.Helper()
 	h, err := bcrypt.GenerateFromPassword([]byte(text), bcrypt.MinCost)
 	if err != nil {
@@ -37,7 +37,7 @@ func TestAuthenticate(t *testing.T) {
 	b := newBench(t)
 	global, a := b.account(core.GlobalAccount), b.account("A")
 	plain := &auth.User{Name: "plain", Password: "pw", Account: a}
-	crypt := &auth.User{Name: "crypt", Password: hashed(t, "pw"), Account: a}
+	crypt := &auth.User{Name: "crypt", Password: bcryptHash(t, "pw"), Account: a}
 	empty := &auth.User{Name: "empty", Account: a}
 	for name, row := range map[string]struct {
 		rules auth.Rules
@@ -45,30 +45,30 @@ func TestAuthenticate(t *testing.T) {
 		user  string // "-" for a refusal
 		where string
 	}{
-		"nobody is asked":          {auth.Rules{}, say("x", "y"), "", "$G"},
-		"plain":                    {auth.Rules{Users: users(plain, crypt)}, say("plain", "pw"), "plain", "A"},
-		"plain, wrong":             {auth.Rules{Users: users(plain, crypt)}, say("plain", "pw2"), "-", ""},
-		"unknown":                  {auth.Rules{Users: users(plain, crypt)}, say("x", "pw"), "-", ""},
-		"nothing said":             {auth.Rules{Users: users(plain, crypt)}, say("", ""), "-", ""},
-		"hash":                     {auth.Rules{Users: users(plain, crypt)}, say("crypt", "pw"), "crypt", "A"},
-		"hash, wrong":              {auth.Rules{Users: users(plain, crypt)}, say("crypt", "pw2"), "-", ""},
-		"the hash is no password":  {auth.Rules{Users: users(plain, crypt)}, say("crypt", crypt.Password), "-", ""},
-		"empty password":           {auth.Rules{Users: users(empty)}, say("empty", ""), "empty", "A"},
+		"nobody is asked":          {auth.Rules{}, connectWithPassword("x", "y"), "", "$G"},
+		"plain":                    {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("plain", "pw"), "plain", "A"},
+		"plain, wrong":             {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("plain", "pw2"), "-", ""},
+		"unknown":                  {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("x", "pw"), "-", ""},
+		"nothing said":             {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("", ""), "-", ""},
+		"hash":                     {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("crypt", "pw"), "crypt", "A"},
+		"hash, wrong":              {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("crypt", "pw2"), "-", ""},
+		"the hash is no password":  {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("crypt", crypt.Password), "-", ""},
+		"empty password":           {auth.Rules{Users: users(empty)}, connectWithPassword("empty", ""), "empty", "A"},
 		"token":                    {auth.Rules{Token: "tok"}, &protocol.Connect{Token: "tok"}, "", "$G"},
 		"token, wrong":             {auth.Rules{Token: "tok"}, &protocol.Connect{Token: "to"}, "-", ""},
-		"token as password":        {auth.Rules{Token: "tok"}, say("tok", "tok"), "-", ""},
-		"token, hash":              {auth.Rules{Token: hashed(t, "tok")}, &protocol.Connect{Token: "tok"}, "", "$G"},
-		"single":                   {auth.Rules{SingleUser: plain}, say("plain", "pw"), "plain", "A"},
-		"single, wrong name":       {auth.Rules{SingleUser: plain}, say("plaim", "pw"), "-", ""},
-		"single, wrong":            {auth.Rules{SingleUser: plain}, say("plain", ""), "-", ""},
-		"default":                  {auth.Rules{Users: users(plain, crypt), DefaultUser: crypt}, say("", ""), "crypt", "A"},
-		"default is not for users": {auth.Rules{Users: users(plain), DefaultUser: plain}, say("x", ""), "-", ""},
-		"default, password only":   {auth.Rules{Users: users(plain), DefaultUser: plain}, say("", "x"), "-", ""},
+		"token as password":        {auth.Rules{Token: "tok"}, connectWithPassword("tok", "tok"), "-", ""},
+		"token, hash":              {auth.Rules{Token: bcryptHash(t, "tok")}, &protocol.Connect{Token: "tok"}, "", "$G"},
+		"single":                   {auth.Rules{SingleUser: plain}, connectWithPassword("plain", "pw"), "plain", "A"},
+		"single, wrong name":       {auth.Rules{SingleUser: plain}, connectWithPassword("plaim", "pw"), "-", ""},
+		"single, wrong":            {auth.Rules{SingleUser: plain}, connectWithPassword("plain", ""), "-", ""},
+		"default":                  {auth.Rules{Users: users(plain, crypt), DefaultUser: crypt}, connectWithPassword("", ""), "crypt", "A"},
+		"default is not for users": {auth.Rules{Users: users(plain), DefaultUser: plain}, connectWithPassword("x", ""), "-", ""},
+		"default, password only":   {auth.Rules{Users: users(plain), DefaultUser: plain}, connectWithPassword("", "x"), "-", ""},
 		"default, nkeys unknown":   {auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{NKey: "UX"}, "plain", "A"},
 		"default, token":           {auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{Token: "x"}, "-", ""},
 		"default, a JWT that no operator issued": {
 			auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{JWT: "x", Sig: "y"}, "plain", "A"},
-		"only nkeys":           {auth.Rules{NKeys: users(plain)}, say("plain", "pw"), "-", ""},
+		"only nkeys":           {auth.Rules{NKeys: users(plain)}, connectWithPassword("plain", "pw"), "-", ""},
 		"nkey without a nonce": {auth.Rules{NKeys: users(plain)}, &protocol.Connect{NKey: "plain"}, "-", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,13 +142,13 @@ func TestNKeys(t *testing.T) {
 			t.Errorf("%s was taken", name)
 		}
 	}
-	if _, err := a.Authenticate(b.conn(nil, nonce), say("u", "p")); err != nil {
+	if _, err := a.Authenticate(b.conn(nil, nonce), connectWithPassword("u", "p")); err != nil {
 		t.Errorf("a user beside nkeys: %v", err)
 	}
 }
 
 // A configured user whose name is not a valid nkey cannot log in, whatever the signature.
-func TestNKeyThatIsNone(t *testing.T) {
+func TestInvalidConfiguredNKeyIsRefused(t *testing.T) {
 	b := newBench(t)
 	a := auth.New(&auth.Rules{NKeys: users(&auth.User{Name: "UNONE", Account: b.account("A")})})
 	if _, err := a.Authenticate(b.conn(nil, "nonce"), &protocol.Connect{NKey: "UNONE", Sig: "AAAA"}); err == nil {
@@ -195,7 +195,7 @@ func TestConnectionTypes(t *testing.T) {
 	} {
 		a := auth.New(&auth.Rules{Users: users(&auth.User{Name: "u", Password: "p", Account: b.account("A"), ConnectionTypes: row.types})})
 		for typ, c := range conns {
-			if _, err := a.Authenticate(c, say("u", "p")); (err == nil) != strings.Contains(row.takes, typ) {
+			if _, err := a.Authenticate(c, connectWithPassword("u", "p")); (err == nil) != strings.Contains(row.takes, typ) {
 				t.Errorf("%v: %s: %v", row.types, typ, err)
 			}
 		}

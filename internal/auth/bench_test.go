@@ -47,8 +47,8 @@ func (b *bench) conn(nc net.Conn, nonce string) *core.Conn {
 	return c
 }
 
-// admitted returns a connection that has been admitted with the account and permissions in g.
-func (b *bench) admitted(g *core.Grant) *core.Conn {
+// admittedConn returns a connection that has been admitted with the account and permissions in g.
+func (b *bench) admittedConn(g *core.Grant) *core.Conn {
 	c := b.conn(nil, "")
 	if err := c.Admit(g); err != nil {
 		b.t.Fatal(err)
@@ -56,5 +56,7 @@ func (b *bench) admitted(g *core.Grant) *core.Conn {
 	return c
 }
 
-// say returns a CONNECT with the given user name and password.
-func say(user, pass string) *protocol.Connect { return &protocol.Connect{User: user, Pass: pass} }
+// connectWithPassword returns a CONNECT with the given user name and password.
+func connectWithPassword(user, pass string) *protocol.Connect {
+	return &protocol.Connect{User: user, Pass: pass}
+}

@@ -34,9 +34,9 @@ func makeCert(t *testing.T, tmpl *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// shake performs a TLS handshake in which the client presents certs, which may be empty. It returns the server's side
+// handshakeTLS performs a TLS handshake in which the client presents certs, which may be empty. It returns the server's side
 // of the connection.
-func shake(t *testing.T, certs ...tls.Certificate) net.Conn {
+func handshakeTLS(t *testing.T, certs ...tls.Certificate) net.Conn {
 	t.Helper()
 	server, client := net.Pipe()
 	own := makeCert(t, &x509.Certificate{DNSNames: []string{"server"}})
@@ -122,7 +122,7 @@ func TestCertificateIdentities(t *testing.T) {
 			for _, u := range row.users {
 				rules.Users[u] = &auth.User{Name: u, Password: "not asked for", Account: b.account("A")}
 			}
-			g, err := auth.New(rules).Authenticate(b.conn(shake(t, row.cert), ""), say("x", "y"))
+			g, err := auth.New(rules).Authenticate(b.conn(handshakeTLS(t, row.cert), ""), connectWithPassword("x", "y"))
 			switch {
 			case row.want == "-" && err == nil:
 				t.Errorf("let in as %q", g.User)
@@ -141,13 +141,13 @@ func TestCertificateOfSingleUser(t *testing.T) {
 	b := newBench(t)
 	a := auth.New(&auth.Rules{MapTLS: true, SingleUser: &auth.User{Name: "host.x", Account: b.account(core.GlobalAccount)}})
 	cert := makeCert(t, &x509.Certificate{DNSNames: []string{"host.x"}})
-	if g, err := a.Authenticate(b.conn(shake(t, cert), ""), say("", "")); err != nil || g.User != "host.x" {
+	if g, err := a.Authenticate(b.conn(handshakeTLS(t, cert), ""), connectWithPassword("", "")); err != nil || g.User != "host.x" {
 		t.Errorf("with the certificate: %v", err)
 	}
-	if _, err := a.Authenticate(b.conn(shake(t), ""), say("host.x", "")); err == nil {
+	if _, err := a.Authenticate(b.conn(handshakeTLS(t), ""), connectWithPassword("host.x", "")); err == nil {
 		t.Error("let in without a certificate")
 	}
-	if _, err := a.Authenticate(b.conn(nil, ""), say("host.x", "")); err == nil {
+	if _, err := a.Authenticate(b.conn(nil, ""), connectWithPassword("host.x", "")); err == nil {
 		t.Error("let in without TLS")
 	}
 }

@@ -29,24 +29,24 @@ func TestRecheck(t *testing.T) {
 		said          *protocol.Connect
 		want          string
 	}{
-		"nothing changed":         {withU, withU, say("u", "p"), stays},
-		"same again":              {withU, &auth.Rules{Users: users(u("u", "p", a))}, say("u", "p"), stays},
-		"others came":             {withU, &auth.Rules{Users: users(u("u", "p", a), u("v", "p", a))}, say("u", "p"), stays},
-		"password changed":        {withU, &auth.Rules{Users: users(u("u", "p2", a))}, say("u", "p"), told},
-		"user gone":               {withU, &auth.Rules{Users: users(u("v", "p", a))}, say("u", "p"), silent},
-		"user moved":              {withU, &auth.Rules{Users: users(u("u", "p", other))}, say("u", "p"), silent},
-		"now open":                {withU, open, say("u", "p"), silent},
-		"now open, same account":  {&auth.Rules{Users: users(u("u", "p", global))}, open, say("u", "p"), silent},
-		"only by WebSocket":       {withU, &auth.Rules{Users: users(web)}, say("u", "p"), told},
-		"was open, still":         {open, open, say("", ""), stays},
-		"was open":                {open, withU, say("", ""), told},
+		"nothing changed":         {withU, withU, connectWithPassword("u", "p"), stays},
+		"same again":              {withU, &auth.Rules{Users: users(u("u", "p", a))}, connectWithPassword("u", "p"), stays},
+		"others came":             {withU, &auth.Rules{Users: users(u("u", "p", a), u("v", "p", a))}, connectWithPassword("u", "p"), stays},
+		"password changed":        {withU, &auth.Rules{Users: users(u("u", "p2", a))}, connectWithPassword("u", "p"), told},
+		"user gone":               {withU, &auth.Rules{Users: users(u("v", "p", a))}, connectWithPassword("u", "p"), silent},
+		"user moved":              {withU, &auth.Rules{Users: users(u("u", "p", other))}, connectWithPassword("u", "p"), silent},
+		"now open":                {withU, open, connectWithPassword("u", "p"), silent},
+		"now open, same account":  {&auth.Rules{Users: users(u("u", "p", global))}, open, connectWithPassword("u", "p"), silent},
+		"only by WebSocket":       {withU, &auth.Rules{Users: users(web)}, connectWithPassword("u", "p"), told},
+		"was open, still":         {open, open, connectWithPassword("", ""), stays},
+		"was open":                {open, withU, connectWithPassword("", ""), told},
 		"token same":              {&auth.Rules{Token: "t"}, &auth.Rules{Token: "t"}, &protocol.Connect{Token: "t"}, stays},
 		"token changed":           {&auth.Rules{Token: "t"}, &auth.Rules{Token: "t2"}, &protocol.Connect{Token: "t"}, told},
 		"token to users":          {&auth.Rules{Token: "t"}, withU, &protocol.Connect{Token: "t"}, told},
-		"default same":            {withDefault, withDefault, say("", ""), stays},
-		"default gone":            {withDefault, withU, say("", ""), told},
-		"single password changed": {&auth.Rules{SingleUser: u("u", "p", global)}, &auth.Rules{SingleUser: u("u", "p2", global)}, say("u", "p"), told},
-		"single became a user":    {&auth.Rules{SingleUser: u("u", "p", a)}, withU, say("u", "p"), stays},
+		"default same":            {withDefault, withDefault, connectWithPassword("", ""), stays},
+		"default gone":            {withDefault, withU, connectWithPassword("", ""), told},
+		"single password changed": {&auth.Rules{SingleUser: u("u", "p", global)}, &auth.Rules{SingleUser: u("u", "p2", global)}, connectWithPassword("u", "p"), told},
+		"single became a user":    {&auth.Rules{SingleUser: u("u", "p", a)}, withU, connectWithPassword("u", "p"), stays},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, r := range []*auth.Rules{row.before, row.after} {
@@ -110,7 +110,7 @@ func TestRegrant(t *testing.T) {
 	if g := rules(nil).UpdatedGrant(&core.Grant{Account: a, User: "v"}); g != nil {
 		t.Errorf("a user that is gone gets %+v", g)
 	}
-	if c := b.admitted(&core.Grant{Account: a}); c.Account() != a {
+	if c := b.admittedConn(&core.Grant{Account: a}); c.Account() != a {
 		t.Error("not admitted")
 	}
 }

@@ -55,8 +55,8 @@ func TestJSONLines(t *testing.T) {
 	}
 }
 
-// all logs one line per level.
-func all(l Logger) {
+// logAtEachLevel logs one line per level.
+func logAtEachLevel(l Logger) {
 	l.Noticef("n")
 	l.Warnf("w")
 	l.Fatalf("f")
@@ -68,9 +68,9 @@ func all(l Logger) {
 func TestLevelsSwitch(t *testing.T) { // [C-18]
 	var out strings.Builder
 	log := New(NewWriter(&out, Format{NoTime: true}))
-	all(log)
+	logAtEachLevel(log)
 	log.SetLevels(true, true)
-	all(log)
+	logAtEachLevel(log)
 	want := "[INF] n\n[WRN] w\n[FTL] f\n[ERR] e\n" + "[INF] n\n[WRN] w\n[FTL] f\n[ERR] e\n[DBG] d\n[TRC] t\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
@@ -79,11 +79,11 @@ func TestLevelsSwitch(t *testing.T) { // [C-18]
 		t.Error("the switches are off")
 	}
 	log.SetLogger(nil)
-	all(log)
+	logAtEachLevel(log)
 	if out.String() != want || log.Logger() != nil {
 		t.Error("logged without a logger")
 	}
-	all(new(Log)) // the zero value drops everything
+	logAtEachLevel(new(Log)) // the zero value drops everything
 }
 
 func TestDroppedLinesDoNotAllocate(t *testing.T) {
@@ -256,7 +256,7 @@ func TestFileIsNoTerminal(t *testing.T) {
 }
 
 // A file that somebody has put in the place of the log is not renamed by a rotation.
-func TestRotationLeavesOthersFiles(t *testing.T) {
+func TestRotationLeavesForeignFileAlone(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "midge.log")
 	f, err := OpenFile(name, FileOptions{Format: Format{NoTime: true}, SizeLimit: 100, MaxFiles: 1})

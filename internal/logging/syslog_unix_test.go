@@ -19,7 +19,7 @@ func TestSyslogRemote(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	all(s)
+	logAtEachLevel(s)
 	buf := make([]byte, 1<<10)
 	// The number in angle brackets is the daemon facility (3<<3) plus the severity: notice, warning, critical, error,
 	// and debug for both debug and trace lines.

@@ -33,7 +33,7 @@ func TestConnzSort(t *testing.T) {
 			"msgs_from": "[three two one]", "bytes_from": "[three two one]",
 			"last": "[two three one]", "idle": "[one two three]", "rtt": "[one two three]",
 		} {
-			if got := b.names(monitor.ConnzOptions{Sort: by}); got != want {
+			if got := b.connzNames(monitor.ConnzOptions{Sort: by}); got != want {
 				t.Errorf("by %q: %s, want %s", by, got, want)
 			}
 		}
@@ -43,7 +43,7 @@ func TestConnzSort(t *testing.T) {
 		step()
 		one.Discard(protocol.Kicked)
 		for by, want := range map[string]string{"": "[one two three]", "stop": "[one three two]", "reason": "[three one two]"} {
-			if got := b.names(monitor.ConnzOptions{Sort: by, State: monitor.StateClosed}); got != want {
+			if got := b.connzNames(monitor.ConnzOptions{Sort: by, State: monitor.StateClosed}); got != want {
 				t.Errorf("closed, by %q: %s, want %s", by, got, want)
 			}
 		}
@@ -73,16 +73,16 @@ func TestConnzFilters(t *testing.T) {
 		"[three gone]":         {Account: "B", State: monitor.StateAll},
 		"[]":                   {Account: "A", User: "three"},
 	} {
-		if got := b.names(o); got != want {
+		if got := b.connzNames(o); got != want {
 			t.Errorf("%+v: %s, want %s", o, got, want)
 		}
 	}
 	for subject, want := range map[string]string{"c": "[one]", "a.b": "[one two]", "a.>": "[one two]", "x": "[]"} {
-		if got := b.names(monitor.ConnzOptions{Account: "A", Subject: subject}); got != want {
+		if got := b.connzNames(monitor.ConnzOptions{Account: "A", Subject: subject}); got != want {
 			t.Errorf("subject %s: %s, want %s", subject, got, want)
 		}
 	}
-	if got := b.names(monitor.ConnzOptions{MQTTClient: "x"}); got != "[]" {
+	if got := b.connzNames(monitor.ConnzOptions{MQTTClient: "x"}); got != "[]" {
 		t.Errorf("an MQTT client: %s", got)
 	}
 }
@@ -106,7 +106,7 @@ func TestConnzPaging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := b.names(o); got != row.want || z.Total != 5 || z.NumConns != len(z.Conns) || z.Limit != row.shown || z.Offset != max(row.offset, 0) || z.Conns == nil {
+		if got := b.connzNames(o); got != row.want || z.Total != 5 || z.NumConns != len(z.Conns) || z.Limit != row.shown || z.Offset != max(row.offset, 0) || z.Conns == nil {
 			t.Errorf("%+v: %s, total %d, limit %d, offset %d", o, got, z.Total, z.Limit, z.Offset)
 		}
 	}
@@ -117,7 +117,7 @@ func TestConnzContents(t *testing.T) {
 	b := newBench(t)
 	b.join("A", "u", "s.a", "s.b")
 	conn := func(query string) map[string]any {
-		list, ok := b.object("/connz" + query)["connections"].([]any)
+		list, ok := b.getJSON("/connz" + query)["connections"].([]any)
 		if !ok || len(list) != 1 {
 			t.Fatalf("%s: %v", query, list)
 		}
@@ -179,7 +179,7 @@ func TestClosedList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := b.names(monitor.ConnzOptions{State: monitor.StateClosed}); got != "[4 5 6]" || z.Total != 3 {
+	if got := b.connzNames(monitor.ConnzOptions{State: monitor.StateClosed}); got != "[4 5 6]" || z.Total != 3 {
 		t.Errorf("kept %s", got)
 	}
 	for _, c := range z.Conns {
@@ -197,7 +197,7 @@ func TestClosedList(t *testing.T) {
 	}
 	b.options.MaxClosedClients = 0
 	b.join("A", "none").Discard(protocol.ClientClosed)
-	if got := b.names(monitor.ConnzOptions{State: monitor.StateClosed}); got != "[4 5 6]" {
+	if got := b.connzNames(monitor.ConnzOptions{State: monitor.StateClosed}); got != "[4 5 6]" {
 		t.Errorf("kept %s", got)
 	}
 }

@@ -36,7 +36,7 @@ func TestPages(t *testing.T) {
 		"/healthz":        "status",
 		"/ipqueuesz":      "",
 	} {
-		page := b.object(path)
+		page := b.getJSON(path)
 		for k := range strings.FieldsSeq(keys) {
 			if _, there := page[k]; !there {
 				t.Errorf("%s has no %s", path, k)
@@ -149,7 +149,7 @@ func (r *recorder) WriteHeader(code int)        { r.code = code }
 func (r *recorder) Write(b []byte) (int, error) { return len(b), nil }
 
 // The counters in /varz reflect the server's connections, subscriptions and messages.
-func TestVarzFigures(t *testing.T) {
+func TestVarzCounters(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "x", "y")
 	b.join("B", "two").Discard(protocol.ClientClosed)
@@ -224,7 +224,7 @@ func TestAccounts(t *testing.T) {
 }
 
 // An account's exports and imports are shown in the same JSON form as in JWT claims. [M-1]
-func TestAccountExchange(t *testing.T) {
+func TestAccountExportsAndImports(t *testing.T) {
 	b := newBench(t)
 	exporter, importer := b.broker.Account("EXP"), b.broker.Account("IMP")
 	service := &core.Export{Subject: "s.*", IsService: true, Response: core.ResponseStream, Latency: &core.Latency{Subject: "lat", Sampling: 50}}

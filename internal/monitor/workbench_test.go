@@ -101,8 +101,8 @@ func (b *bench) get(path string) (int, string, http.Header) {
 	return r.Code, r.Body.String(), r.Result().Header
 }
 
-// object requests a page and returns its decoded JSON object.
-func (b *bench) object(path string) map[string]any {
+// getJSON requests a page and returns its decoded JSON object.
+func (b *bench) getJSON(path string) map[string]any {
 	b.t.Helper()
 	code, body, _ := b.get(path)
 	m := make(map[string]any)
@@ -112,8 +112,8 @@ func (b *bench) object(path string) map[string]any {
 	return m
 }
 
-// names returns the names of the connections that /connz lists for the options o.
-func (b *bench) names(o monitor.ConnzOptions) string {
+// connzNames returns the names of the connections that /connz lists for the options o.
+func (b *bench) connzNames(o monitor.ConnzOptions) string {
 	b.t.Helper()
 	z, err := b.monitor.Connz(o)
 	if err != nil {

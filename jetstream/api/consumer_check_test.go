@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// onStream returns the ConsumerEnv for a stream with the subject c.> and the given extra JSON fields.
-func onStream(t *testing.T, fields string) *ConsumerEnv {
+// consumerEnvForStream returns the ConsumerEnv for a stream with the subject c.> and the given extra JSON fields.
+func consumerEnvForStream(t *testing.T, fields string) *ConsumerEnv {
 	t.Helper()
 	if fields != "" {
 		fields = "," + fields
 	}
-	return &ConsumerEnv{Stream: prepared(t, `{"name":"C","subjects":["c.>"]`+fields+`}`)}
+	return &ConsumerEnv{Stream: mustPrepareStream(t, `{"name":"C","subjects":["c.>"]`+fields+`}`)}
 }
 
 // prepareConsumer decodes a consumer configuration from JSON, and calls Prepare on it.
@@ -28,19 +28,19 @@ func prepareConsumer(t *testing.T, body string, env *ConsumerEnv, pedantic bool)
 // preparedConsumer is like prepareConsumer, but fails the test if the configuration is invalid.
 func preparedConsumer(t *testing.T, body string) *ConsumerConfig {
 	t.Helper()
-	c, err := prepareConsumer(t, body, onStream(t, ""), false)
+	c, err := prepareConsumer(t, body, consumerEnvForStream(t, ""), false)
 	if err != nil {
 		t.Fatalf("%s: %v", body, err)
 	}
 	return c
 }
 
-// runConsumers validates each row's consumer configuration against a stream with the given extra JSON fields, and
+// checkConsumerRows validates each row's consumer configuration against a stream with the given extra JSON fields, and
 // checks for the expected error.
-func runConsumers(t *testing.T, fields string, rows []row) {
+func checkConsumerRows(t *testing.T, fields string, rows []row) {
 	t.Helper()
-	env := onStream(t, fields)
-	run(t, rows, func(body string) *Error {
+	env := consumerEnvForStream(t, fields)
+	checkRows(t, rows, func(body string) *Error {
 		_, err := prepareConsumer(t, body, env, false)
 		return err
 	})
@@ -49,7 +49,7 @@ func runConsumers(t *testing.T, fields string, rows []row) {
 // [J-31] [jetstream-consumers.md 3]
 func TestConsumerNamesAndTexts(t *testing.T) {
 	metadata := func(n int) string { return `{"metadata":{"k":"` + strings.Repeat("v", n-1) + `"}}` }
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{}`, ``},
 		{`{"name":"a.b"}`, `500/10052 consumer name can not contain '.', '*', '>', '\', '/'`},
 		{`{"durable_name":"a*b"}`, `500/10052 consumer durable name can not contain '.', '*', '>', '\', '/'`},
@@ -61,13 +61,13 @@ func TestConsumerNamesAndTexts(t *testing.T) {
 		{`{"num_replicas":-1}`, `400/10133 replicas count cannot be negative`},
 		{`{"num_replicas":3}`, `400/10126 consumer config replica count exceeds parent stream`},
 	})
-	runConsumers(t, `"retention":"interest","num_replicas":3`, []row{
+	checkConsumerRows(t, `"retention":"interest","num_replicas":3`, []row{
 		{`{"num_replicas":0}`, ``},
 		{`{"num_replicas":3}`, ``},
 		{`{"num_replicas":1}`, `400/10134 consumer config replicas must match interest retention stream's replicas`},
 	})
-	runConsumers(t, `"num_replicas":3`, []row{{`{"num_replicas":1}`, ``}})
-	if got := describe(CheckConsumerNameLength(strings.Repeat("n", 256))); got != `400/10102 consumer name is too long, maximum allowed is 255` {
+	checkConsumerRows(t, `"num_replicas":3`, []row{{`{"num_replicas":1}`, ``}})
+	if got := formatError(CheckConsumerNameLength(strings.Repeat("n", 256))); got != `400/10102 consumer name is too long, maximum allowed is 255` {
 		t.Error(got)
 	}
 	if err := CheckConsumerNameLength(strings.Repeat("n", 255)); err != nil {
@@ -77,7 +77,7 @@ func TestConsumerNamesAndTexts(t *testing.T) {
 
 // [J-31] [jetstream-consumers.md 3]
 func TestConsumerDelivery(t *testing.T) {
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{"deliver_subject":"d"}`, ``},
 		{`{"deliver_subject":"d.*"}`, `400/10079 consumer deliver subject has wildcards`},
 		{`{"deliver_subject":"d..*"}`, `400/10079 consumer deliver subject has wildcards`},
@@ -99,7 +99,7 @@ func TestConsumerDelivery(t *testing.T) {
 		{`{"direct":true,"deliver_subject":"d","durable_name":"a"}`, `400/10091 consumer direct requires an ephemeral consumer`},
 		{`{"direct":true,"deliver_subject":"d"}`, ``},
 	})
-	runConsumers(t, `"retention":"workqueue"`, []row{
+	checkConsumerRows(t, `"retention":"workqueue"`, []row{
 		{`{"ack_policy":"none"}`, `400/10084 consumer in pull mode requires explicit ack policy on workqueue stream`},
 		{`{"ack_policy":"explicit"}`, ``},
 	})
@@ -107,7 +107,7 @@ func TestConsumerDelivery(t *testing.T) {
 
 // [J-31] [jetstream-consumers.md 3]
 func TestConsumerAcks(t *testing.T) {
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{"ack_policy":"explicit","backoff":[1000000000,-1]}`, `400/10184 consumer backoff needs to be positive`},
 		{`{"ack_policy":"explicit","backoff":[-1],"ack_wait":-1}`, `400/10184 consumer backoff needs to be positive`},
 		{`{"ack_policy":"explicit","ack_wait":-1}`, `400/10183 consumer ack wait needs to be positive`},
@@ -124,7 +124,7 @@ func TestConsumerAcks(t *testing.T) {
 // [J-106] [jetstream-consumers.md 3]
 func TestConsumerFlowControlAcks(t *testing.T) {
 	const fc = `"ack_policy":"flow_control","deliver_subject":"d"`
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{` + fc + `,"max_ack_pending":5}`, ``},
 		{`{"ack_policy":"flow_control","max_ack_pending":5}`, `400/10218 flow control ack policy requires a push based consumer`},
 		{`{` + fc + `,"max_ack_pending":5,"idle_heartbeat":2000000000}`, `500/10052 consumer with flow control ack policy requires an idle heartbeat of 1s`},
@@ -142,7 +142,7 @@ func TestConsumerFlowControlAcks(t *testing.T) {
 
 // [J-31] [jetstream-consumers.md 3]
 func TestConsumerFilters(t *testing.T) {
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{"filter_subject":"c.1","filter_subjects":["c.2"]}`, `400/10136 consumer cannot have both FilterSubject and FilterSubjects specified`},
 		{`{"filter_subjects":["c.1",""]}`, `400/10139 consumer filter in FilterSubjects cannot be empty`},
 		{`{"filter_subject":"c..1"}`, `500/10052 consumer filter subject is not valid: c..1`},
@@ -156,10 +156,10 @@ func TestConsumerFilters(t *testing.T) {
 
 // If a configuration has two errors, the reported one is the same as in nats-server 2.9.10. [J-34]
 // [jetstream-consumers.md 3]
-func TestConsumerStarts(t *testing.T) {
+func TestConsumerStartPositions(t *testing.T) {
 	const start = `400/10094 consumer delivery policy is deliver `
 	const at = `"opt_start_time":"2026-01-01T00:00:00Z"`
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{"deliver_policy":"by_start_sequence"}`, start + `by start sequence, but optional start sequence is not set`},
 		{`{"deliver_policy":"by_start_sequence","opt_start_seq":4,` + at + `}`, start + `by start sequence, but optional start time is also set`},
 		{`{"deliver_policy":"by_start_sequence","opt_start_seq":4}`, ``},
@@ -183,7 +183,7 @@ func TestConsumerStarts(t *testing.T) {
 // [J-103] [jetstream-consumers.md 3]
 func TestConsumerPriorities(t *testing.T) {
 	const badGroup = `400/10162 Valid priority group name must match A-Z, a-z, 0-9, -_/=)+ and may not exceed 16 characters`
-	runConsumers(t, "", []row{
+	checkConsumerRows(t, "", []row{
 		{`{"priority_policy":"overflow","priority_groups":["A"]}`, ``},
 		{`{"priority_policy":"overflow","priority_groups":["A"],"deliver_subject":"d"}`, `400/10178 priority groups can not be used with push consumers`},
 		{`{"priority_policy":"overflow"}`, `400/10159 Setting PriorityPolicy requires at least one PriorityGroup to be set`},
@@ -204,9 +204,9 @@ func TestConsumerPriorities(t *testing.T) {
 
 // [J-108] [J-123] [J-125]
 func TestConsumerLimits(t *testing.T) {
-	env := onStream(t, `"consumer_limits":{"inactive_threshold":60000000000,"max_ack_pending":30}`)
+	env := consumerEnvForStream(t, `"consumer_limits":{"inactive_threshold":60000000000,"max_ack_pending":30}`)
 	env.MaxAckPending, env.MaxBatch = 20, 50
-	run(t, []row{
+	checkRows(t, []row{
 		{`{"ack_policy":"explicit","max_ack_pending":20}`, ``},
 		{`{"ack_policy":"explicit","max_ack_pending":21}`, `400/10121 consumer max ack pending exceeds system limit of 20`},
 		{`{"ack_policy":"explicit","max_ack_pending":-1}`, ``}, // as much as is allowed
@@ -220,7 +220,7 @@ func TestConsumerLimits(t *testing.T) {
 		return err
 	})
 	env.MaxAckPending = 0
-	run(t, []row{{`{"ack_policy":"all","max_ack_pending":31}`, `400/10121 consumer max ack pending exceeds system limit of 30`}}, func(body string) *Error {
+	checkRows(t, []row{{`{"ack_policy":"all","max_ack_pending":31}`, `400/10121 consumer max ack pending exceeds system limit of 30`}}, func(body string) *Error {
 		_, err := prepareConsumer(t, body, env, false)
 		return err
 	})
@@ -249,15 +249,15 @@ func TestConsumerDefaults(t *testing.T) {
 		{limited, `{"ack_policy":"none","deliver_subject":"d"}`, `"deliver_subject":"d","inactive_threshold":60000000000`},
 		{limited, `{"durable_name":"D"}`, `"durable_name":"D","max_waiting":512,"max_ack_pending":30,"inactive_threshold":60000000000`},
 	} {
-		got, err := prepareConsumer(t, c.body, onStream(t, c.stream), false)
+		got, err := prepareConsumer(t, c.body, consumerEnvForStream(t, c.stream), false)
 		if err != nil {
 			t.Errorf("%s: %v", c.body, err)
 			continue
 		}
 		// The fields in c.want override these defaults, because the last of two JSON fields with the same name wins.
-		sameJSON(t, marshal(t, got), `{"deliver_policy":"all","ack_policy":"none","max_deliver":-1,"replay_policy":"instant","num_replicas":0,`+c.want+`}`)
+		expectSameJSON(t, marshal(t, got), `{"deliver_policy":"all","ack_policy":"none","max_deliver":-1,"replay_policy":"instant","num_replicas":0,`+c.want+`}`)
 	}
-	env := &ConsumerEnv{Stream: onStream(t, "").Stream, MaxAckPending: 20, MaxBatch: 50}
+	env := &ConsumerEnv{Stream: consumerEnvForStream(t, "").Stream, MaxAckPending: 20, MaxBatch: 50}
 	if c, err := prepareConsumer(t, `{"ack_policy":"explicit"}`, env, false); err != nil || c.MaxAckPending != 20 || c.MaxRequestBatch != 50 {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -266,7 +266,7 @@ func TestConsumerDefaults(t *testing.T) {
 // [J-107] [jetstream-consumers.md 2]
 func TestConsumerChecksPedantic(t *testing.T) {
 	const pedantic = `400/10157 pedantic mode: `
-	limited := onStream(t, `"consumer_limits":{"inactive_threshold":60000000000,"max_ack_pending":30}`)
+	limited := consumerEnvForStream(t, `"consumer_limits":{"inactive_threshold":60000000000,"max_ack_pending":30}`)
 	rows := []row{
 		{`{"durable_name":"D","ack_policy":"explicit","ack_wait":5,"backoff":[6]}`, pedantic + `first backoff value has to equal batch AckWait`},
 		{`{"durable_name":"D","ack_policy":"explicit"}`, pedantic + `max_ack_pending must be set if it's configured in stream limits`},
@@ -280,7 +280,7 @@ func TestConsumerChecksPedantic(t *testing.T) {
 	for _, field := range []string{"max_waiting", "max_batch", "max_bytes", "max_expires", "idle_heartbeat", "inactive_threshold", "priority_timeout"} {
 		rows = append(rows, row{`{"` + field + `":-1}`, pedantic + field + ` must not be negative`})
 	}
-	run(t, rows, func(body string) *Error {
+	checkRows(t, rows, func(body string) *Error {
 		_, err := prepareConsumer(t, body, limited, true)
 		return err
 	})
@@ -292,7 +292,7 @@ func TestConsumerChecksInOrder(t *testing.T) {
 	c := ConsumerConfig{Name: "a.b", Durable: "D", Replicas: 3, AckPolicy: AckExplicit, AckWait: -1, MaxDeliver: 1, BackOff: []time.Duration{-1, 2},
 		Description: strings.Repeat("d", 5000), RateLimit: 5, MaxAckPending: 99, Direct: true, FilterSubjects: []string{""},
 		OptStartSeq: 3, SampleFrequency: "x", Metadata: map[string]string{"k": strings.Repeat("v", 200_000)}, PriorityGroups: []string{"A"}}
-	env := onStream(t, "")
+	env := consumerEnvForStream(t, "")
 	env.MaxAckPending = 20
 	for _, step := range []struct {
 		want uint16
@@ -353,7 +353,7 @@ func TestWorkQueueConsumers(t *testing.T) {
 		if c.other != "" {
 			others = []*ConsumerConfig{preparedConsumer(t, c.other)}
 		}
-		if got := describe(preparedConsumer(t, c.body).CheckWorkQueue(others)); got != c.want {
+		if got := formatError(preparedConsumer(t, c.body).CheckWorkQueue(others)); got != c.want {
 			t.Errorf("%s beside %s: %q, want %q", c.body, c.other, got, c.want)
 		}
 	}

@@ -30,15 +30,15 @@ func TestConsumerUpdates(t *testing.T) {
 		{``, `"deliver_subject":"d"`, no + `can not update pull consumer to push based`},
 		{`"deliver_subject":"d"`, ``, no + `can not update push consumer to pull based`},
 	} {
-		old, next := preparedConsumer(t, consumer(c.from)), preparedConsumer(t, consumer(c.to))
-		if got := describe(CheckConsumerUpdate(old, next)); got != c.want {
+		old, next := preparedConsumer(t, consumerJSON(c.from)), preparedConsumer(t, consumerJSON(c.to))
+		if got := formatError(CheckConsumerUpdate(old, next)); got != c.want {
 			t.Errorf("{%s} to {%s}: %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 }
 
-// consumer returns the configuration of D with extra JSON fields.
-func consumer(fields string) string {
+// consumerJSON returns the configuration of D with extra JSON fields.
+func consumerJSON(fields string) string {
 	if fields != "" {
 		fields = "," + fields
 	}
@@ -59,9 +59,9 @@ func TestConsumerEqual(t *testing.T) {
 		{``, `"filter_subject":"c.1"`, false},
 		{`"filter_subject":"c.1"`, `"filter_subjects":["c.1"]`, false},
 	} {
-		a, b := preparedConsumer(t, consumer(c.a)), preparedConsumer(t, consumer(c.b))
+		a, b := preparedConsumer(t, consumerJSON(c.a)), preparedConsumer(t, consumerJSON(c.b))
 		a.Stamp()
-		a = stored(t, a)
+		a = jsonRoundTrip(t, a)
 		if a.Equal(b) != c.equal || b.Equal(a) != c.equal {
 			t.Errorf("{%s} and {%s}: equal is %v", c.a, c.b, !c.equal)
 		}
@@ -75,7 +75,7 @@ func TestConsumerLevels(t *testing.T) {
 		`"pause_until":"2099-01-01T00:00:00Z"`:                 "1",
 		`"priority_policy":"overflow","priority_groups":["A"]`: "1",
 	} {
-		c := preparedConsumer(t, consumer(fields))
+		c := preparedConsumer(t, consumerJSON(fields))
 		c.Stamp()
 		if !maps.Equal(c.Metadata, map[string]string{"_nats.req.level": want}) {
 			t.Errorf("{%s}: %v, want level %s", fields, c.Metadata, want)

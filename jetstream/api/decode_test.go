@@ -28,7 +28,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{`{"sources":[5]}`, `400/10025 invalid JSON: json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.sources of type server.StreamSource`},
 		{`[]`, `400/10025 invalid JSON: json: cannot unmarshal array into Go value of type server.StreamConfigRequest`},
 	} {
-		if got := describe(Decode([]byte(c.body), new(StreamRequest), true)); got != c.want {
+		if got := formatError(Decode([]byte(c.body), new(StreamRequest), true)); got != c.want {
 			t.Errorf("%s: %q, want %q", c.body, got, c.want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{`{"config":{"replay_policy":"slow"}}`, `400/10025 invalid JSON: can not unmarshal "\"slow\""`},
 		{`{"config":{"priority_policy":"random"}}`, `400/10025 invalid JSON: can not unmarshal "\"random\""`},
 	} {
-		if got := describe(Decode([]byte(c.body), new(ConsumerRequest), true)); got != c.want {
+		if got := formatError(Decode([]byte(c.body), new(ConsumerRequest), true)); got != c.want {
 			t.Errorf("%s: %q, want %q", c.body, got, c.want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestDecodeLeniently(t *testing.T) {
 
 // An alias of an enum's default value, such as "default" or "none", is decoded as that default. The default persist
 // mode and priority policy are omitted when encoded again.
-func TestWordsForDefaults(t *testing.T) {
+func TestEnumAliasesDecodeAsDefaults(t *testing.T) {
 	for word, into := range map[string]any{
 		`{"persist_mode":"default"}`: new(StreamConfig), `{"persist_mode":""}`: new(StreamConfig),
 		`{"priority_policy":"none"}`: new(ConsumerConfig),
@@ -98,7 +98,7 @@ func TestDecodeOptional(t *testing.T) {
 		`[`:           `400/10025 invalid JSON: unexpected EOF`,
 	} {
 		var q ListRequest
-		got := describe(DecodeOptional([]byte(body), &q, true))
+		got := formatError(DecodeOptional([]byte(body), &q, true))
 		if got != want || (q.Offset == 7) != strings.Contains(body, "7") {
 			t.Errorf("%q: %q, %+v", body, got, q)
 		}
@@ -120,7 +120,7 @@ func TestEmpty(t *testing.T) {
 // [J-5]
 func TestCheckLevel(t *testing.T) {
 	for level, ok := range map[string]bool{"0": true, "5": true, "-1": true, "6": false, "99999999999999999999": false, "x": false, "": false, "2.5": false} {
-		if err := CheckLevel([]byte(level)); (err == nil) != ok || err != nil && describe(err) != "412/10185 JetStream minimum api level required" {
+		if err := CheckLevel([]byte(level)); (err == nil) != ok || err != nil && formatError(err) != "412/10185 JetStream minimum api level required" {
 			t.Errorf("%q: %v", level, err)
 		}
 	}
@@ -151,7 +151,7 @@ func FuzzDecode(f *testing.F) {
 			pedantic := s.Pedantic
 			if s.Prepare(stream, pedantic) == nil {
 				s.Stamp()
-				readsBack(t, &s.StreamConfig, new(StreamConfig))
+				checkJSONRoundTrip(t, &s.StreamConfig, new(StreamConfig))
 				again := s.StreamConfig
 				if err := again.Prepare(stream, false); err != nil || !again.Equal(&s.StreamConfig) {
 					t.Fatalf("prepared twice: %v, %+v", err, again)
@@ -161,7 +161,7 @@ func FuzzDecode(f *testing.F) {
 		var c ConsumerRequest
 		if Decode(body, &c, strict) == nil && c.Config.Prepare(consumer, c.Pedantic) == nil {
 			c.Config.Stamp()
-			readsBack(t, &c.Config, new(ConsumerConfig))
+			checkJSONRoundTrip(t, &c.Config, new(ConsumerConfig))
 		}
 		var q MsgGetRequest
 		if Decode(body, &q, strict) == nil {
@@ -173,8 +173,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// readsBack checks that a configuration survives being stored.
-func readsBack(t *testing.T, in, out any) {
+// checkJSONRoundTrip checks that a configuration survives being stored.
+func checkJSONRoundTrip(t *testing.T, in, out any) {
 	t.Helper()
 	stored, err := json.Marshal(in)
 	if err != nil {

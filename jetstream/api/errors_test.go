@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// describe formats an error as "code/err_code description", the form that the test tables use. It returns "" for nil.
-func describe(err *Error) string {
+// formatError formats an error as "code/err_code description", the form that the test tables use. It returns "" for nil.
+func formatError(err *Error) string {
 	if err == nil {
 		return ""
 	}
@@ -35,14 +35,14 @@ func TestErrorsAreThoseOfTheSpecification(t *testing.T) {
 	}
 	for _, row := range rows {
 		f := strings.Split(row, "\t")
-		got, ok := have[plainName(f[2])]
+		got, ok := have[normalizeErrorName(f[2])]
 		if want := f[0] + "/" + f[1] + " " + f[3]; !ok || got != want {
 			t.Errorf("%s is %q, want %q", f[2], got, want)
 		}
 	}
 }
 
-// declaredErrors parses errors_table.go. It maps each error's name, normalized by plainName, to "code/err_code
+// declaredErrors parses errors_table.go. It maps each error's name, normalized by normalizeErrorName, to "code/err_code
 // description".
 func declaredErrors(t *testing.T) map[string]string {
 	t.Helper()
@@ -61,15 +61,15 @@ func declaredErrors(t *testing.T) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		have[plainName(v.Names[0].Name)] = lit.Elts[0].(*ast.BasicLit).Value + "/" + lit.Elts[1].(*ast.BasicLit).Value + " " + text
+		have[normalizeErrorName(v.Names[0].Name)] = lit.Elts[0].(*ast.BasicLit).Value + "/" + lit.Elts[1].(*ast.BasicLit).Value + " " + text
 		return false
 	})
 	return have
 }
 
-// plainName normalizes an error ID from the specification or a Go variable name, so that the two can be compared. It
+// normalizeErrorName normalizes an error ID from the specification or a Go variable name, so that the two can be compared. It
 // strips the prefixes JS and Err and the suffixes F and Err, and converts the rest to lower case.
-func plainName(s string) string {
+func normalizeErrorName(s string) string {
 	s = strings.TrimPrefix(strings.TrimPrefix(s, "JS"), "Err")
 	for _, end := range []string{"F", "Err"} {
 		s = strings.TrimSuffix(s, end)
@@ -91,8 +91,8 @@ func TestErrorWith(t *testing.T) {
 		{ErrStreamNotFound.With("unused"), "404/10059 stream not found"},
 		{ErrRestoreSubscribeFailed.With("s"), "500/10042 JetStream unable to subscribe to restore snapshot s: {err}"},
 	} {
-		if describe(c.got) != c.want {
-			t.Errorf("got %q, want %q", describe(c.got), c.want)
+		if formatError(c.got) != c.want {
+			t.Errorf("got %q, want %q", formatError(c.got), c.want)
 		}
 	}
 	if ErrStreamWrongLastSequence.Description != "wrong last sequence: {seq}" {

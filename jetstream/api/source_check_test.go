@@ -7,7 +7,7 @@ import (
 
 // [J-92] [jetstream-api.md 5.2]
 func TestMirrorChecks(t *testing.T) {
-	run(t, []row{
+	checkRows(t, []row{
 		{`"mirror":{"name":"O"}`, ``},
 		{`"mirror":{"name":"nowhere"}`, ``},
 		{`"mirror":{"name":"O"},"first_seq":10`, `400/10143 stream mirrors can not have first sequence configured`},
@@ -38,7 +38,7 @@ func TestMirrorChecks(t *testing.T) {
 		{`"mirror":{"name":"O"},"max_msg_size":1000`, ``},
 		{`"mirror":{"name":"M"}`, `500/10052 detected cycle`},
 	}, func(fields string) *Error {
-		_, err := prepare(t, `{"name":"M",`+fields+`}`, testEnv(t, `{"name":"O","max_msg_size":1000}`))
+		_, err := prepareStream(t, `{"name":"M",`+fields+`}`, testEnv(t, `{"name":"O","max_msg_size":1000}`))
 		return err
 	})
 }
@@ -46,7 +46,7 @@ func TestMirrorChecks(t *testing.T) {
 // [J-93] [jetstream-api.md 5.2]
 func TestSourceChecks(t *testing.T) {
 	const duplicate = `400/10140 duplicate source configuration detected`
-	run(t, []row{
+	checkRows(t, []row{
 		{`{"name":"O"}`, ``},
 		{`{"name":"bad name"}`, `400/10141 sourced stream name is invalid`},
 		{`{"name":"O"},{"name":"O"}`, duplicate},
@@ -69,12 +69,12 @@ func TestSourceChecks(t *testing.T) {
 		{`{"name":"B"}`, `400/10046 stream source must have max message size >= target`},
 		{`{"name":"M"}`, `500/10052 detected cycle`},
 	}, func(sources string) *Error {
-		_, err := prepare(t, `{"name":"M","max_msg_size":10,"subjects":["m"],"sources":[`+sources+`]}`,
+		_, err := prepareStream(t, `{"name":"M","max_msg_size":10,"subjects":["m"],"sources":[`+sources+`]}`,
 			testEnv(t, `{"name":"O"}`, `{"name":"B","max_msg_size":1000}`))
 		return err
 	})
-	_, err := prepare(t, `{"name":"M","allow_msg_schedules":true,"sources":[{"name":"O"}]}`, testEnv(t))
-	if got := describe(err); got != `400/10187 stream source can not also schedule messages` {
+	_, err := prepareStream(t, `{"name":"M","allow_msg_schedules":true,"sources":[{"name":"O"}]}`, testEnv(t))
+	if got := formatError(err); got != `400/10187 stream source can not also schedule messages` {
 		t.Error(got)
 	}
 }
@@ -90,13 +90,13 @@ func TestExternalChecks(t *testing.T) {
 		{`"$JS.D.API","deliver":"x.*"`, `400/10024 stream external delivery prefix x.* must not contain wildcards`},
 		{`"$JS.D.API","deliver":"x..y"`, `400/10024 stream external delivery prefix x..y must not contain wildcards`},
 	}
-	run(t, rows, func(external string) *Error {
-		_, err := prepare(t, `{"name":"M","mirror":{"name":"O","external":{"api":`+external+`}}}`, testEnv(t))
+	checkRows(t, rows, func(external string) *Error {
+		_, err := prepareStream(t, `{"name":"M","mirror":{"name":"O","external":{"api":`+external+`}}}`, testEnv(t))
 		return err
 	})
-	run(t, append(rows, row{`"$JS.D.API","deliver":"m"`, `400/10022 stream external delivery prefix m overlaps with stream subject m.*`}),
+	checkRows(t, append(rows, row{`"$JS.D.API","deliver":"m"`, `400/10022 stream external delivery prefix m overlaps with stream subject m.*`}),
 		func(external string) *Error {
-			_, err := prepare(t, `{"name":"M","subjects":["m.*"],"sources":[{"name":"O","external":{"api":`+external+`}}]}`, testEnv(t))
+			_, err := prepareStream(t, `{"name":"M","subjects":["m.*"],"sources":[{"name":"O","external":{"api":`+external+`}}]}`, testEnv(t))
 			return err
 		})
 }
@@ -115,7 +115,7 @@ func TestCycles(t *testing.T) {
 		streams = append(streams, fmt.Sprintf(`{"name":"%d","mirror":{"name":"%s"}}`, i, to))
 	}
 	env := testEnv(t, streams...)
-	run(t, []row{
+	checkRows(t, []row{
 		{`"sources":[{"name":"0"}]`, `500/10052 detected cycle`},
 		{`"mirror":{"name":"0"}`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"X"},{"name":"last"}]`, `500/10052 detected cycle`},
@@ -124,7 +124,7 @@ func TestCycles(t *testing.T) {
 		{`"sources":[{"name":"Z"},{"name":"ZZ"}]`, ``},
 		{`"sources":[{"name":"0","external":{"api":"$JS.D.API","deliver":""}}]`, ``},
 	}, func(fields string) *Error {
-		_, err := prepare(t, `{"name":"M",`+fields+`}`, env)
+		_, err := prepareStream(t, `{"name":"M",`+fields+`}`, env)
 		return err
 	})
 }
@@ -135,7 +135,7 @@ func TestCyclesOfSubjects(t *testing.T) {
 	env := testEnv(t, `{"name":"A","subjects":["a.>"]}`, `{"name":"B","sources":[{"name":"M","filter_subject":"m.>"},{"name":"A","filter_subject":"a.1"}]}`,
 		`{"name":"C","sources":[{"name":"M","filter_subject":"m.1","subject_transforms":[{"src":"m.1","dest":"c.1"}]}]}`,
 		`{"name":"D","sources":[{"name":"B","filter_subject":"b.*"}]}`)
-	run(t, []row{
+	checkRows(t, []row{
 		{`"sources":[{"name":"B"}]`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"B","filter_subject":"m.*"}]`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"B","filter_subject":"b.>"}]`, ``},
@@ -146,7 +146,7 @@ func TestCyclesOfSubjects(t *testing.T) {
 		{`"sources":[{"name":"B","subject_transforms":[{"src":"m.*","dest":"m.{{wildcard(1)}}"}]}]`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"B","subject_transforms":[{"src":"m.2","dest":"m.1"},{"src":"m.1","dest":"m.2"}]}]`, `500/10052 detected cycle`},
 	}, func(fields string) *Error {
-		_, err := prepare(t, `{"name":"M","subjects":["m.>"],`+fields+`}`, env)
+		_, err := prepareStream(t, `{"name":"M","subjects":["m.>"],`+fields+`}`, env)
 		return err
 	})
 }

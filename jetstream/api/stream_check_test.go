@@ -23,8 +23,8 @@ func testEnv(t *testing.T, streams ...string) *StreamEnv {
 	return env
 }
 
-// prepare decodes the body of a stream create request, and calls Prepare on the configuration.
-func prepare(t *testing.T, body string, env *StreamEnv) (*StreamConfig, *Error) {
+// prepareStream decodes the body of a stream create request, and calls Prepare on the configuration.
+func prepareStream(t *testing.T, body string, env *StreamEnv) (*StreamConfig, *Error) {
 	t.Helper()
 	var q StreamRequest
 	if err := Decode([]byte(body), &q, true); err != nil {
@@ -33,10 +33,10 @@ func prepare(t *testing.T, body string, env *StreamEnv) (*StreamConfig, *Error) 
 	return &q.StreamConfig, q.Prepare(env, q.Pedantic)
 }
 
-// prepared is like prepare, but fails the test if the configuration is invalid.
-func prepared(t *testing.T, body string, streams ...string) *StreamConfig {
+// mustPrepareStream is like prepare, but fails the test if the configuration is invalid.
+func mustPrepareStream(t *testing.T, body string, streams ...string) *StreamConfig {
 	t.Helper()
-	c, err := prepare(t, body, testEnv(t, streams...))
+	c, err := prepareStream(t, body, testEnv(t, streams...))
 	if err != nil {
 		t.Fatalf("%s: %v", body, err)
 	}
@@ -46,11 +46,11 @@ func prepared(t *testing.T, body string, streams ...string) *StreamConfig {
 // row is a configuration and the expected error, "" for none.
 type row struct{ body, want string }
 
-// run calls check with the body of each row, and compares the resulting error with the expected one.
-func run(t *testing.T, rows []row, check func(body string) *Error) {
+// checkRows calls check with the body of each row, and compares the resulting error with the expected one.
+func checkRows(t *testing.T, rows []row, check func(body string) *Error) {
 	t.Helper()
 	for _, r := range rows {
-		if got := describe(check(r.body)); got != r.want {
+		if got := formatError(check(r.body)); got != r.want {
 			t.Errorf("%.200s\n got %q\nwant %q", r.body, got, r.want)
 		}
 	}
@@ -100,8 +100,8 @@ func TestStreamChecks(t *testing.T) {
 	for _, bad := range []string{" ", "\\t", "\\r", "\\n", "\\f", ".", "*", ">", "\\\\", "/", "\\u0000"} {
 		rows = append(rows, row{`{"name":"a` + bad + `b"}`, badName})
 	}
-	run(t, rows, func(body string) *Error {
-		_, err := prepare(t, body, testEnv(t))
+	checkRows(t, rows, func(body string) *Error {
+		_, err := prepareStream(t, body, testEnv(t))
 		return err
 	})
 }
@@ -123,8 +123,8 @@ func TestStreamChecksPedantic(t *testing.T) {
 	for _, field := range []string{"max_msgs", "max_msgs_per_subject", "max_bytes", "max_msg_size", "max_consumers"} {
 		rows = append(rows, row{`{"name":"S","` + field + `":-2}`, "400/10157 pedantic mode: " + field + " must be set to -1"})
 	}
-	run(t, rows, func(body string) *Error {
-		_, err := prepare(t, strings.TrimSuffix(body, "}")+`,"pedantic":true}`, testEnv(t))
+	checkRows(t, rows, func(body string) *Error {
+		_, err := prepareStream(t, strings.TrimSuffix(body, "}")+`,"pedantic":true}`, testEnv(t))
 		return err
 	})
 }
@@ -133,7 +133,7 @@ func TestStreamChecksPedantic(t *testing.T) {
 func TestStreamSubjects(t *testing.T) {
 	const ofAPI = `500/10052 subjects that overlap with jetstream api require no-ack to be true`
 	const ofSystem = `500/10052 subjects that overlap with system api require no-ack to be true`
-	run(t, []row{
+	checkRows(t, []row{
 		{`["a..b"]`, `500/10052 invalid subject`},
 		{`[""]`, `500/10052 invalid subject`},
 		{`["a.>.b"]`, `500/10052 invalid subject`},
@@ -163,7 +163,7 @@ func TestStreamSubjects(t *testing.T) {
 		{`["$SYS.SERVER.a"],"no_ack":true`, ``},
 		{`["$KV.b.>"]`, ``},
 	}, func(subjects string) *Error {
-		_, err := prepare(t, `{"name":"S","subjects":`+subjects+`}`, testEnv(t))
+		_, err := prepareStream(t, `{"name":"S","subjects":`+subjects+`}`, testEnv(t))
 		return err
 	})
 }
@@ -171,7 +171,7 @@ func TestStreamSubjects(t *testing.T) {
 // [J-90] [J-91] [jetstream-api.md 5.2]
 func TestStreamMappings(t *testing.T) {
 	const cycle = `500/10052 stream configuration for republish destination forms a cycle`
-	run(t, []row{
+	checkRows(t, []row{
 		{`"subject_transform":{"src":"x..y","dest":"t.>"}`, `400/10155 stream transform source: invalid subject x..y`},
 		{`"subject_transform":{"src":"x.*","dest":"t.$5"}`,
 			`400/10156 stream transform: invalid mapping destination: wildcard index out of range in $5: [5]`},
@@ -190,10 +190,10 @@ func TestStreamMappings(t *testing.T) {
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.1","dest":"y.1"}`, cycle}, // subjects other than x.1 are not transformed, so they loop
 		{`"republish":{"src":"y.>","dest":"x.>"},"subject_transform":{"src":"x.>","dest":"y.>"}`, cycle},
 	}, func(fields string) *Error {
-		_, err := prepare(t, `{"name":"X","subjects":["x.>"],`+fields+`}`, testEnv(t))
+		_, err := prepareStream(t, `{"name":"X","subjects":["x.>"],`+fields+`}`, testEnv(t))
 		return err
 	})
-	if c := prepared(t, `{"name":"X","republish":{"dest":"r.>"}}`); c.RePublish.Source != ">" {
+	if c := mustPrepareStream(t, `{"name":"X","republish":{"dest":"r.>"}}`); c.RePublish.Source != ">" {
 		t.Errorf("without a source %q is republished", c.RePublish.Source)
 	}
 }
@@ -205,7 +205,7 @@ func TestStreamLimits(t *testing.T) {
 	env.Account.MaxBytesRequired = true
 	env.Account.MemoryMaxStreamBytes, env.Account.StoreMaxStreamBytes = 20000, 40000
 	const tooMuch = `400/10122 stream max bytes exceeds account limit max stream bytes`
-	run(t, []row{
+	checkRows(t, []row{
 		{`{"name":"S","max_bytes":40000}`, ``},
 		{`{"name":"S","max_bytes":40001}`, tooMuch},
 		{`{"name":"S","max_bytes":20000,"storage":"memory"}`, ``},
@@ -214,10 +214,10 @@ func TestStreamLimits(t *testing.T) {
 		{`{"name":"S","max_bytes":1000,"duplicate_window":120000000000}`, `500/10052 duplicates window can not be larger then server limit of 1m0s`},
 		{`{"name":"S","max_bytes":1000,"duplicate_window":60000000000}`, ``},
 	}, func(body string) *Error {
-		_, err := prepare(t, body, env)
+		_, err := prepareStream(t, body, env)
 		return err
 	})
-	c, err := prepare(t, `{"name":"S","max_bytes":1000}`, env)
+	c, err := prepareStream(t, `{"name":"S","max_bytes":1000}`, env)
 	if err != nil || c.Duplicates != time.Minute {
 		t.Errorf("a window of %v by default, %v", c.Duplicates, err)
 	}
@@ -239,9 +239,9 @@ func TestStreamDefaults(t *testing.T) {
 		{`{"name":"D","allow_msg_schedules":true,"deny_purge":true}`,
 			`"subjects":["D"],"duplicate_window":120000000000,"allow_msg_schedules":true,"allow_rollup_hdrs":true`},
 	} {
-		got := prepared(t, c.body, `{"name":"O"}`, `{"name":"L","allow_direct":true}`)
+		got := mustPrepareStream(t, c.body, `{"name":"O"}`, `{"name":"L","allow_direct":true}`)
 		// The expected fields override these defaults, because the last of two JSON fields with the same name wins.
-		sameJSON(t, marshal(t, got), `{"name":"D","retention":"limits","max_consumers":-1,"max_msgs":-1,"max_bytes":-1,"max_age":0,
+		expectSameJSON(t, marshal(t, got), `{"name":"D","retention":"limits","max_consumers":-1,"max_msgs":-1,"max_bytes":-1,"max_age":0,
 			"max_msgs_per_subject":-1,"max_msg_size":-1,"discard":"old","storage":"file","num_replicas":1,"compression":"none",
 			"allow_direct":false,"mirror_direct":false,"sealed":false,"deny_delete":false,"deny_purge":false,"allow_rollup_hdrs":false,
 			"consumer_limits":{},"allow_msg_ttl":false,`+c.want+`}`)
@@ -251,7 +251,7 @@ func TestStreamDefaults(t *testing.T) {
 // The errors of a thoroughly wrong configuration are fixed one by one: the reported error is always the
 // first of those that are left. [J-10]
 func TestStreamChecksInOrder(t *testing.T) {
-	good := prepared(t, `{"name":"S","subjects":["s"]}`)
+	good := mustPrepareStream(t, `{"name":"S","subjects":["s"]}`)
 	c := StreamConfig{Name: "a.b", Description: strings.Repeat("d", 5000), Replicas: 6, MaxAge: -1, Duplicates: -1, DenyPurge: true, AllowRollup: true,
 		AllowMsgCounter: true, AllowMsgTTL: true, DiscardNewPerSubject: true, SubjectDeleteMarkerTTL: -1, PersistMode: AsyncPersist,
 		Storage: MemoryStorage, Sources: []*StreamSource{{Name: "x.y"}}, Subjects: []string{"a..b"},

@@ -38,15 +38,15 @@ func TestStreamUpdates(t *testing.T) {
 		{`"persist_mode":"default"`, `"persist_mode":""`, ``},
 		{`"allow_atomic":true,"allow_batched":true`, ``, ``},
 	} {
-		old, next := prepared(t, stream(c.from)), prepared(t, stream(c.to))
-		if got := describe(CheckUpdate(old, next)); got != c.want {
+		old, next := mustPrepareStream(t, streamJSON(c.from)), mustPrepareStream(t, streamJSON(c.to))
+		if got := formatError(CheckUpdate(old, next)); got != c.want {
 			t.Errorf("{%s} to {%s}: %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 }
 
-// stream returns the configuration of S with extra JSON fields.
-func stream(fields string) string {
+// streamJSON returns the configuration of S with extra JSON fields.
+func streamJSON(fields string) string {
 	if fields != "" {
 		fields = "," + fields
 	}
@@ -55,7 +55,7 @@ func stream(fields string) string {
 
 // [J-12] What sealing does to the rest of the configuration.
 func TestSeal(t *testing.T) {
-	c := prepared(t, stream(`"sealed":true,"max_age":60000000000,"allow_rollup_hdrs":true,"allow_direct":true`))
+	c := mustPrepareStream(t, streamJSON(`"sealed":true,"max_age":60000000000,"allow_rollup_hdrs":true,"allow_direct":true`))
 	c.Seal()
 	if c.MaxAge != 0 || c.Discard != DiscardNew || !c.DenyDelete || !c.DenyPurge || c.AllowRollup || !c.Sealed || !c.AllowDirect {
 		t.Errorf("%+v", c)
@@ -85,17 +85,17 @@ func TestStreamEqual(t *testing.T) {
 		{`"mirror":{"name":"O","opt_start_time":"2026-01-01T00:00:00.5Z"}`, `"mirror":{"name":"O","opt_start_time":"2026-01-01T00:00:00.500Z"}`, true},
 		{`"sources":[{"name":"O"}]`, `"sources":[{"name":"O","opt_start_seq":2}]`, false},
 	} {
-		a, b := prepared(t, stream(c.a)), prepared(t, stream(c.b))
+		a, b := mustPrepareStream(t, streamJSON(c.a)), mustPrepareStream(t, streamJSON(c.b))
 		a.Stamp()
-		a = stored(t, a)
+		a = jsonRoundTrip(t, a)
 		if a.Equal(b) != c.equal || b.Equal(a) != c.equal {
 			t.Errorf("{%s} and {%s}: equal is %v", c.a, c.b, !c.equal)
 		}
 	}
 }
 
-// stored returns a configuration as it comes back from the disk.
-func stored[T any](t *testing.T, c *T) *T {
+// jsonRoundTrip returns a configuration as it comes back from the disk.
+func jsonRoundTrip[T any](t *testing.T, c *T) *T {
 	t.Helper()
 	out := new(T)
 	if err := json.Unmarshal(marshal(t, c), out); err != nil {
@@ -113,7 +113,7 @@ func TestStreamLevels(t *testing.T) {
 		`"allow_batched":true`: "4", `"allow_batched":true,"allow_msg_ttl":true`: "4",
 		`"metadata":{"_nats.req.level":"9","_nats.ver":"1","_nats.level":"9"}`: "0",
 	} {
-		c := prepared(t, stream(fields))
+		c := mustPrepareStream(t, streamJSON(fields))
 		c.Stamp()
 		if !maps.Equal(c.Metadata, map[string]string{"_nats.req.level": want}) {
 			t.Errorf("{%s}: %v, want level %s", fields, c.Metadata, want)
@@ -146,8 +146,8 @@ func TestRequiredLevel(t *testing.T) {
 
 // [J-6] [jetstream-api.md 3] Which streams a list request with a subject filter returns.
 func TestCaptures(t *testing.T) {
-	c := prepared(t, `{"name":"S","subjects":["s.a.>","s.b"]}`)
-	mirror := prepared(t, `{"name":"M","mirror":{"name":"S"}}`)
+	c := mustPrepareStream(t, `{"name":"S","subjects":["s.a.>","s.b"]}`)
+	mirror := mustPrepareStream(t, `{"name":"M","mirror":{"name":"S"}}`)
 	for filter, want := range map[string]bool{
 		"": true, "s.b": true, "s.*": true, "s.*.x": true, ">": true, "s.a.b.c": true, "s.a": false, "s.c": false, "zzz": false,
 	} {
@@ -162,7 +162,7 @@ func TestCaptures(t *testing.T) {
 
 // [J-11] [jetstream-api.md 5.3]
 func TestOverlap(t *testing.T) {
-	y := prepared(t, `{"name":"Y","subjects":["y.*.z","w"]}`)
+	y := mustPrepareStream(t, `{"name":"Y","subjects":["y.*.z","w"]}`)
 	for subjects, want := range map[string]bool{`["y.a.>"]`: true, `["w"]`: true, `["y.a","y.*.q"]`: false, `["a","*"]`: true} {
 		x := &StreamConfig{}
 		if err := json.Unmarshal([]byte(subjects), &x.Subjects); err != nil {
@@ -184,7 +184,7 @@ func TestHasPathSeparator(t *testing.T) {
 
 // Durations are nanoseconds on the wire. [jetstream-api.md 1]
 func TestDurationsAreNanoseconds(t *testing.T) {
-	c := prepared(t, stream(`"max_age":1500000000`))
+	c := mustPrepareStream(t, streamJSON(`"max_age":1500000000`))
 	if c.MaxAge != 1500*time.Millisecond {
 		t.Errorf("%v", c.MaxAge)
 	}

@@ -24,8 +24,8 @@ const (
 		"ts":"2026-11-22T08:27:16.675Z"}`
 )
 
-// sameJSON compares two texts as JSON.
-func sameJSON(t *testing.T, got []byte, want string) {
+// expectSameJSON compares two texts as JSON.
+func expectSameJSON(t *testing.T, got []byte, want string) {
 	t.Helper()
 	var g, w any
 	if err := json.Unmarshal(got, &g); err != nil {
@@ -46,10 +46,10 @@ func TestCreateWithDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	stream.Config = nil
-	s := prepared(t, `{"name":"S1","subjects":["s1.>"]}`)
+	s := mustPrepareStream(t, `{"name":"S1","subjects":["s1.>"]}`)
 	s.Stamp()
 	stream.Config = s.Shown()
-	sameJSON(t, marshal(t, &stream), capturedStream)
+	expectSameJSON(t, marshal(t, &stream), capturedStream)
 
 	var consumer ConsumerResponse
 	if err := Decode([]byte(capturedConsumer), &consumer, true); err != nil {
@@ -58,7 +58,7 @@ func TestCreateWithDefaults(t *testing.T) {
 	c := preparedConsumer(t, `{"name":"D","durable_name":"D","ack_policy":"explicit"}`)
 	c.Stamp()
 	consumer.Config = c.Shown()
-	sameJSON(t, marshal(t, &consumer), capturedConsumer)
+	expectSameJSON(t, marshal(t, &consumer), capturedConsumer)
 }
 
 func marshal(t *testing.T, v any) []byte {
@@ -71,7 +71,7 @@ func marshal(t *testing.T, v any) []byte {
 }
 
 // nats-server's responses have the fields of these types and no others, and omit the same zero values.
-func TestResponsesReadBack(t *testing.T) {
+func TestCapturedResponsesRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		into any
 		text string
@@ -82,17 +82,17 @@ func TestResponsesReadBack(t *testing.T) {
 			"reserved_storage":601000,"streams":2,"consumers":2,"limits":{"max_memory":1048576,"max_storage":1048576,"max_streams":2,
 			"max_consumers":2,"max_ack_pending":20,"memory_max_stream_bytes":-1,"storage_max_stream_bytes":614400,"max_bytes_required":true},
 			"domain":"hub","api":{"level":5,"total":16,"errors":10}}`},
-		{new(AccountInfoResponse), refusal("account_info", "")},
-		{new(StreamCreateResponse), refusal("stream_create", "")},
-		{new(ConsumerResponse), refusal("consumer_create", "")},
-		{new(MsgGetResponse), refusal("stream_msg_get", "")},
-		{new(SuccessResponse), refusal("stream_delete", "")},
-		{new(PurgeResponse), refusal("stream_purge", `,"purged":0`)},
-		{new(StreamInfoResponse), refusal("stream_info", `,"total":0,"offset":0,"limit":0`)},
-		{new(StreamNamesResponse), refusal("stream_names", `,"total":0,"offset":0,"limit":0,"streams":null`)},
+		{new(AccountInfoResponse), errorResponseJSON("account_info", "")},
+		{new(StreamCreateResponse), errorResponseJSON("stream_create", "")},
+		{new(ConsumerResponse), errorResponseJSON("consumer_create", "")},
+		{new(MsgGetResponse), errorResponseJSON("stream_msg_get", "")},
+		{new(SuccessResponse), errorResponseJSON("stream_delete", "")},
+		{new(PurgeResponse), errorResponseJSON("stream_purge", `,"purged":0`)},
+		{new(StreamInfoResponse), errorResponseJSON("stream_info", `,"total":0,"offset":0,"limit":0`)},
+		{new(StreamNamesResponse), errorResponseJSON("stream_names", `,"total":0,"offset":0,"limit":0,"streams":null`)},
 		{new(StreamNamesResponse), `{"type":"io.nats.jetstream.api.v1.stream_names_response","total":3,"offset":0,"limit":1024,"streams":["S1","S2","S3"]}`},
 		{new(StreamListResponse), `{"type":"io.nats.jetstream.api.v1.stream_list_response","total":0,"offset":0,"limit":256,"streams":[]}`},
-		{new(ConsumerNamesResponse), refusal("consumer_names", `,"total":0,"offset":0,"limit":0,"consumers":[]`)},
+		{new(ConsumerNamesResponse), errorResponseJSON("consumer_names", `,"total":0,"offset":0,"limit":0,"consumers":[]`)},
 		{new(MsgGetResponse), `{"type":"io.nats.jetstream.api.v1.stream_msg_get_response","message":{"subject":"g1.1","seq":4,
 			"hdrs":"TkFUUy8xLjANCkg6IHYNCg0K","data":"bTM=","time":"2026-11-22T08:28:25.756651084Z"}}`},
 		{new(PauseResponse), `{"type":"io.nats.jetstream.api.v1.consumer_pause_response","paused":false,"pause_until":"0001-01-01T00:00:00Z"}`},
@@ -104,13 +104,13 @@ func TestResponsesReadBack(t *testing.T) {
 			t.Errorf("%s: %v", c.text, err)
 			continue
 		}
-		sameJSON(t, marshal(t, c.into), c.text)
+		expectSameJSON(t, marshal(t, c.into), c.text)
 	}
 }
 
-// refusal returns an error response of the type that middle names. fields is the JSON text of the other fields that
+// errorResponseJSON returns an error response of the type that middle names. fields is the JSON text of the other fields that
 // nats-server includes even in an error response.
-func refusal(middle, fields string) string {
+func errorResponseJSON(middle, fields string) string {
 	return `{"type":"` + TypeOf(middle) + `","error":{"code":503,"err_code":10039,"description":"JetStream not enabled for account"}` + fields + `}`
 }
 

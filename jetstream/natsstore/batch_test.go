@@ -15,11 +15,11 @@ func batchHeader(id string, place int, more string) string {
 	return fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: %s\r\nNats-Batch-Sequence: %d\r\n%s\r\n", id, place, more)
 }
 
-// halfBatch returns the files of a stream whose server crashed after storing two of the five messages of a committed
+// streamWithPartialBatch returns the files of a stream whose server crashed after storing two of the five messages of a committed
 // batch. Of the remaining messages, one increments a counter and one is a rollup of its subject. The files also contain
 // a second batch, which was never committed. The last argument holds additional header lines for the last stored
 // message.
-func halfBatch(last string) fstest.MapFS {
+func streamWithPartialBatch(last string) fstest.MapFS {
 	const commit, config = "Nats-Batch-Commit: 1\r\n", `{"name":"S","subjects":["s.>"],"storage":"file"}`
 	more := []string{"", "", "Nats-Incr: +5\r\n", "Nats-Rollup: sub\r\n", ""}
 	subjects := []string{"s.a", "s.b", "s.count", "s.a", "s.c"}
@@ -51,8 +51,8 @@ func halfBatch(last string) fstest.MapFS {
 
 // A committed batch that the server had stored only in part is completed, as if the server had not crashed. This holds
 // wherever an interrupted read resumes. If no part was stored, the batch is ignored.
-func TestBatchIsWholeOrNotThere(t *testing.T) {
-	s, err := OpenStream(halfBatch(""), Ref{"A", "S"}, nil)
+func TestPartialBatchIsCompleted(t *testing.T) {
+	s, err := OpenStream(streamWithPartialBatch(""), Ref{"A", "S"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestBatchIsWholeOrNotThere(t *testing.T) {
 		t.Errorf("counted are %d messages, %v", totals.Messages, err)
 	}
 
-	if s, err = OpenStream(halfBatch("Nats-Batch-Commit: 1\r\n"), Ref{"A", "S"}, nil); err != nil {
+	if s, err = OpenStream(streamWithPartialBatch("Nats-Batch-Commit: 1\r\n"), Ref{"A", "S"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if all, last := readAll(t, s); len(all) != 4 || last != 4 {

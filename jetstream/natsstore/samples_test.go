@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/test/samples"
 )
 
-// expected is a sample's expect.json.
-type expected struct {
+// expectedSample is a sample's expect.json.
+type expectedSample struct {
 	Key      string
 	Accounts map[string][]expectedStream
 }
@@ -48,9 +48,9 @@ type position struct {
 }
 
 // eachStore runs a subtest for each store that a single real server wrote.
-func eachStore(t *testing.T, test func(t *testing.T, sample samples.Sample, want *expected)) {
+func eachStore(t *testing.T, test func(t *testing.T, sample samples.Sample, want *expectedSample)) {
 	samples.Each(t, func(t *testing.T, sample samples.Sample) {
-		var want expected
+		var want expectedSample
 		sample.Expected(t, &want)
 		test(t, sample, &want)
 	}, samples.Store)
@@ -115,7 +115,7 @@ func compareStream(t *testing.T, want *expectedStream, all map[uint64]message, l
 
 // Each sample has the contents that its server reported.
 func TestSamples(t *testing.T) {
-	eachStore(t, func(t *testing.T, sample samples.Sample, want *expected) {
+	eachStore(t, func(t *testing.T, sample samples.Sample, want *expectedSample) {
 		root := os.DirFS(filepath.Join(sample.Dir, "jetstream"))
 		for account, streams := range want.Accounts {
 			for i := range streams {
@@ -168,7 +168,7 @@ func compareConsumers(t *testing.T, want *expectedStream, s *Stream) {
 
 // List finds the streams that the server reported.
 func TestListFindsStreamsOfEachAccount(t *testing.T) {
-	eachStore(t, func(t *testing.T, sample samples.Sample, want *expected) {
+	eachStore(t, func(t *testing.T, sample samples.Sample, want *expectedSample) {
 		list, err := List(os.DirFS(filepath.Join(sample.Dir, "jetstream")))
 		if err != nil {
 			t.Fatal(err)

@@ -126,7 +126,7 @@ func FuzzConsumerState(f *testing.F) {
 
 // With gaps between the delivered sequences, an AckAll acknowledgement sets the ack floor to the acknowledged message.
 // A single acknowledgement sets it just below the lowest pending message. [J-44]
-func TestFloorBesideGaps(t *testing.T) {
+func TestAckFloorWithSequenceGaps(t *testing.T) {
 	for _, all := range []bool{false, true} {
 		var s ConsumerState
 		for i, seq := range []uint64{1, 5, 9} {

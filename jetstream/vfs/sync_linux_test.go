@@ -26,7 +26,7 @@ func TestSyncReportsItsError(t *testing.T) {
 
 // On Linux, Sync uses runtime internals to release the goroutine's processor (P). Many concurrent syncs must not
 // interfere with garbage collection.
-func TestSyncsBesideTheCollector(t *testing.T) {
+func TestConcurrentSyncsDuringGC(t *testing.T) {
 	dir := t.TempDir()
 	var writers sync.WaitGroup
 	for i := range 4 * runtime.GOMAXPROCS(0) {

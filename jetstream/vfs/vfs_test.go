@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// TestSameBehaviour runs one scenario on both the real and the in-memory file system. The store's tests use the
+// TestMemBehavesLikeOS runs one scenario on both the real and the in-memory file system. The store's tests use the
 // in-memory file system, so they are meaningful only if the two behave alike.
-func TestSameBehaviour(t *testing.T) {
+func TestMemBehavesLikeOS(t *testing.T) {
 	for name, fs := range map[string]FS{"os": OS{}, "mem": NewMem()} {
 		dir := filepath.ToSlash(t.TempDir()) + "/d"
 		if err := fs.MkdirAll(dir); err != nil {

@@ -32,8 +32,8 @@ const wakeEvery = 16
 // benchTimeout is the timeout of a request.
 const benchTimeout = 20 * time.Second
 
-// sizes lists the payload sizes to benchmark, in bytes.
-var sizes = []int{16, 128, 1024, 16 << 10}
+// payloadSizes lists the payload sizes to benchmark, in bytes.
+var payloadSizes = []int{16, 128, 1024, 16 << 10}
 
 // counter counts the messages on a subject and signals when a number is reached.
 type counter struct {
@@ -41,15 +41,15 @@ type counter struct {
 	more chan struct{}
 }
 
-func count(b *testing.B, nc *nats.Conn, subject, queue string) *counter {
+func subscribeCounter(b *testing.B, nc *nats.Conn, subject, queue string) *counter {
 	b.Helper()
 	c := &counter{more: make(chan struct{}, 1)}
-	c.join(b, nc, subject, queue)
+	c.addSubscription(b, nc, subject, queue)
 	return c
 }
 
-// join subscribes nc to the subject, and adds the messages of that subscription to the count.
-func (c *counter) join(b *testing.B, nc *nats.Conn, subject, queue string) {
+// addSubscription subscribes nc to the subject, and adds the messages of that subscription to the count.
+func (c *counter) addSubscription(b *testing.B, nc *nats.Conn, subject, queue string) {
 	b.Helper()
 	sub, err := nc.QueueSubscribe(subject, queue, func(*nats.Msg) {
 		if c.n.Add(1)%wakeEvery == 0 {
@@ -72,9 +72,9 @@ func (c *counter) wake() {
 	}
 }
 
-// reach waits until n messages have been received. The counter signals only every wakeEvery messages, so for the last
+// awaitCount waits until n messages have been received. The counter signals only every wakeEvery messages, so for the last
 // few reach polls instead, flushing nc between checks.
-func (c *counter) reach(b *testing.B, nc *nats.Conn, n int64) {
+func (c *counter) awaitCount(b *testing.B, nc *nats.Conn, n int64) {
 	for c.n.Load() < n {
 		if n-c.n.Load() >= wakeEvery {
 			<-c.more
@@ -102,15 +102,15 @@ func publishEach(b *testing.B, nc *nats.Conn, messages []*nats.Msg, c *counter, 
 			b.Fatal(err)
 		}
 		if (i+1)%window == 0 {
-			c.reach(b, nc, (i+1-window)*copies)
+			c.awaitCount(b, nc, (i+1-window)*copies)
 		}
 	}
 	harness.Flush(b, nc)
-	c.reach(b, nc, total*copies)
+	c.awaitCount(b, nc, total*copies)
 }
 
-// perSecond reports the throughput in messages per second, since one benchmark iteration may deliver several messages.
-func perSecond(b *testing.B, messages int64) {
+// reportMessageRate reports the throughput in messages per second, since one benchmark iteration may deliver several messages.
+func reportMessageRate(b *testing.B, messages int64) {
 	b.ReportMetric(float64(messages)/b.Elapsed().Seconds(), "msgs/s")
 }
 
@@ -122,15 +122,15 @@ func message(size int) *nats.Msg {
 }
 
 func BenchmarkOneToOne(b *testing.B) {
-	for _, size := range sizes {
+	for _, size := range payloadSizes {
 		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
 			srv := harness.StartAny(b, "")
-			c := count(b, harness.Connect(b, srv), "bench.subject", "")
+			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			nc := harness.Connect(b, srv)
 			b.SetBytes(int64(size))
 			b.ResetTimer()
 			publish(b, nc, message(size), c, int64(b.N), 1)
-			perSecond(b, int64(b.N))
+			reportMessageRate(b, int64(b.N))
 		})
 	}
 }
@@ -144,13 +144,13 @@ func BenchmarkHeaders(b *testing.B) {
 	for name, header := range headers {
 		b.Run(name, func(b *testing.B) {
 			srv := harness.StartAny(b, "")
-			c := count(b, harness.Connect(b, srv), "bench.subject", "")
+			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			m := message(128)
 			m.Header = header
 			nc := harness.Connect(b, srv)
 			b.ResetTimer()
 			publish(b, nc, m, c, int64(b.N), 1)
-			perSecond(b, int64(b.N))
+			reportMessageRate(b, int64(b.N))
 		})
 	}
 }
@@ -161,14 +161,14 @@ func BenchmarkTraced(b *testing.B) {
 		b.Run("only="+only, func(b *testing.B) {
 			srv := harness.StartAny(b, "")
 			harness.NeedVersion(b, srv, "2.11", "message tracing")
-			count(b, harness.Connect(b, srv), "bench.subject", "")
-			traces := count(b, harness.Connect(b, srv), "trace", "")
+			subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
+			traces := subscribeCounter(b, harness.Connect(b, srv), "trace", "")
 			m := message(128)
 			m.Header = nats.Header{"Nats-Trace-Dest": {"trace"}, "Nats-Trace-Only": {only}}
 			nc := harness.Connect(b, srv)
 			b.ResetTimer()
 			publish(b, nc, m, traces, int64(b.N), 1)
-			perSecond(b, int64(b.N))
+			reportMessageRate(b, int64(b.N))
 		})
 	}
 }
@@ -178,14 +178,14 @@ func BenchmarkFanOut(b *testing.B) {
 	for _, subscribers := range []int{10, 100} {
 		b.Run(fmt.Sprint(subscribers), func(b *testing.B) {
 			srv := harness.StartAny(b, "")
-			c := count(b, harness.Connect(b, srv), "bench.subject", "")
+			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			for range subscribers - 1 {
-				c.join(b, harness.Connect(b, srv), "bench.subject", "")
+				c.addSubscription(b, harness.Connect(b, srv), "bench.subject", "")
 			}
 			nc := harness.Connect(b, srv)
 			b.ResetTimer()
 			publish(b, nc, message(128), c, int64(b.N), int64(subscribers))
-			perSecond(b, int64(b.N*subscribers))
+			reportMessageRate(b, int64(b.N*subscribers))
 		})
 	}
 }
@@ -196,9 +196,9 @@ func BenchmarkFanIn(b *testing.B) {
 		b.Run(fmt.Sprintf("members=%d", members), func(b *testing.B) {
 			const publishers = 8
 			srv := harness.StartAny(b, "")
-			c := count(b, harness.Connect(b, srv), "bench.subject", "q")
+			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "q")
 			for range members - 1 {
-				c.join(b, harness.Connect(b, srv), "bench.subject", "q")
+				c.addSubscription(b, harness.Connect(b, srv), "bench.subject", "q")
 			}
 			var conns []*nats.Conn
 			for range publishers {
@@ -221,8 +221,8 @@ func BenchmarkFanIn(b *testing.B) {
 				}
 				return conns[i].Flush()
 			})
-			c.reach(b, conns[0], each*publishers)
-			perSecond(b, each*publishers)
+			c.awaitCount(b, conns[0], each*publishers)
+			reportMessageRate(b, each*publishers)
 		})
 	}
 }

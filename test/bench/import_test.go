@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// importing is a configuration in which the account EXP exports a stream and a service, and the account IMP imports
+// importConfig is a configuration in which the account EXP exports a stream and a service, and the account IMP imports
 // both.
-const importing = `accounts {
+const importConfig = `accounts {
   EXP { users: [ {user: exp, password: p} ], exports: [ {service: "bench.service"}, {stream: "bench.stream"} ] }
   IMP { users: [ {user: imp, password: p} ], imports: [
     {service: {account: EXP, subject: "bench.service"}, to: "my.service"}
@@ -30,8 +30,8 @@ func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	b.ReportMetric(float64(harness.CPU(b, srv)-before)/float64(b.N), "cpu-ns/op")
 }
 
-// requests returns a list of requests to the given subject. Each has a different reply subject, as with a real client.
-func requests(subject string) []*nats.Msg {
+// makeRequests returns a list of requests to the given subject. Each has a different reply subject, as with a real client.
+func makeRequests(subject string) []*nats.Msg {
 	list := make([]*nats.Msg, 1<<16)
 	for i := range list {
 		list[i] = message(128)
@@ -45,10 +45,10 @@ func requests(subject string) []*nats.Msg {
 func BenchmarkServiceImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.service"}, "import": {"imp", "my.service"}} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartAny(b, importing)
+			srv := harness.StartAny(b, importConfig)
 			harness.Respond(b, harness.Connect(b, srv, user("exp")), "bench.service", func(m *nats.Msg) []byte { return m.Data })
-			responses := count(b, harness.Connect(b, srv, user(c.user)), "_INBOX.Xk8mXvCkrEVBBVoy0kN2bS.*", "")
-			nc, list := harness.Connect(b, srv, user(c.user)), requests(c.subject)
+			responses := subscribeCounter(b, harness.Connect(b, srv, user(c.user)), "_INBOX.Xk8mXvCkrEVBBVoy0kN2bS.*", "")
+			nc, list := harness.Connect(b, srv, user(c.user)), makeRequests(c.subject)
 			cpuPerOp(b, srv, func() { publishEach(b, nc, list, responses, int64(b.N), 1) })
 		})
 	}
@@ -59,8 +59,8 @@ func BenchmarkServiceImport(b *testing.B) {
 func BenchmarkStreamImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.stream"}, "import": {"imp", "my.stream"}} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartAny(b, importing)
-			got := count(b, harness.Connect(b, srv, user(c.user)), c.subject, "")
+			srv := harness.StartAny(b, importConfig)
+			got := subscribeCounter(b, harness.Connect(b, srv, user(c.user)), c.subject, "")
 			m := message(128)
 			m.Subject = "bench.stream"
 			nc := harness.Connect(b, srv, user("exp"))

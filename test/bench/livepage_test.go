@@ -31,7 +31,7 @@ func BenchmarkLivePage(b *testing.B) {
 			srv := harness.StartBinary(b, fmt.Sprintf("ui: true\nping_interval: \"1h\"\njetstream { store_dir: %q }", b.TempDir()))
 			addStreams(b, srv, c.streams, c.consumers)
 			c.crowd.Start(b, srv)
-			spent(b, srv, watched) // lets the clients' startup work finish
+			cpuTimeDuring(b, srv, watched) // lets the clients' startup work finish
 			var open, closed time.Duration
 			for b.Loop() {
 				page, err := http.Get(srv.MonitorURL() + "/ui/events")
@@ -39,9 +39,9 @@ func BenchmarkLivePage(b *testing.B) {
 					b.Fatal(err)
 				}
 				go io.Copy(io.Discard, page.Body) // returns when page.Body is closed
-				open += spent(b, srv, watched)
+				open += cpuTimeDuring(b, srv, watched)
 				page.Body.Close()
-				closed += spent(b, srv, watched)
+				closed += cpuTimeDuring(b, srv, watched)
 			}
 			percent := 100 / (watched.Seconds() * float64(b.N))
 			b.ReportMetric(open.Seconds()*percent, "%core-open")
@@ -51,8 +51,8 @@ func BenchmarkLivePage(b *testing.B) {
 	}
 }
 
-// spent returns the CPU time that a server uses during a period.
-func spent(b *testing.B, srv harness.Server, while time.Duration) time.Duration {
+// cpuTimeDuring returns the CPU time that a server uses during a period.
+func cpuTimeDuring(b *testing.B, srv harness.Server, while time.Duration) time.Duration {
 	b.Helper()
 	before := harness.CPU(b, srv)
 	<-time.After(while)

@@ -71,7 +71,7 @@ func TestStreamMemory(t *testing.T) {
 		if i%2 == 1 {
 			filter = fmt.Sprintf("device.%d.>", i)
 		}
-		pullSome(ctx, t, stream, jetstream.ConsumerConfig{
+		createConsumerWithUnacked(ctx, t, stream, jetstream.ConsumerConfig{
 			Durable: fmt.Sprintf("C%d", i), FilterSubject: filter, AckPolicy: jetstream.AckExplicitPolicy,
 		})
 	}
@@ -134,8 +134,8 @@ func publishMany(t *testing.T, nc *nats.Conn, messages, subjects int) {
 	check(t, sub.Unsubscribe())
 }
 
-// pullSome creates a consumer and fetches 100 messages from it without acknowledging them.
-func pullSome(ctx context.Context, t *testing.T, stream jetstream.Stream, cfg jetstream.ConsumerConfig) {
+// createConsumerWithUnacked creates a consumer and fetches 100 messages from it without acknowledging them.
+func createConsumerWithUnacked(ctx context.Context, t *testing.T, stream jetstream.Stream, cfg jetstream.ConsumerConfig) {
 	t.Helper()
 	c, err := stream.CreateConsumer(ctx, cfg)
 	check(t, err)

@@ -12,26 +12,26 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// wire is a TCP proxy between two servers that counts the bytes.
-type wire struct {
+// countingProxy is a TCP proxy between two servers that counts the bytes.
+type countingProxy struct {
 	net.Listener
 	to    string
 	bytes atomic.Int64
 }
 
-func newWire(b *testing.B, to string) *wire {
+func newCountingProxy(b *testing.B, to string) *countingProxy {
 	b.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}
-	w := &wire{Listener: l, to: to}
+	w := &countingProxy{Listener: l, to: to}
 	b.Cleanup(func() { _ = l.Close() }) // ends serve
 	go w.serve()
 	return w
 }
 
-func (w *wire) serve() {
+func (w *countingProxy) serve() {
 	for {
 		near, err := w.Accept()
 		if err != nil {
@@ -42,13 +42,13 @@ func (w *wire) serve() {
 			_ = near.Close() // the server that dialed tries again
 			continue
 		}
-		go w.carry(near, far)
-		go w.carry(far, near)
+		go w.copyAndCount(near, far)
+		go w.copyAndCount(far, near)
 	}
 }
 
-// carry copies data from one connection to the other and counts the bytes, until either connection is closed.
-func (w *wire) carry(from, to net.Conn) {
+// copyAndCount copies data from one connection to the other and counts the bytes, until either connection is closed.
+func (w *countingProxy) copyAndCount(from, to net.Conn) {
 	defer from.Close()
 	defer to.Close()
 	buf := make([]byte, 64<<10)
@@ -61,9 +61,9 @@ func (w *wire) carry(from, to net.Conn) {
 	}
 }
 
-// order returns a typical, compressible payload: a purchase order in JSON, in which only the numbers vary between
+// orderPayload returns a typical, compressible payload: a purchase order in JSON, in which only the numbers vary between
 // calls.
-func order() []byte {
+func orderPayload() []byte {
 	return fmt.Appendf(nil, `{"order":"%08x","customer":{"id":%d,"name":"Customer %d","country":"DE"},"state":"paid","items":[`+
 		`{"sku":"A-%d","quantity":%d,"price":"%d.90"},{"sku":"B-%d","quantity":%d,"price":"%d.50"}],"total":"%d.40","currency":"EUR"}`,
 		rand.Uint32(), rand.IntN(1e6), rand.IntN(1e6), rand.IntN(500), rand.IntN(9), rand.IntN(100), rand.IntN(500), rand.IntN(9), rand.IntN(100), rand.IntN(1000))
@@ -79,15 +79,15 @@ func BenchmarkCompressedRoute(b *testing.B) {
 			}
 			near := harness.StartBinary(b, config("NEAR"))
 			harness.NeedVersion(b, near, "2.10", "compression of routes")
-			w := newWire(b, near.ClusterAddr())
+			w := newCountingProxy(b, near.ClusterAddr())
 			far := harness.StartBinary(b, config("FAR", w.Addr().String()))
 			pub, sub := harness.Connect(b, near), harness.Connect(b, far)
-			c := count(b, sub, "orders", "")
+			c := subscribeCounter(b, sub, "orders", "")
 			harness.AwaitDelivery(b, pub, sub, "probe")
 			messages := make([]*nats.Msg, 1000)
 			size := 0
 			for i := range messages {
-				messages[i] = &nats.Msg{Subject: "orders", Data: order()}
+				messages[i] = &nats.Msg{Subject: "orders", Data: orderPayload()}
 				size += len(messages[i].Data)
 			}
 			cpu := func() int64 { return int64(harness.CPU(b, near) + harness.CPU(b, far)) }

@@ -23,7 +23,7 @@ func BenchmarkSubscriptions(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			srv := harness.StartBinary(b, "")
 			subscribeMany(b, srv, n)
-			publishBeside(b, srv)
+			measureCPUPerMessage(b, srv)
 		})
 	}
 }
@@ -33,8 +33,8 @@ func BenchmarkConnections(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			srv := harness.StartBinary(b, "")
 			harness.Crowd{Clients: n}.Start(b, srv)
-			spent(b, srv, 5*time.Second) // wait until the new connections' first pings are over
-			publishBeside(b, srv)
+			cpuTimeDuring(b, srv, 5*time.Second) // wait until the new connections' first pings are over
+			measureCPUPerMessage(b, srv)
 		})
 	}
 }
@@ -68,10 +68,10 @@ func subscribeMany(b *testing.B, srv harness.Server, n int) {
 	}
 }
 
-// publishBeside publishes b.N messages to one subscriber, and reports the server's CPU time per message.
-func publishBeside(b *testing.B, srv harness.Server) {
+// measureCPUPerMessage publishes b.N messages to one subscriber, and reports the server's CPU time per message.
+func measureCPUPerMessage(b *testing.B, srv harness.Server) {
 	b.Helper()
-	c := count(b, harness.Connect(b, srv), "bench.*", "")
+	c := subscribeCounter(b, harness.Connect(b, srv), "bench.*", "")
 	nc := harness.Connect(b, srv)
 	var messages []*nats.Msg
 	for i := range 1000 {

@@ -26,19 +26,19 @@ type browser struct {
 	lastID  int
 	loaded  bool
 
-	own      string   // URL prefix that pages may send requests to; "" for none
-	problems []string // the page's errors, and its requests to other hosts
+	allowedURLPrefix string   // URL prefix that pages may send requests to; "" for none
+	problems         []string // the page's errors, and its requests to other hosts
 }
 
-// browserLimit is the time after which the browser process is killed, so that an unresponsive browser cannot hang the
+// browserTimeout is the time after which the browser process is killed, so that an unresponsive browser cannot hang the
 // test.
-const browserLimit = 5 * time.Minute
+const browserTimeout = 5 * time.Minute
 
 // startBrowser starts a browser, which is closed when the test ends.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
 	path := harness.Tool(t, "chromium")
-	ctx, cancel := context.WithTimeout(context.Background(), browserLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 	cmd := exec.CommandContext(ctx, path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",
 		"--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1", // it must reach nothing beyond this host
@@ -138,7 +138,7 @@ func (b *browser) read() message {
 		if err := json.Unmarshal(m.Params, &request); err != nil {
 			b.t.Fatal(err)
 		}
-		if u := request.Request.URL; !strings.HasPrefix(u, "file:") && !strings.HasPrefix(u, "data:") && (b.own == "" || !strings.HasPrefix(u, b.own)) {
+		if u := request.Request.URL; !strings.HasPrefix(u, "file:") && !strings.HasPrefix(u, "data:") && (b.allowedURLPrefix == "" || !strings.HasPrefix(u, b.allowedURLPrefix)) {
 			b.problems = append(b.problems, "asks for "+u)
 		}
 	}

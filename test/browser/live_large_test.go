@@ -11,16 +11,16 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// generated is a fake livepage.Survey. It generates the monitoring responses of a supercluster with the given number of
+// fakeSurvey is a fake livepage.Survey. It generates the monitoring responses of a supercluster with the given number of
 // clusters, and of servers per cluster. Each server has routes within its cluster, and a gateway to the first server of
 // every other cluster.
-type generated struct {
+type fakeSurvey struct {
 	clusters, servers int
 	name              string // prefix of each cluster's name
 	receive           func(page string, response []byte)
 }
 
-func (g generated) Ask(map[string]any) error {
+func (g fakeSurvey) Ask(map[string]any) error {
 	for i := range g.clusters {
 		for j := range g.servers {
 			var routes, gateways []string
@@ -47,12 +47,12 @@ func (g generated) Ask(map[string]any) error {
 	return nil
 }
 
-func (g generated) Close() {}
+func (g fakeSurvey) Close() {}
 
-// lookAtManyServers opens the live page for systems of increasing size. The page always lists all servers, but draws
+// checkManyServers opens the live page for systems of increasing size. The page always lists all servers, but draws
 // them only if there are at most 40. Names must be shown as plain text, even if they contain HTML or are in a
 // right-to-left script.
-func lookAtManyServers(t *testing.T, b *browser) {
+func checkManyServers(t *testing.T, b *browser) {
 	for _, c := range []struct {
 		clusters, servers, drawn int
 		name                     string
@@ -60,7 +60,7 @@ func lookAtManyServers(t *testing.T, b *browser) {
 		mux := http.NewServeMux()
 		for path, h := range livepage.Handlers("", livepage.System{
 			StartSurvey: func(receive func(string, []byte)) (livepage.Survey, error) {
-				return generated{c.clusters, c.servers, c.name, receive}, nil
+				return fakeSurvey{c.clusters, c.servers, c.name, receive}, nil
 			},
 			Watch: func(func(string, []byte, string)) (func(), error) { return func() {}, nil },
 		}) {
@@ -68,8 +68,8 @@ func lookAtManyServers(t *testing.T, b *browser) {
 		}
 		srv := httptest.NewServer(mux)
 		t.Cleanup(srv.Close)
-		b.own = srv.URL + "/ui/"
-		b.visit(b.own, screens[0])
+		b.allowedURLPrefix = srv.URL + "/ui/"
+		b.visit(b.allowedURLPrefix, screens[0])
 		rows := eval[int](b, `(async () => { for (;;) {
 			const n = document.querySelectorAll("#servers tr").length;
 			if (n > 0) return n;
@@ -79,7 +79,7 @@ func lookAtManyServers(t *testing.T, b *browser) {
 		if rows != c.clusters*c.servers || cards != c.drawn {
 			t.Errorf("of %d clusters of %d servers %d are listed and %d drawn", c.clusters, c.servers, rows, cards)
 		}
-		if title, outside := eval[string](b, "document.title"), eval[[]string](b, outsideCards); title != "midge: the system" || len(outside) > 0 {
+		if title, outside := eval[string](b, "document.title"), eval[[]string](b, overflowingTextsScript); title != "midge: the system" || len(outside) > 0 {
 			t.Errorf("of servers called %q the title is %q, and wider than their cards are %q", c.name, title, outside)
 		}
 		// Messages that were dropped together with a connection have no recorded subject, so the page must not offer
@@ -91,14 +91,14 @@ func lookAtManyServers(t *testing.T, b *browser) {
 	}
 }
 
-// lookAtManyClients opens the live page of a server with ten thousand active clients.
-func lookAtManyClients(t *testing.T, b *browser) {
+// checkManyClients opens the live page of a server with ten thousand active clients.
+func checkManyClients(t *testing.T, b *browser) {
 	const clients = 10_000
 	harness.NeedFiles(t, clients+100)
 	srv := harness.StartBinary(t, "ui: true")
 	harness.Crowd{Clients: clients, MessagesPerSecond: 1000}.Start(t, srv)
-	b.own = srv.MonitorURL() + "/ui/"
-	b.visit(b.own, screens[0])
+	b.allowedURLPrefix = srv.MonitorURL() + "/ui/"
+	b.visit(b.allowedURLPrefix, screens[0])
 	rates := eval[string](b, `(async () => {
 		const cell = n => document.querySelector("#servers td:nth-child(" + n + ")")?.innerText;
 		while (!cell(2) || cell(2) === "0") await new Promise(requestAnimationFrame);

@@ -47,28 +47,28 @@ func startDemo(t *testing.T, fault string) (page, server string) {
 	return "", ""
 }
 
-// outsideCards is a JavaScript expression that lists the texts in the visible drawing that overflow their server's
+// overflowingTextsScript is a JavaScript expression that lists the texts in the visible drawing that overflow their server's
 // card.
-const outsideCards = `[...document.querySelectorAll(".drawing .card text")].filter(text => text.getBoundingClientRect().width > 0 &&
+const overflowingTextsScript = `[...document.querySelectorAll(".drawing .card text")].filter(text => text.getBoundingClientRect().width > 0 &&
 	text.getBoundingClientRect().right > text.parentElement.querySelector("rect").getBoundingClientRect().right - 5).map(text => text.textContent)`
 
-// liveLook is a script that waits until the live page shows all servers with their rates, and then returns a summary of
+// liveSummaryScript is a script that waits until the live page shows all servers with their rates, and then returns a summary of
 // the page.
-const liveLook = `(async () => {
+const liveSummaryScript = `(async () => {
 	const rows = id => [...document.querySelectorAll("#" + id + " tr")].map(row => row.innerText);
 	while (rows("servers").length < 6 || !rows("streams").join().includes("INVOICES") || document.querySelector("#servers td:nth-child(2)").innerText === "")
 		await new Promise(done => new MutationObserver((_, o) => { o.disconnect(); done(); }).observe(document.body, { subtree: true, childList: true, characterData: true }));
 	const drawing = [...document.querySelectorAll(".drawing")].filter(d => d.getBoundingClientRect().width > 0);
-	const outside = ` + outsideCards + `;
+	const outside = ` + overflowingTextsScript + `;
 	return {
 		servers: rows("servers").length, hops: rows("links").length, rows: drawing[0].querySelectorAll(".card").length, scripts: document.scripts.length,
 		wide: document.documentElement.scrollWidth > document.documentElement.clientWidth, outside,
 	};
 })()`
 
-// liveAsk is a script that fills in and submits the form that asks where a message would be delivered. It returns the
+// submitFormScript is a script that fills in and submits the form that asks where a message would be delivered. It returns the
 // verdict in the response.
-const liveAsk = `(async () => {
+const submitFormScript = `(async () => {
 	const form = document.querySelector("#where"), frame = document.querySelector("#answer");
 	for (const [name, value] of Object.entries({ subject: "orders.new", user: "shop", password: "demo" })) form.elements[name].value = value;
 	const loaded = new Promise(done => frame.addEventListener("load", done, { once: true }));
@@ -83,8 +83,8 @@ const liveAsk = `(async () => {
 func TestLivePage(t *testing.T) {
 	b := startBrowser(t)
 	for name, look := range map[string]func(*testing.T, *browser){
-		"demo": lookAtDemo, "traces": lookAtTraces, "many servers": lookAtManyServers, "many clients": lookAtManyClients,
-		"faults": lookForFaults,
+		"demo": checkDemo, "traces": checkLiveTraces, "many servers": checkManyServers, "many clients": checkManyClients,
+		"faults": checkDemoFaults,
 	} {
 		t.Run(name, func(t *testing.T) {
 			look(t, b)
@@ -97,13 +97,13 @@ func TestLivePage(t *testing.T) {
 	}
 }
 
-func lookAtDemo(t *testing.T, b *browser) {
+func checkDemo(t *testing.T, b *browser) {
 	url, _ := startDemo(t, "denied")
-	b.own = url
+	b.allowedURLPrefix = url
 	const lost = "its sender may not publish it"
 	for _, s := range screens {
 		b.visit(url, s)
-		got := eval[seen](b, liveLook)
+		got := eval[pageSummary](b, liveSummaryScript)
 		const servers, edge = 6, 1 // the leafnode has another system account, so only its link is known
 		if got.Servers != servers || got.Rows != servers+edge || got.Hops < servers || got.Scripts != 1 {
 			t.Errorf("%v: %+v, want %d servers, each with a link", s, got, servers)
@@ -114,16 +114,16 @@ func lookAtDemo(t *testing.T, b *browser) {
 		if text := eval[string](b, "document.querySelector('#drops').innerText"); !strings.Contains(text, lost) || !strings.Contains(text, "from ") {
 			t.Errorf("%v: the lost message is told by %q", s, text)
 		}
-		if text := eval[string](b, liveAsk); !strings.HasPrefix(text, "Would be delivered to 7 clients and 1 stream.") || strings.Contains(text, "too wide") {
+		if text := eval[string](b, submitFormScript); !strings.HasPrefix(text, "Would be delivered to 7 clients and 1 stream.") || strings.Contains(text, "too wide") {
 			t.Errorf("%v: a message of the shop %s", s, text)
 		}
 		b.screenshot("live-" + s.String())
 	}
 }
 
-// askWhy is a script that clicks the button next to a dropped message, completes the form with the sender's
+// askWhyScript is a script that clicks the button next to a dropped message, completes the form with the sender's
 // credentials, and submits it. It returns the name of the field that got the focus, and the verdict in the response.
-const askWhy = `(async user => {
+const askWhyScript = `(async user => {
 	const changed = () => new Promise(done => new MutationObserver((_, o) => { o.disconnect(); done(); }).observe(document.body, { subtree: true, childList: true }));
 	while (!document.querySelector("#drops button")) await changed();
 	const form = document.querySelector("#where"), frame = document.querySelector("#answer");
@@ -137,9 +137,9 @@ const askWhy = `(async user => {
 	return asks + ": " + frame.contentDocument.querySelector(".verdict").innerText;
 })`
 
-// lookForFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the page lists a
+// checkDemoFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the page lists a
 // dropped message, and the button next to it leads to the reason.
-func lookForFaults(t *testing.T, b *browser) {
+func checkDemoFaults(t *testing.T, b *browser) {
 	for fault, want := range map[string]string{
 		"denied":   `password: Not delivered (permission): user apprentice may not publish to "orders.v2.new": denied by "orders.>".`,
 		"typo":     "password: Not delivered (no interest): nobody subscribes to it.\nSimilar subjects that somebody subscribes to: payment.*",
@@ -147,9 +147,9 @@ func lookForFaults(t *testing.T, b *browser) {
 		"receiver": `password: Not delivered (permission): Client 15 "reader" of user visitor subscribes to it, but its user may not receive this subject: denied by "news.staff".`,
 		"full":     "user: Not stored in stream RECEIPTS: it has as many messages as its max_msgs allows.",
 	} {
-		b.own, _ = startDemo(t, fault)
-		b.visit(b.own, screens[0])
-		if got := eval[string](b, askWhy+`("billing")`); !strings.HasPrefix(got, want) {
+		b.allowedURLPrefix, _ = startDemo(t, fault)
+		b.visit(b.allowedURLPrefix, screens[0])
+		if got := eval[string](b, askWhyScript+`("billing")`); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: the page says %q, want %q", fault, got, want)
 		}
 		b.screenshot("why-" + fault)
@@ -181,13 +181,13 @@ const filterTraces = `(fields => {
 	return left;
 })(%s)`
 
-// lookAtTraces publishes a traced message. The message must appear on the live page immediately, and a click on it must
+// checkLiveTraces publishes a traced message. The message must appear on the live page immediately, and a click on it must
 // show its path. The subject contains HTML, which must be shown as plain text.
-func lookAtTraces(t *testing.T, b *browser) {
+func checkLiveTraces(t *testing.T, b *browser) {
 	srv := harness.StartBinary(t, `accounts { APP { users: [ {user: app, password: a} ], msg_trace: { dest: "trace.app" } } }
 		ui: true`)
-	b.own = srv.MonitorURL() + "/ui/"
-	b.visit(b.own, screens[0])
+	b.allowedURLPrefix = srv.MonitorURL() + "/ui/"
+	b.visit(b.allowedURLPrefix, screens[0])
 	eval[bool](b, `(async () => { while (!document.querySelector("#servers td")) await new Promise(requestAnimationFrame); return true })()`)
 	const subject = "<img/src=x>.new"
 	nc := harness.Connect(t, srv, nats.UserInfo("app", "a"))
@@ -203,7 +203,7 @@ func lookAtTraces(t *testing.T, b *browser) {
 		}
 	}
 	eval[bool](b, `(async () => { while (document.querySelector("#state").innerText !== "1 server, 1 client") await new Promise(requestAnimationFrame); return true })()`)
-	if outside := eval[[]string](b, outsideCards); len(outside) > 0 { // the server is called by its id, which is long
+	if outside := eval[[]string](b, overflowingTextsScript); len(outside) > 0 { // the server is called by its id, which is long
 		t.Errorf("texts are wider than their card: %q", outside)
 	}
 	b.screenshot("live-traces")

@@ -20,8 +20,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// readme is the screen that the pictures in the README are taken from.
-var readme = screen{"readme", 1000, 1070, false}
+// readmeScreen is the screen that the pictures in the README are taken from.
+var readmeScreen = screen{"readme", 1000, 1070, false}
 
 // TestReadmePictures regenerates the screenshots in the README. Run it with "make pictures".
 func TestReadmePictures(t *testing.T) {
@@ -35,8 +35,8 @@ func TestReadmePictures(t *testing.T) {
 	if out, err := exec.Command(harness.Binary(t), "demo", "--html", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	b.open(file, readme)
-	b.picture(filepath.Join(dir, "trace-page.png"))
+	b.open(file, readmeScreen)
+	b.saveSmallScreenshot(filepath.Join(dir, "trace-page.png"))
 	page, server := startDemo(t, "denied")
 	nc := harness.ConnectTo(t, server, nats.UserInfo("shop", "demo"))
 	stop := make(chan struct{})
@@ -51,19 +51,19 @@ func TestReadmePictures(t *testing.T) {
 			}
 		}
 	}()
-	b.own = page
-	b.visit(page, readme)
+	b.allowedURLPrefix = page
+	b.visit(page, readmeScreen)
 	eval[bool](b, `(async () => {
 		const busy = () => parseInt(document.querySelector("#servers td:nth-child(2)")?.innerText) > 100;
 		while (!busy() || !document.querySelector("#drops button")) await new Promise(requestAnimationFrame);
 		return true;
 	})()`)
-	b.picture(filepath.Join(dir, "live-page.png"))
+	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
 }
 
-// picture saves a screenshot of the visible part of the page as a PNG file, with reduced colours to keep the file
+// saveSmallScreenshot saves a screenshot of the visible part of the page as a PNG file, with reduced colours to keep the file
 // small.
-func (b *browser) picture(file string) {
+func (b *browser) saveSmallScreenshot(file string) {
 	b.t.Helper()
 	var picture struct{ Data string }
 	b.request("Page.captureScreenshot", nil, &picture)
@@ -76,7 +76,7 @@ func (b *browser) picture(file string) {
 		b.t.Fatal(err)
 	}
 	var small bytes.Buffer
-	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&small, reduce(full)); err != nil {
+	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&small, reduceColours(full)); err != nil {
 		b.t.Fatal(err)
 	}
 	if err := os.WriteFile(file, small.Bytes(), 0o644); err != nil {
@@ -84,8 +84,8 @@ func (b *browser) picture(file string) {
 	}
 }
 
-// reduce converts an image to a palette of its 256 most frequent colours.
-func reduce(full image.Image) *image.Paletted {
+// reduceColours converts an image to a palette of its 256 most frequent colours.
+func reduceColours(full image.Image) *image.Paletted {
 	area, count := full.Bounds(), make(map[color.Color]int)
 	for y := area.Min.Y; y < area.Max.Y; y++ {
 		for x := area.Min.X; x < area.Max.X; x++ {

@@ -15,14 +15,14 @@ import (
 // screens lists the displays on which the pages are tested.
 var screens = []screen{{"light", 1280, 900, false}, {"dark", 1280, 900, true}, {"phone", 360, 740, false}}
 
-// seen is a summary of a rendered page, as returned by the scripts look and liveLook.
-type seen struct {
+// pageSummary is a summary of a rendered page, as returned by the scripts look and liveSummaryScript.
+type pageSummary struct {
 	Servers, Hops, Rows, Scripts int
 	Wide                         bool     // the page is wider than the screen
 	Outside                      []string // texts that are wider than their card
 }
 
-const look = `(() => {
+const traceSummaryScript = `(() => {
 	const drawing = [...document.querySelectorAll("main .drawing[role]")].filter(d => d.getBoundingClientRect().width > 0);
 	if (drawing.length !== 1) throw Error(drawing.length + " drawings are shown");
 	const outside = [];
@@ -42,9 +42,9 @@ const look = `(() => {
 	};
 })()`
 
-// focus is a script that moves the keyboard focus to the server B-2, as the tab key would. It returns the hops and the
+// focusServerScript is a script that moves the keyboard focus to the server B-2, as the tab key would. It returns the hops and the
 // table row that the page then highlights.
-const focus = `(() => {
+const focusServerScript = `(() => {
 	const drawing = document.querySelector(".drawing.wide");
 	[...drawing.querySelectorAll("a")].find(a => a.ariaLabel === "B-2").focus();
 	const hops = [...drawing.querySelectorAll(".hop.on title")].map(t => t.textContent);
@@ -52,13 +52,13 @@ const focus = `(() => {
 	return hops.join("; ") + " | " + document.querySelector("tr.on th").innerText.trim();
 })()`
 
-// lookAt opens a trace page on every screen, and checks that it shows the given numbers of servers and hops without
+// checkTracePage opens a trace page on every screen, and checks that it shows the given numbers of servers and hops without
 // overflowing.
-func lookAt(t *testing.T, b *browser, name, file string, servers, hops int) {
+func checkTracePage(t *testing.T, b *browser, name, file string, servers, hops int) {
 	t.Helper()
 	for _, s := range screens {
 		b.open(file, s)
-		got := eval[seen](b, look)
+		got := eval[pageSummary](b, traceSummaryScript)
 		if got.Servers != servers || got.Hops != hops || got.Rows != hops || got.Scripts != 1 {
 			t.Errorf("%s, %v: %+v, want %d servers and %d hops", name, s, got, servers, hops)
 		}
@@ -88,41 +88,41 @@ func TestTracePage(t *testing.T) {
 			t.Fatal(err)
 		}
 		servers := strings.Count(string(page), `class="arrival"`)
-		lookAt(t, b, "demo", file, servers, servers)
+		checkTracePage(t, b, "demo", file, servers, servers)
 	})
 	t.Run("a fault", func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "trace.html")
 		if out, err := exec.Command(midge, "demo", "--fault", "denied", "--html", file).CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		lookAt(t, b, "fault", file, 1, 1)
+		checkTracePage(t, b, "fault", file, 1, 1)
 		if text := eval[string](b, "document.querySelector('.verdict').innerText"); !strings.Contains(text, "user apprentice may not publish") {
 			t.Errorf("the page says %q", text)
 		}
 	})
 	t.Run("3 clusters of 3", func(t *testing.T) {
-		lookAt(t, b, "3x3", write(t, "orders.new", superCluster(3, 3)...), 9, 9)
+		checkTracePage(t, b, "3x3", writeTracePage(t, "orders.new", superCluster(3, 3)...), 9, 9)
 	})
 	t.Run("200 servers", func(t *testing.T) {
-		lookAt(t, b, "200", write(t, "orders.new", superCluster(4, 50)...), 200, 200)
+		checkTracePage(t, b, "200", writeTracePage(t, "orders.new", superCluster(4, 50)...), 200, 200)
 	})
 	t.Run("troubles", func(t *testing.T) {
-		file := write(t, "orders.new", troubles()...)
-		lookAt(t, b, "troubles", file, 6, 7)
+		file := writeTracePage(t, "orders.new", anomalousTraces()...)
+		checkTracePage(t, b, "troubles", file, 6, 7)
 		b.open(file, screens[0])
-		got := eval[string](b, focus)
+		got := eval[string](b, focusServerScript)
 		if want := "to A-1; to B-1 by gateway; to B-2 by route | B-2 in cluster B by route (no trace came from it)"; got != want {
 			t.Errorf("with the focus on B-2 the page shows %q, want %q", got, want)
 		}
 	})
 	t.Run("names of strangers", func(t *testing.T) {
 		const script = `<script>document.title="taken"</script>`
-		first := traceMessage("الخادم الرئيسي", "القاهرة", "", came(0, trace.Client, script),
-			sent(10*time.Microsecond, trace.Client, script, ""), sent(11*time.Microsecond, trace.Client, "مشترك الطلبات الجديدة", ""),
-			sent(12*time.Microsecond, trace.Route, "\"><img src=x onerror=alert(1)>", "1"))
+		first := traceMessage("الخادم الرئيسي", "القاهرة", "", ingressEvent(0, trace.Client, script),
+			egressEvent(10*time.Microsecond, trace.Client, script, ""), egressEvent(11*time.Microsecond, trace.Client, "مشترك الطلبات الجديدة", ""),
+			egressEvent(12*time.Microsecond, trace.Route, "\"><img src=x onerror=alert(1)>", "1"))
 		first.Request.Header["اسم"] = []string{script}
-		second := traceMessage("\"><img src=x onerror=alert(1)>", "القاهرة", "1", came(time.Millisecond, trace.Route, "الخادم الرئيسي"))
-		lookAt(t, b, "strangers", write(t, "طلبات.جديد."+script, first, second), 2, 2)
+		second := traceMessage("\"><img src=x onerror=alert(1)>", "القاهرة", "1", ingressEvent(time.Millisecond, trace.Route, "الخادم الرئيسي"))
+		checkTracePage(t, b, "strangers", writeTracePage(t, "طلبات.جديد."+script, first, second), 2, 2)
 		if title := eval[string](b, "document.title"); !strings.HasPrefix(title, "طلبات.جديد.<script>") {
 			t.Errorf("the title is %q", title)
 		}

@@ -12,11 +12,11 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// began is the time at which the messages in the fake traces were published.
-var began = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
+// publishTime is the time at which the messages in the fake traces were published.
+var publishTime = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 
-// after returns the time that is d after began.
-func after(d time.Duration) time.Time { return began.Add(d) }
+// afterPublish returns the time that is d after began.
+func afterPublish(d time.Duration) time.Time { return publishTime.Add(d) }
 
 // traceMessage returns the trace message of one server. The hop argument is "" for the first server on the message's
 // path.
@@ -32,22 +32,22 @@ func traceMessage(server, cluster, hop string, events ...trace.Event) *trace.Mes
 	return m
 }
 
-// came returns the trace event for the arrival of a message at a server.
-func came(at time.Duration, kind trace.Kind, from string) trace.Event {
-	return trace.Event{Type: trace.InType, Time: after(at), Kind: kind, CID: 7, Name: from, Account: "SHOP", Subject: "orders.new"}
+// ingressEvent returns the trace event for the arrival of a message at a server.
+func ingressEvent(at time.Duration, kind trace.Kind, from string) trace.Event {
+	return trace.Event{Type: trace.InType, Time: afterPublish(at), Kind: kind, CID: 7, Name: from, Account: "SHOP", Subject: "orders.new"}
 }
 
-// sent returns the trace event for sending a message to another server, or to a client if hop is empty.
-func sent(at time.Duration, kind trace.Kind, to, hop string) trace.Event {
-	e := trace.Event{Type: trace.EgressType, Time: after(at), Kind: kind, CID: 8, Name: to, Hop: hop}
+// egressEvent returns the trace event for sending a message to another server, or to a client if hop is empty.
+func egressEvent(at time.Duration, kind trace.Kind, to, hop string) trace.Event {
+	e := trace.Event{Type: trace.EgressType, Time: afterPublish(at), Kind: kind, CID: 8, Name: to, Hop: hop}
 	if hop == "" {
 		e.Subscription = "orders.>"
 	}
 	return e
 }
 
-// write renders the trace messages as an HTML page in a temporary file, and returns the file's path.
-func write(t *testing.T, subject string, messages ...*trace.Message) string {
+// writeTracePage renders the trace messages as an HTML page in a temporary file, and returns the file's path.
+func writeTracePage(t *testing.T, subject string, messages ...*trace.Message) string {
 	t.Helper()
 	var c link.Collector
 	for _, m := range messages {
@@ -61,7 +61,7 @@ func write(t *testing.T, subject string, messages ...*trace.Message) string {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	r := &tracepage.Report{Root: c.Root(), Subject: subject, Size: 14, Delivered: true, Published: began, Build: "v1"}
+	r := &tracepage.Report{Root: c.Root(), Subject: subject, Size: 14, Delivered: true, Published: publishTime, Build: "v1"}
 	if err := tracepage.HTML(f, r); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func write(t *testing.T, subject string, messages ...*trace.Message) string {
 // cluster. Each server has a client.
 func superCluster(clusters, servers int) (list []*trace.Message) {
 	const micro = time.Microsecond
-	first := traceMessage("A-1", "A", "", came(0, trace.Client, "shop"))
+	first := traceMessage("A-1", "A", "", ingressEvent(0, trace.Client, "shop"))
 	list, hop := append(list, first), 0
 	next := func(m *trace.Message) string {
 		hop++
@@ -87,38 +87,38 @@ func superCluster(clusters, servers int) (list []*trace.Message) {
 		if i > 0 {
 			name := cluster + "-1"
 			id, there := next(first), time.Duration(i)*9*time.Millisecond
-			first.Events = append(first.Events, sent(at, trace.Gateway, name, id))
-			entry, at = traceMessage(name, cluster, id, came(there, trace.Gateway, "A-1")), there
+			first.Events = append(first.Events, egressEvent(at, trace.Gateway, name, id))
+			entry, at = traceMessage(name, cluster, id, ingressEvent(there, trace.Gateway, "A-1")), there
 			list = append(list, entry)
 		}
 		for j := 2; j <= servers; j++ {
 			name := fmt.Sprintf("%s-%d", cluster, j)
 			id := next(entry)
-			entry.Events = append(entry.Events, sent(at+10*micro, trace.Route, name, id))
-			list = append(list, traceMessage(name, cluster, id, came(at+time.Duration(300+j)*micro, trace.Route, entry.Server.Name),
-				sent(at+time.Duration(310+j)*micro, trace.Client, "client of "+name, "")))
+			entry.Events = append(entry.Events, egressEvent(at+10*micro, trace.Route, name, id))
+			list = append(list, traceMessage(name, cluster, id, ingressEvent(at+time.Duration(300+j)*micro, trace.Route, entry.Server.Name),
+				egressEvent(at+time.Duration(310+j)*micro, trace.Client, "client of "+name, "")))
 		}
 	}
 	return list
 }
 
-// troubles returns traces with every anomaly: a server that gets the message twice, clock skew, servers that do not
+// anomalousTraces returns traces with every anomaly: a server that gets the message twice, clock skew, servers that do not
 // respond or cannot trace, and messages that are refused.
-func troubles() []*trace.Message {
+func anomalousTraces() []*trace.Message {
 	const micro = time.Microsecond
 	refused := func(e trace.Event, why string) trace.Event {
 		e.Error = why
 		return e
 	}
-	stream := trace.Event{Type: trace.JetStreamType, Time: after(2 * time.Millisecond), Stream: "ORDERS", Error: "maximum messages exceeded"}
+	stream := trace.Event{Type: trace.JetStreamType, Time: afterPublish(2 * time.Millisecond), Stream: "ORDERS", Error: "maximum messages exceeded"}
 	return []*trace.Message{
-		traceMessage("A-1", "A", "", came(0, trace.Client, "shop"),
-			trace.Event{Type: trace.ServiceImportType, Time: after(5 * micro), Account: "BILLING", To: "bill.new"}, stream,
-			refused(sent(10*micro, trace.Client, "shop", ""), trace.NotDeliveredNoEcho),
-			sent(11*micro, trace.Route, "A-2", "1"), sent(12*micro, trace.Route, "A-2", "2"), sent(13*micro, trace.Gateway, "B-1", "3"),
-			sent(14*micro, trace.Leaf, "EDGE", "4"), refused(sent(15*micro, trace.Leaf, "OLD", "5"), trace.NotDeliveredNoSupport)),
-		traceMessage("A-2", "A", "1", came(400*micro, trace.Route, "A-1"), sent(410*micro, trace.Client, "warehouse", "")),
-		traceMessage("A-2", "A", "2", came(430*micro, trace.Route, "A-1"), refused(sent(440*micro, trace.Client, "accountant", ""), trace.NotDeliveredSubscriptionDenied)),
-		traceMessage("B-1", "B", "3", came(-time.Minute, trace.Gateway, "A-1"), sent(20*micro-time.Minute, trace.Route, "B-2", "3.1")),
+		traceMessage("A-1", "A", "", ingressEvent(0, trace.Client, "shop"),
+			trace.Event{Type: trace.ServiceImportType, Time: afterPublish(5 * micro), Account: "BILLING", To: "bill.new"}, stream,
+			refused(egressEvent(10*micro, trace.Client, "shop", ""), trace.NotDeliveredNoEcho),
+			egressEvent(11*micro, trace.Route, "A-2", "1"), egressEvent(12*micro, trace.Route, "A-2", "2"), egressEvent(13*micro, trace.Gateway, "B-1", "3"),
+			egressEvent(14*micro, trace.Leaf, "EDGE", "4"), refused(egressEvent(15*micro, trace.Leaf, "OLD", "5"), trace.NotDeliveredNoSupport)),
+		traceMessage("A-2", "A", "1", ingressEvent(400*micro, trace.Route, "A-1"), egressEvent(410*micro, trace.Client, "warehouse", "")),
+		traceMessage("A-2", "A", "2", ingressEvent(430*micro, trace.Route, "A-1"), refused(egressEvent(440*micro, trace.Client, "accountant", ""), trace.NotDeliveredSubscriptionDenied)),
+		traceMessage("B-1", "B", "3", ingressEvent(-time.Minute, trace.Gateway, "A-1"), egressEvent(20*micro-time.Minute, trace.Route, "B-2", "3.1")),
 	}
 }

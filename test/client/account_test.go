@@ -30,7 +30,7 @@ func TestAccountIsolation(t *testing.T) {
 			harness.ExpectNothing(t, b, sub)
 		}
 		harness.Respond(t, b, "svc", func(*nats.Msg) []byte { return nil })
-		if _, err := a.Request("svc", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := a.Request("svc", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request into another account: %v", err)
 		}
 	})

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// refused checks that a client with the given credentials is rejected, and that monitoring shows "Authentication
+// expectAuthFailure checks that a client with the given credentials is rejected, and that monitoring shows "Authentication
 // Failure" as the close reason. [P-21]
-func refused(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
+func expectAuthFailure(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
 	t.Helper()
 	nc, err := harness.Dial(srv, append(options, nats.Name("refused "+what))...)
 	if err == nil {
@@ -31,9 +31,9 @@ func refused(t *testing.T, srv harness.Server, what string, options ...nats.Opti
 	}
 }
 
-// admitted checks that a client with the given credentials can connect, publish and subscribe. It returns the
+// expectAuthSuccess checks that a client with the given credentials can connect, publish and subscribe. It returns the
 // connection.
-func admitted(t *testing.T, srv harness.Server, options ...nats.Option) *nats.Conn {
+func expectAuthSuccess(t *testing.T, srv harness.Server, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc := harness.Connect(t, srv, options...)
 	sub := harness.Subscribe(t, nc, "talk")
@@ -42,8 +42,8 @@ func admitted(t *testing.T, srv harness.Server, options ...nats.Option) *nats.Co
 	return nc
 }
 
-// hashed makes a bcrypt hash at the lowest cost.
-func hashed(t *testing.T, secret string) string {
+// bcryptHash makes a bcrypt hash at the lowest cost.
+func bcryptHash(t *testing.T, secret string) string {
 	t.Helper()
 	hash, err := bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost)
 	if err != nil {
@@ -54,14 +54,14 @@ func hashed(t *testing.T, secret string) string {
 
 func TestSingleUser(t *testing.T) {
 	harness.Everywhere(t, `authorization { user: ann, password: "s3cr3t" }`, func(t *testing.T, srv harness.Server) {
-		nc := admitted(t, srv, nats.UserInfo("ann", "s3cr3t"))
+		nc := expectAuthSuccess(t, srv, nats.UserInfo("ann", "s3cr3t"))
 		if !nc.AuthRequired() {
 			t.Error("INFO does not ask for credentials")
 		}
-		refused(t, srv, "no credentials")
-		refused(t, srv, "wrong password", nats.UserInfo("ann", "secret"))
-		refused(t, srv, "wrong user", nats.UserInfo("bob", "s3cr3t"))
-		refused(t, srv, "password as token", nats.Token("s3cr3t"))
+		expectAuthFailure(t, srv, "no credentials")
+		expectAuthFailure(t, srv, "wrong password", nats.UserInfo("ann", "secret"))
+		expectAuthFailure(t, srv, "wrong user", nats.UserInfo("bob", "s3cr3t"))
+		expectAuthFailure(t, srv, "password as token", nats.Token("s3cr3t"))
 	})
 }
 
@@ -70,12 +70,12 @@ func TestUsersAndBcrypt(t *testing.T) {
 	config := fmt.Sprintf(`authorization { users: [
 		{user: plain, password: "a b:c@d"}
 		{user: hash, password: %q}
-	]}`, hashed(t, "deep secret"))
+	]}`, bcryptHash(t, "deep secret"))
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		admitted(t, srv, nats.UserInfo("plain", "a b:c@d"))
-		admitted(t, srv, nats.UserInfo("hash", "deep secret"))
-		refused(t, srv, "wrong", nats.UserInfo("hash", "shallow secret"))
-		refused(t, srv, "empty", nats.UserInfo("hash", ""))
+		expectAuthSuccess(t, srv, nats.UserInfo("plain", "a b:c@d"))
+		expectAuthSuccess(t, srv, nats.UserInfo("hash", "deep secret"))
+		expectAuthFailure(t, srv, "wrong", nats.UserInfo("hash", "shallow secret"))
+		expectAuthFailure(t, srv, "empty", nats.UserInfo("hash", ""))
 	})
 }
 
@@ -89,24 +89,24 @@ func TestUserInURL(t *testing.T) {
 		}
 		defer nc.Close()
 		harness.Flush(t, nc)
-		admitted(t, srv, nats.UserInfoHandler(func() (string, string) { return "ann", "p@ss/w" }))
+		expectAuthSuccess(t, srv, nats.UserInfoHandler(func() (string, string) { return "ann", "p@ss/w" }))
 	})
 }
 
 func TestToken(t *testing.T) {
 	harness.Everywhere(t, `authorization { token: "open sesame" }`, func(t *testing.T, srv harness.Server) {
-		admitted(t, srv, nats.Token("open sesame"))
-		admitted(t, srv, nats.TokenHandler(func() string { return "open sesame" }))
-		refused(t, srv, "wrong token", nats.Token("open sesam"))
-		refused(t, srv, "no token")
+		expectAuthSuccess(t, srv, nats.Token("open sesame"))
+		expectAuthSuccess(t, srv, nats.TokenHandler(func() string { return "open sesame" }))
+		expectAuthFailure(t, srv, "wrong token", nats.Token("open sesam"))
+		expectAuthFailure(t, srv, "no token")
 	})
 }
 
 func TestBcryptToken(t *testing.T) {
-	config := fmt.Sprintf(`authorization { token: %q }`, hashed(t, "open sesame"))
+	config := fmt.Sprintf(`authorization { token: %q }`, bcryptHash(t, "open sesame"))
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		admitted(t, srv, nats.Token("open sesame"))
-		refused(t, srv, "the hash itself", nats.Token(hashed(t, "open sesame")))
+		expectAuthSuccess(t, srv, nats.Token("open sesame"))
+		expectAuthFailure(t, srv, "the hash itself", nats.Token(bcryptHash(t, "open sesame")))
 	})
 }
 
@@ -118,12 +118,12 @@ func TestNkey(t *testing.T) {
 		if nonce := harness.ReadInfo(t, srv).Nonce; len(nonce) != 15 {
 			t.Errorf("nonce %q, want 15 characters", nonce)
 		}
-		admitted(t, srv, nats.Nkey(public, user.Sign))
-		refused(t, srv, "unknown key", nats.Nkey(stranger, user.Sign))
-		refused(t, srv, "signature of something else", nats.Nkey(public, func([]byte) ([]byte, error) {
+		expectAuthSuccess(t, srv, nats.Nkey(public, user.Sign))
+		expectAuthFailure(t, srv, "unknown key", nats.Nkey(stranger, user.Sign))
+		expectAuthFailure(t, srv, "signature of something else", nats.Nkey(public, func([]byte) ([]byte, error) {
 			return user.Sign([]byte("something else!"))
 		}))
-		refused(t, srv, "no key")
+		expectAuthFailure(t, srv, "no key")
 	})
 }
 
@@ -150,7 +150,7 @@ func TestNoAuthUser(t *testing.T) {
 		]}
 		no_auth_user: guest`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		guest := admitted(t, srv)
+		guest := expectAuthSuccess(t, srv)
 		if guest.AuthRequired() {
 			// Only the first INFO omits auth_required; the second INFO sets it.
 			t.Log("the client library has adopted auth_required from the second INFO")
@@ -158,12 +158,12 @@ func TestNoAuthUser(t *testing.T) {
 		if harness.ReadInfo(t, srv).AuthRequired {
 			t.Error("the first INFO asks for credentials in spite of no_auth_user")
 		}
-		boss := admitted(t, srv, nats.UserInfo("boss", "pw"))
+		boss := expectAuthSuccess(t, srv, nats.UserInfo("boss", "pw"))
 		sub := harness.Subscribe(t, boss, "secret")
 		harness.Publish(t, guest, "secret", "x")
 		harness.ExpectNothing(t, boss, sub)
-		refused(t, srv, "unknown user", nats.UserInfo("nobody", "pw"))
-		refused(t, srv, "wrong password", nats.UserInfo("boss", "no"))
+		expectAuthFailure(t, srv, "unknown user", nats.UserInfo("nobody", "pw"))
+		expectAuthFailure(t, srv, "wrong password", nats.UserInfo("boss", "no"))
 	})
 }
 
@@ -188,17 +188,17 @@ func TestOnlySystemUsers(t *testing.T) {
 accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, APP { %s } }
 %s`
 	harness.Everywhere(t, fmt.Sprintf(system, "", ""), func(t *testing.T, srv harness.Server) {
-		nc := admitted(t, srv)
-		admitted(t, srv, nats.UserInfo("admin", "s3cr3t"))
-		refused(t, srv, "wrong password", nats.UserInfo("admin", "other"))
-		refused(t, srv, "unknown user", nats.UserInfo("ann", "other"))
+		nc := expectAuthSuccess(t, srv)
+		expectAuthSuccess(t, srv, nats.UserInfo("admin", "s3cr3t"))
+		expectAuthFailure(t, srv, "wrong password", nats.UserInfo("admin", "other"))
+		expectAuthFailure(t, srv, "unknown user", nats.UserInfo("ann", "other"))
 		closed := make(chan struct{})
 		nc.SetClosedHandler(func(*nats.Conn) { close(closed) })
 		srv.Reload(t, fmt.Sprintf(system, "users: [ { user: app, password: s3cr3t } ]", ""))
 		harness.Receive(t, "the end of the connection without credentials", closed)
-		refused(t, srv, "no credentials beside another account's users")
+		expectAuthFailure(t, srv, "no credentials beside another account's users")
 		srv.Reload(t, fmt.Sprintf(system, "", "authorization { timeout: 2 }"))
-		refused(t, srv, "no credentials beside an authorization block")
+		expectAuthFailure(t, srv, "no credentials beside an authorization block")
 		srv.Reload(t, fmt.Sprintf(system, "", ""))
 		harness.Until(t, "the server is open again", func() bool {
 			again, err := harness.Dial(srv)

@@ -27,8 +27,8 @@ func TestFlushIsABarrier(t *testing.T) {
 			}
 			harness.Flush(t, sender)
 			harness.Flush(t, receiver)
-			if total += round; pending(t, sub) != total {
-				t.Fatalf("%d messages are here, want %d", pending(t, sub), total)
+			if total += round; pendingMessages(t, sub) != total {
+				t.Fatalf("%d messages are here, want %d", pendingMessages(t, sub), total)
 			}
 		}
 	})
@@ -225,7 +225,7 @@ func TestTwoThousandConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, sub := range subs {
-			if m, err := sub.NextMsg(longest); err != nil || string(m.Data) != "hello" {
+			if m, err := sub.NextMsg(responseTimeout); err != nil || string(m.Data) != "hello" {
 				t.Fatalf("client %d: %v (%v)", i, m, err)
 			}
 		}

@@ -95,7 +95,7 @@ func TestHeadersCrossAccounts(t *testing.T) {
 		harness.Flush(t, a)
 		ask := nats.NewMsg("svc")
 		ask.Header.Set("Ask", "why")
-		got, err := b.RequestMsg(ask, longest)
+		got, err := b.RequestMsg(ask, responseTimeout)
 		if err != nil || got.Header.Get("Echo") != "why" {
 			t.Errorf("service import: %v (%v)", got, err)
 		}

@@ -83,7 +83,7 @@ func TestMonitoringWhileClientsWork(t *testing.T) {
 					if err := nc.Publish(sub.Subject, []byte("12345")); err != nil {
 						return err
 					}
-					if _, err := sub.NextMsg(longest); err != nil {
+					if _, err := sub.NextMsg(responseTimeout); err != nil {
 						return err
 					}
 				}
@@ -182,7 +182,7 @@ func TestClosedConnections(t *testing.T) {
 }
 
 // /varz shows the listeners, the authentication settings and the known servers, with the defaults filled in. [M-1]
-func TestVarzTellsOfPortsAndLinks(t *testing.T) {
+func TestVarzShowsPortsAndLinks(t *testing.T) {
 	cert, key := harness.NewAuthority(t).Issue(t, "server", "")
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, fmt.Sprintf("server_name: HUB\ntls { cert_file: %q, key_file: %q }", cert, key)+harness.Cluster{}.String()+`

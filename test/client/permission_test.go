@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// complaints connects a user and collects its permission errors, in lower case as the client library reports them.
-func complaints(t *testing.T, srv harness.Server, user string) (*nats.Conn, <-chan string) {
+// connectCollectingViolations connects a user and collects its permission errors, in lower case as the client library reports them.
+func connectCollectingViolations(t *testing.T, srv harness.Server, user string) (*nats.Conn, <-chan string) {
 	t.Helper()
 	errs := make(chan string, 100)
 	nc := harness.Connect(t, srv, nats.UserInfo(user, "pw"), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
@@ -25,8 +25,8 @@ func complaints(t *testing.T, srv harness.Server, user string) (*nats.Conn, <-ch
 	return nc, errs
 }
 
-// expectComplaint waits for the next permissions error, and checks that it contains text.
-func expectComplaint(t *testing.T, errs <-chan string, text string) {
+// expectViolation waits for the next permissions error, and checks that it contains text.
+func expectViolation(t *testing.T, errs <-chan string, text string) {
 	t.Helper()
 	if got := harness.Receive(t, text, errs); !strings.Contains(got, strings.ToLower(text)) {
 		t.Errorf("complaint %q, want %q", got, text)
@@ -42,14 +42,14 @@ func TestPublishPermissions(t *testing.T) {
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		sub := harness.Subscribe(t, all, ">")
-		u, errs := complaints(t, srv, "u")
+		u, errs := connectCollectingViolations(t, srv, "u")
 		for _, subject := range []string{"p.1", "p.a.b.c", "q.x"} {
 			harness.Publish(t, u, subject, "ok")
 			harness.Expect(t, sub, subject, "ok")
 		}
 		for _, subject := range []string{"x", "p", "q.x.y", "p.no.1"} {
 			harness.Publish(t, u, subject, "no")
-			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, subject))
+			expectViolation(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, subject))
 		}
 		harness.ExpectNothing(t, all, sub)
 	})
@@ -64,10 +64,10 @@ func TestSubscribePermissions(t *testing.T) {
 	]}`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
-		u, errs := complaints(t, srv, "u")
+		u, errs := connectCollectingViolations(t, srv, "u")
 		for _, subject := range []string{">", "x", "*.a", "s.secret.plan", "s.secret.*"} {
 			harness.Subscribe(t, u, subject)
-			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for subscription to "%s"`, subject))
+			expectViolation(t, errs, fmt.Sprintf(`permissions violation for subscription to "%s"`, subject))
 		}
 		sub := harness.Subscribe(t, u, "s.>")
 		harness.Publish(t, all, "s.open", "1")
@@ -85,7 +85,7 @@ func TestPermissionErrorOnSubscription(t *testing.T) {
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.UserInfo("u", "pw"), nats.PermissionErrOnSubscribe(true))
 		sub := harness.Subscribe(t, nc, "x")
-		if _, err := sub.NextMsg(longest); !errors.Is(err, nats.ErrPermissionViolation) {
+		if _, err := sub.NextMsg(responseTimeout); !errors.Is(err, nats.ErrPermissionViolation) {
 			t.Errorf("next message: %v, want %v", err, nats.ErrPermissionViolation)
 		}
 		good := harness.Subscribe(t, nc, "s")
@@ -100,7 +100,7 @@ func TestQueuePermissions(t *testing.T) {
 		{user: u, password: pw, permissions: {subscribe: {allow: ["qs q1", "qs v1.*", "both", "both g", "open"], deny: "open bad"}}}
 	]}`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		u, errs := complaints(t, srv, "u")
+		u, errs := connectCollectingViolations(t, srv, "u")
 		allowed := [][2]string{{"qs", "q1"}, {"qs", "v1.5"}, {"both", ""}, {"both", "g"}, {"open", ""}}
 		for _, a := range allowed {
 			sub := harness.QueueSubscribe(t, u, a[0], a[1])
@@ -113,10 +113,10 @@ func TestQueuePermissions(t *testing.T) {
 		refused := [][2]string{{"qs", "q2"}, {"qs", "v2.1"}, {"both", "h"}, {"open", "bad"}}
 		for _, r := range refused {
 			harness.QueueSubscribe(t, u, r[0], r[1])
-			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for subscription to "%s" using queue "%s"`, r[0], r[1]))
+			expectViolation(t, errs, fmt.Sprintf(`permissions violation for subscription to "%s" using queue "%s"`, r[0], r[1]))
 		}
 		harness.Subscribe(t, u, "qs")
-		expectComplaint(t, errs, `permissions violation for subscription to "qs"`)
+		expectViolation(t, errs, `permissions violation for subscription to "qs"`)
 	})
 }
 
@@ -130,7 +130,7 @@ func TestAllowResponses(t *testing.T) {
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		for user, max := range map[string]int{"once": 1, "thrice": 3} {
-			svc, errs := complaints(t, srv, user)
+			svc, errs := connectCollectingViolations(t, srv, user)
 			sub := harness.Subscribe(t, svc, user)
 			reply := "reply." + user
 			responses := harness.Subscribe(t, all, reply)
@@ -149,10 +149,10 @@ func TestAllowResponses(t *testing.T) {
 				harness.Expect(t, responses, reply, fmt.Sprint(i))
 			}
 			harness.ExpectNothing(t, all, responses)
-			expectComplaint(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, reply))
+			expectViolation(t, errs, fmt.Sprintf(`permissions violation for publish to "%s"`, reply))
 			// Without an allow list everything else is forbidden.
 			harness.Publish(t, svc, "elsewhere", "x")
-			expectComplaint(t, errs, `permissions violation for publish to "elsewhere"`)
+			expectViolation(t, errs, `permissions violation for publish to "elsewhere"`)
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestAllowResponsesExpire(t *testing.T) {
 	]}`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
-		svc, errs := complaints(t, srv, "svc")
+		svc, errs := connectCollectingViolations(t, srv, "svc")
 		sub := harness.Subscribe(t, svc, "ask")
 		if err := all.PublishRequest("ask", "reply", nil); err != nil {
 			t.Fatal(err)

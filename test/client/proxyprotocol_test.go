@@ -158,7 +158,7 @@ func TestProxyProtocolLimits(t *testing.T) {
 }
 
 // WebSocket and in-process clients send no PROXY protocol header, and the server does not wait for one from them.
-func TestProxyProtocolLeavesOtherClients(t *testing.T) {
+func TestProxyProtocolSkipsWebSocketAndInProcess(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, `proxy_protocol: true, websocket { listen: "127.0.0.1:-1", no_tls: true }`)
 	inProcess, _ := harness.InProcess(srv)

@@ -31,15 +31,15 @@ func TestQueueGroup(t *testing.T) {
 		sum := 0
 		for i, sub := range subs {
 			harness.Flush(t, conns[i])
-			got := pending(t, sub)
+			got := pendingMessages(t, sub)
 			sum += got
 			// With uniformly random selection, a member's count is this far from 500 only once in 10^20 runs.
 			if got < n/members/2 || got > n/members*2 {
 				t.Errorf("member %d got %d of %d", i, got, n)
 			}
 		}
-		if sum != n || pending(t, plain) != n {
-			t.Errorf("the group got %d, the plain subscription %d, want %d each", sum, pending(t, plain), n)
+		if sum != n || pendingMessages(t, plain) != n {
+			t.Errorf("the group got %d, the plain subscription %d, want %d each", sum, pendingMessages(t, plain), n)
 		}
 	})
 }
@@ -64,14 +64,14 @@ func TestQueueGroupsByName(t *testing.T) {
 		harness.Flush(t, nc)
 		sum := 0
 		for _, sub := range same {
-			got := pending(t, sub)
+			got := pendingMessages(t, sub)
 			sum += got
 			if got < n/6 || got > n/3*2 {
 				t.Errorf("the member on %q got %d of %d", sub.Subject, got, n)
 			}
 		}
-		if sum != n || pending(t, other) != n {
-			t.Errorf("group one got %d, group two %d, want %d each", sum, pending(t, other), n)
+		if sum != n || pendingMessages(t, other) != n {
+			t.Errorf("group one got %d, group two %d, want %d each", sum, pendingMessages(t, other), n)
 		}
 	})
 }
@@ -91,14 +91,14 @@ func TestQueueMemberLeaves(t *testing.T) {
 		}
 		harness.Flush(t, sender)
 		harness.Flush(t, stayer)
-		if got := pending(t, sub); got != 100 {
+		if got := pendingMessages(t, sub); got != 100 {
 			t.Errorf("%d messages, want 100", got)
 		}
 	})
 }
 
-// pending returns how many messages wait in a synchronous subscription.
-func pending(t *testing.T, sub *nats.Subscription) int {
+// pendingMessages returns how many messages wait in a synchronous subscription.
+func pendingMessages(t *testing.T, sub *nats.Subscription) int {
 	t.Helper()
 	n, _, err := sub.Pending()
 	if err != nil {

@@ -48,10 +48,10 @@ func TestReloadUsers(t *testing.T) {
 			}
 			return err == nil
 		})
-		harness.Publish(t, admitted(t, srv, nats.UserInfo("changes", "other")), "a", "x")
+		harness.Publish(t, expectAuthSuccess(t, srv, nats.UserInfo("changes", "other")), "a", "x")
 		harness.Expect(t, sub, "a", "x")
-		refused(t, srv, "old password", nats.UserInfo("changes", "pw"))
-		refused(t, srv, "removed user", nats.UserInfo("goes", "pw"))
+		expectAuthFailure(t, srv, "old password", nats.UserInfo("changes", "pw"))
+		expectAuthFailure(t, srv, "removed user", nats.UserInfo("goes", "pw"))
 	})
 }
 
@@ -64,10 +64,10 @@ func TestReloadPermissions(t *testing.T) {
 	withSubscribe := func(what string) string { return replaceOnce(config, "%s", what) }
 	harness.Everywhere(t, withSubscribe(`["s.one", "s.two"]`), func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
-		u, errs := complaints(t, srv, "u")
+		u, errs := connectCollectingViolations(t, srv, "u")
 		one, two := harness.Subscribe(t, u, "s.one"), harness.Subscribe(t, u, "s.two")
 		srv.Reload(t, withSubscribe(`["s.one"]`))
-		expectComplaint(t, errs, `permissions violation for subscription to "s.two"`)
+		expectViolation(t, errs, `permissions violation for subscription to "s.two"`)
 		harness.Publish(t, all, "s.one", "1")
 		harness.Publish(t, all, "s.two", "2")
 		harness.Expect(t, one, "s.one", "1")

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// longest is the timeout for a response that is expected to arrive.
-const longest = 20 * time.Second
+// responseTimeout is the timeout for a response that is expected to arrive.
+const responseTimeout = 20 * time.Second
 
 func TestRequest(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
@@ -30,7 +30,7 @@ func TestRequest(t *testing.T) {
 					t.Fatalf("response %q, want %q", got.Data, want)
 				}
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), longest)
+			ctx, cancel := context.WithTimeout(t.Context(), responseTimeout)
 			got, err := nc.RequestWithContext(ctx, "echo", []byte("context"))
 			cancel()
 			if err != nil || string(got.Data) != "context" {
@@ -50,7 +50,7 @@ func TestConcurrentRequests(t *testing.T) {
 			wg.Go(func() {
 				for i := range 50 {
 					want := fmt.Sprint(g, "/", i)
-					got, err := nc.Request("echo", []byte(want), longest)
+					got, err := nc.Request("echo", []byte(want), responseTimeout)
 					if err != nil || string(got.Data) != want {
 						t.Errorf("request %s: %v (%v)", want, got, err)
 						return
@@ -79,7 +79,7 @@ func TestRequestMany(t *testing.T) {
 			t.Fatal(err)
 		}
 		seen := map[string]bool{}
-		for m, err := range responses.MsgsTimeout(longest) {
+		for m, err := range responses.MsgsTimeout(responseTimeout) {
 			if err != nil {
 				// The client library says so when the last expected response was read.
 				if !errors.Is(err, nats.ErrMaxMessages) {
@@ -126,7 +126,7 @@ func TestNoResponders(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		for _, options := range [][]nats.Option{nil, {nats.UseOldRequestStyle()}} {
 			nc := harness.Connect(t, srv, options...)
-			if _, err := nc.Request("nobody", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
+			if _, err := nc.Request("nobody", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 				t.Errorf("request: %v, want %v", err, nats.ErrNoResponders)
 			}
 			inbox := nc.NewInbox()
@@ -134,7 +134,7 @@ func TestNoResponders(t *testing.T) {
 			if err := nc.PublishRequest("nobody", inbox, nil); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := sub.NextMsg(longest); !errors.Is(err, nats.ErrNoResponders) {
+			if _, err := sub.NextMsg(responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 				t.Errorf("subscription: %v, want %v", err, nats.ErrNoResponders)
 			}
 		}
@@ -162,7 +162,7 @@ func TestNoRespondersFollowsInterest(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.Flush(t, server)
-		if _, err := nc.Request("slow.one", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := nc.Request("slow.one", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request: %v, want %v", err, nats.ErrNoResponders)
 		}
 	})
@@ -197,7 +197,7 @@ func TestMicroService(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.Flush(t, server)
-		if _, err := nc.Request("math.double", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := nc.Request("math.double", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request to a stopped service: %v", err)
 		}
 	})

@@ -37,11 +37,11 @@ func TestWaysToReceive(t *testing.T) {
 		},
 		"sync": func(t *testing.T, nc *nats.Conn) <-chan *nats.Msg {
 			sub := harness.Subscribe(t, nc, "s")
-			return pump(n, func() (*nats.Msg, error) { return sub.NextMsg(longest) })
+			return receiveIntoChannel(n, func() (*nats.Msg, error) { return sub.NextMsg(responseTimeout) })
 		},
 		"context": func(t *testing.T, nc *nats.Conn) <-chan *nats.Msg {
 			sub := harness.Subscribe(t, nc, "s")
-			return pump(n, func() (*nats.Msg, error) { return sub.NextMsgWithContext(t.Context()) })
+			return receiveIntoChannel(n, func() (*nats.Msg, error) { return sub.NextMsgWithContext(t.Context()) })
 		},
 		"iterator": func(t *testing.T, nc *nats.Conn) <-chan *nats.Msg {
 			sub := harness.Subscribe(t, nc, "s")
@@ -81,9 +81,9 @@ func TestWaysToReceive(t *testing.T) {
 	})
 }
 
-// pump calls next up to n times on a new goroutine, and sends the messages to the returned channel. It stops at the
+// receiveIntoChannel calls next up to n times on a new goroutine, and sends the messages to the returned channel. It stops at the
 // first error.
-func pump(n int, next func() (*nats.Msg, error)) <-chan *nats.Msg {
+func receiveIntoChannel(n int, next func() (*nats.Msg, error)) <-chan *nats.Msg {
 	got := make(chan *nats.Msg, n)
 	go func() {
 		for range n {
@@ -114,21 +114,21 @@ func TestAutoUnsubscribe(t *testing.T) {
 		}
 		harness.Expect(t, sub, "a", "1")
 		harness.Expect(t, sub, "a", "2")
-		if _, err := sub.NextMsg(longest); !errors.Is(err, nats.ErrMaxMessages) {
+		if _, err := sub.NextMsg(responseTimeout); !errors.Is(err, nats.ErrMaxMessages) {
 			t.Errorf("after the last message: %v, want %v", err, nats.ErrMaxMessages)
 		}
 		harness.Flush(t, nc)
 		if stats := nc.Stats(); stats.InMsgs != 3 {
 			t.Errorf("the server sent %d messages, want 3", stats.InMsgs)
 		}
-		if list := harness.Connz(t, srv, "subs=1"); subscriptions(list) != 0 {
+		if list := harness.Connz(t, srv, "subs=1"); totalSubscriptions(list) != 0 {
 			t.Errorf("the server still knows a subscription: %+v", list)
 		}
 	})
 }
 
-// subscriptions returns the total number of subscriptions of the listed connections.
-func subscriptions(list []harness.ConnInfo) (n int) {
+// totalSubscriptions returns the total number of subscriptions of the listed connections.
+func totalSubscriptions(list []harness.ConnInfo) (n int) {
 	for _, c := range list {
 		n += c.Subscriptions
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// system is a configuration with a system account, SYS, and an application account, APP.
-const system = `
+// systemAccountConfig is a configuration with a system account, SYS, and an application account, APP.
+const systemAccountConfig = `
 	server_name: S
 	server_tags: ["dc:one"]
 	accounts {
@@ -28,7 +28,7 @@ const system = `
 // withAdmin runs a scenario with two connected clients: admin in the system account, and app in the application
 // account.
 func withAdmin(t *testing.T, scenario func(t *testing.T, srv harness.Server, admin, app *nats.Conn)) {
-	harness.Everywhere(t, system, func(t *testing.T, srv harness.Server) {
+	harness.Everywhere(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"), nats.Name("admin"))
 		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("app"))
 		scenario(t, srv, admin, app)
@@ -48,7 +48,7 @@ func TestSystemPing(t *testing.T) {
 			t.Errorf("response %v", got)
 		}
 		// A user of another account gets no such response.
-		if _, err := app.Request("$SYS.REQ.SERVER.PING", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := app.Request("$SYS.REQ.SERVER.PING", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request of a user: %v", err)
 		}
 		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.SERVER.PING.IDZ")
@@ -83,7 +83,7 @@ func TestSystemPages(t *testing.T) {
 				hasKeys(t, subject, object(got, "data"), key)
 			}
 		}
-		if _, err := admin.Request("$SYS.REQ.SERVER.NOBODY.VARZ", nil, longest); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := admin.Request("$SYS.REQ.SERVER.NOBODY.VARZ", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request to an unknown server: %v", err)
 		}
 	})
@@ -238,7 +238,7 @@ func TestConnectionEvents(t *testing.T) {
 			e.Client.Stop == "" || e.Sent.Msgs != 1 || e.Sent.Bytes != 3 {
 			t.Errorf("disconnect event %+v", e)
 		}
-		refused(t, srv, "intruder", nats.UserInfo("app", "no"))
+		expectAuthFailure(t, srv, "intruder", nats.UserInfo("app", "no"))
 		if e := read(errorsOf); e.Reason != "Authentication Failure" || e.Client.User != "app" {
 			t.Errorf("authentication event %+v", e)
 		}
@@ -278,7 +278,7 @@ func TestServerEvents(t *testing.T) {
 
 // An operator can kick a client, or ask it to reconnect elsewhere. [M-14]
 func TestKickAndMove(t *testing.T) {
-	harness.Everywhere(t, system, func(t *testing.T, srv harness.Server) {
+	harness.Everywhere(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
 		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
 		told, closed := make(chan struct{}, 1), make(chan struct{}, 1)

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// identity issues a client certificate, and returns the option that makes a client present it.
-func identity(a *harness.Authority, t *testing.T, name, email string) nats.Option {
+// clientCertOption issues a client certificate, and returns the option that makes a client present it.
+func clientCertOption(a *harness.Authority, t *testing.T, name, email string) nats.Option {
 	t.Helper()
 	cert, key := a.Issue(t, name, email)
 	return nats.ClientCert(cert, key)
@@ -27,8 +27,8 @@ func tlsBlock(t *testing.T, a *harness.Authority, more string) string {
 	return fmt.Sprintf("tls {\n cert_file: %q\n key_file: %q\n ca_file: %q\n %s\n}\n", cert, key, a.File, more)
 }
 
-// rejected checks that a client cannot connect. It accepts any error from the client library.
-func rejected(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
+// expectConnectFailure checks that a client cannot connect. It accepts any error from the client library.
+func expectConnectFailure(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
 	t.Helper()
 	if nc, err := harness.Dial(srv, options...); err == nil {
 		nc.Close()
@@ -40,7 +40,7 @@ func rejected(t *testing.T, srv harness.Server, what string, options ...nats.Opt
 func TestTLSServer(t *testing.T) {
 	a := harness.NewAuthority(t)
 	harness.Everywhere(t, tlsBlock(t, a, ""), func(t *testing.T, srv harness.Server) {
-		nc := admitted(t, srv, nats.RootCAs(a.File))
+		nc := expectAuthSuccess(t, srv, nats.RootCAs(a.File))
 		state, err := nc.TLSConnectionState()
 		if err != nil || !state.HandshakeComplete || state.Version < tls.VersionTLS12 {
 			t.Errorf("TLS state %+v (%v)", state, err)
@@ -48,7 +48,7 @@ func TestTLSServer(t *testing.T) {
 		if list := harness.Connz(t, srv, ""); len(list) != 1 || list[0].TLSVersion == "" {
 			t.Errorf("/connz shows %+v, want the TLS version", list)
 		}
-		rejected(t, srv, "a client that does not know the authority", nats.Secure(&tls.Config{ServerName: "127.0.0.1"}))
+		expectConnectFailure(t, srv, "a client that does not know the authority", nats.Secure(&tls.Config{ServerName: "127.0.0.1"}))
 	})
 }
 
@@ -72,9 +72,9 @@ func TestTLSRefusesPlainText(t *testing.T) {
 func TestTLSVerify(t *testing.T) {
 	a, other := harness.NewAuthority(t), harness.NewAuthority(t)
 	harness.Everywhere(t, tlsBlock(t, a, "verify: true"), func(t *testing.T, srv harness.Server) {
-		admitted(t, srv, nats.RootCAs(a.File), identity(a, t, "client", ""))
-		rejected(t, srv, "no certificate", nats.RootCAs(a.File))
-		rejected(t, srv, "a stranger's certificate", nats.RootCAs(a.File), identity(other, t, "client", ""))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "client", ""))
+		expectConnectFailure(t, srv, "no certificate", nats.RootCAs(a.File))
+		expectConnectFailure(t, srv, "a stranger's certificate", nats.RootCAs(a.File), clientCertOption(other, t, "client", ""))
 	})
 }
 
@@ -88,15 +88,15 @@ func TestTLSVerifyAndMap(t *testing.T) {
 			NAME { users: [{user: "CN=bob"}] }
 		}`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		admitted(t, srv, nats.RootCAs(a.File), identity(a, t, "ann", "ann@example.com"), nats.Name("ann"))
-		admitted(t, srv, nats.RootCAs(a.File), identity(a, t, "bob", ""), nats.Name("bob"))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "ann", "ann@example.com"), nats.Name("ann"))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "bob", ""), nats.Name("bob"))
 		want := map[string][2]string{"ann": {"ann@example.com", "MAIL"}, "bob": {"CN=bob", "NAME"}}
 		for _, c := range harness.Connz(t, srv, "auth=1") {
 			if got := [2]string{c.User, c.Account}; got != want[c.Name] {
 				t.Errorf("%s is %q, want %q", c.Name, got, want[c.Name])
 			}
 		}
-		refused(t, srv, "nobody's certificate", nats.RootCAs(a.File), identity(a, t, "eve", ""))
+		expectAuthFailure(t, srv, "nobody's certificate", nats.RootCAs(a.File), clientCertOption(a, t, "eve", ""))
 	})
 }
 
@@ -107,8 +107,8 @@ func TestReloadOfMappedUsers(t *testing.T) {
 	block := tlsBlock(t, a, "verify_and_map: true")
 	harness.Everywhere(t, block+`authorization { users: [{user: "ann@example.com"}, {user: "CN=bob"}] }`, func(t *testing.T, srv harness.Server) {
 		closed := make(chan struct{})
-		ann := admitted(t, srv, nats.RootCAs(a.File), identity(a, t, "ann", "ann@example.com"))
-		admitted(t, srv, nats.RootCAs(a.File), identity(a, t, "bob", ""), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }))
+		ann := expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "ann", "ann@example.com"))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "bob", ""), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }))
 		srv.Reload(t, block+`authorization { users: [{user: "ann@example.com"}] }`)
 		harness.Receive(t, "the end of bob's connection", closed)
 		harness.Flush(t, ann)
@@ -125,12 +125,12 @@ func TestTLSHandshakeFirst(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		harness.NeedVersion(t, start(t, ""), "2.10", "tls handshake_first")
 		srv := start(t, tlsBlock(t, a, "handshake_first: true"))
-		nc := admitted(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
+		nc := expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
 		if _, err := nc.TLSConnectionState(); err != nil {
 			t.Error(err)
 		}
-		rejected(t, srv, "a client that waits for INFO", nats.RootCAs(a.File), nats.Timeout(200*time.Millisecond))
-		rejected(t, start(t, plain), "handshake first against a server that says INFO first", nats.RootCAs(a.File), nats.TLSHandshakeFirst())
+		expectConnectFailure(t, srv, "a client that waits for INFO", nats.RootCAs(a.File), nats.Timeout(200*time.Millisecond))
+		expectConnectFailure(t, start(t, plain), "handshake first against a server that says INFO first", nats.RootCAs(a.File), nats.TLSHandshakeFirst())
 	})
 }
 
@@ -140,8 +140,8 @@ func TestTLSHandshakeFirstAuto(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		harness.NeedVersion(t, start(t, ""), "2.10", "tls handshake_first")
 		srv := start(t, tlsBlock(t, a, "handshake_first: auto"))
-		admitted(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
-		admitted(t, srv, nats.RootCAs(a.File))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File))
 	})
 }
 
@@ -152,11 +152,11 @@ func TestTLSOptional(t *testing.T) {
 		if info := harness.ReadInfo(t, srv); info.TLSRequired || !info.TLSAvailable {
 			t.Errorf("INFO says required %v, available %v", info.TLSRequired, info.TLSAvailable)
 		}
-		secure := admitted(t, srv, nats.RootCAs(a.File), nats.Secure(a.Client()))
+		secure := expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.Secure(a.Client()))
 		if _, err := secure.TLSConnectionState(); err != nil {
 			t.Error(err)
 		}
-		clear := admitted(t, srv)
+		clear := expectAuthSuccess(t, srv)
 		sub := harness.Subscribe(t, clear, "both")
 		harness.Publish(t, secure, "both", "x")
 		harness.Expect(t, sub, "both", "x")

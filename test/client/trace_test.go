@@ -46,24 +46,24 @@ type traceEvent struct {
 func (e traceEvent) String() string {
 	switch e.Type {
 	case "in":
-		return "in " + e.Subject + note(e.Error)
+		return "in " + e.Subject + parenthesize(e.Error)
 	case "eg":
-		return "eg " + e.Name + " " + e.Sub + note(e.Queue) + note(e.Error)
+		return "eg " + e.Name + " " + e.Sub + parenthesize(e.Queue) + parenthesize(e.Error)
 	case "sm":
 		return "sm " + e.To
 	}
 	return e.Type + " " + e.Account + " " + e.From + " " + e.To
 }
 
-func note(s string) string {
+func parenthesize(s string) string {
 	if s == "" {
 		return ""
 	}
 	return " (" + s + ")"
 }
 
-// tracing starts a scenario on a server that traces messages.
-func tracing(t *testing.T, config string, scenario func(t *testing.T, srv harness.Server)) {
+// withTracingServer starts a scenario on a server that traces messages.
+func withTracingServer(t *testing.T, config string, scenario func(t *testing.T, srv harness.Server)) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		// Check the version with an empty configuration first, because an older server cannot parse the real one.
 		harness.NeedVersion(t, start(t, ""), "2.11", "message tracing")
@@ -71,8 +71,8 @@ func tracing(t *testing.T, config string, scenario func(t *testing.T, srv harnes
 	})
 }
 
-// traced returns a message that requests tracing, with the subject "trace" as its trace destination.
-func traced(subject, data string) *nats.Msg {
+// newTracedMsg returns a message that requests tracing, with the subject "trace" as its trace destination.
+func newTracedMsg(subject, data string) *nats.Msg {
 	m := nats.NewMsg(subject)
 	m.Data = []byte(data)
 	m.Header.Set("Nats-Trace-Dest", "trace")
@@ -100,13 +100,13 @@ func nextTrace(t *testing.T, sub *nats.Subscription, events ...string) traceMsg 
 // A trace lists the clients and subscriptions that got the message, which is delivered
 // as usual. [T-1] [T-14]
 func TestTraceShowsWhereAMessageWent(t *testing.T) {
-	tracing(t, `mappings { "old": "new.one" }`, func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, `mappings { "old": "new.one" }`, func(t *testing.T, srv harness.Server) {
 		sender := harness.Connect(t, srv, nats.Name("sender"))
 		traces := harness.Subscribe(t, sender, "trace")
 		literal := harness.Subscribe(t, harness.Connect(t, srv, nats.Name("literal")), "new.one")
 		wild := harness.Subscribe(t, harness.Connect(t, srv, nats.Name("wild")), "new.*")
 		worker := harness.QueueSubscribe(t, harness.Connect(t, srv, nats.Name("worker")), "new.one", "q")
-		m := traced("old", "hello")
+		m := newTracedMsg("old", "hello")
 		m.Header.Set("Order", "7")
 		harness.PublishMsg(t, sender, m)
 		trace := nextTrace(t, traces, "in old", "sm new.one", "eg literal new.one", "eg wild new.*", "eg worker new.one (q)")
@@ -130,7 +130,7 @@ func TestTraceShowsWhereAMessageWent(t *testing.T) {
 
 // With trace-only the message is traced and not delivered.
 func TestTraceOnly(t *testing.T) {
-	tracing(t, "", func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, "", func(t *testing.T, srv harness.Server) {
 		sender, receiver := harness.Connect(t, srv), harness.Connect(t, srv, nats.Name("receiver"))
 		traces := harness.Subscribe(t, sender, "trace")
 		sub := harness.Subscribe(t, receiver, "news")
@@ -139,7 +139,7 @@ func TestTraceOnly(t *testing.T) {
 		}
 		harness.Flush(t, receiver)
 		for range 3 {
-			m := traced("news", "x")
+			m := newTracedMsg("news", "x")
 			m.Header.Set("Nats-Trace-Only", "true")
 			harness.PublishMsg(t, sender, m)
 			nextTrace(t, traces, "in news", "eg receiver news")
@@ -156,13 +156,13 @@ func TestTraceTellsWhyNot(t *testing.T) {
 		{user: all, password: pw}
 		{user: some, password: pw, permissions: {subscribe: {allow: ">", deny: "news.secret"}}}
 	]}`
-	tracing(t, config, func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"), nats.Name("all"), nats.NoEcho())
 		watch := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		traces := harness.Subscribe(t, watch, "trace")
 		harness.Subscribe(t, all, "news.secret")
 		harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("some", "pw"), nats.Name("some")), "news.*")
-		harness.PublishMsg(t, all, traced("news.secret", "x"))
+		harness.PublishMsg(t, all, newTracedMsg("news.secret", "x"))
 		nextTrace(t, traces, "in news.secret",
 			"eg all news.secret (Not delivered because of no echo)",
 			"eg some news.* (Not delivered because subscription denies this subject)")
@@ -171,10 +171,10 @@ func TestTraceTellsWhyNot(t *testing.T) {
 
 // A request without subscribers is traced too, and its sender still gets the "no responders" response.
 func TestTraceOfNoResponders(t *testing.T) {
-	tracing(t, "", func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		traces := harness.Subscribe(t, nc, "trace")
-		if _, err := nc.RequestMsg(traced("nobody", "?"), longest); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := nc.RequestMsg(newTracedMsg("nobody", "?"), responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request: %v", err)
 		}
 		nextTrace(t, traces, "in nobody")
@@ -187,12 +187,12 @@ func TestTraceDestinationNeedsPermission(t *testing.T) {
 		{user: all, password: pw}
 		{user: u, password: pw, permissions: {publish: "news"}}
 	]}`
-	tracing(t, config, func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		everything := harness.Subscribe(t, all, ">")
-		u, errs := complaints(t, srv, "u")
-		harness.PublishMsg(t, u, traced("news", "x"))
-		expectComplaint(t, errs, `permissions violation for publish to "trace"`)
+		u, errs := connectCollectingViolations(t, srv, "u")
+		harness.PublishMsg(t, u, newTracedMsg("news", "x"))
+		expectViolation(t, errs, `permissions violation for publish to "trace"`)
 		harness.ExpectNothing(t, all, everything) // the message is dropped as well
 	})
 }
@@ -200,21 +200,21 @@ func TestTraceDestinationNeedsPermission(t *testing.T) {
 // Traces of a denied publish say so.
 func TestTraceOfADeniedPublish(t *testing.T) {
 	const config = `authorization { users: [{user: u, password: pw, permissions: {publish: {deny: "secret"}}}] }`
-	tracing(t, config, func(t *testing.T, srv harness.Server) {
-		u, errs := complaints(t, srv, "u")
+	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
+		u, errs := connectCollectingViolations(t, srv, "u")
 		traces := harness.Subscribe(t, u, "trace")
-		harness.PublishMsg(t, u, traced("secret", "x"))
-		expectComplaint(t, errs, `permissions violation for publish to "secret"`)
+		harness.PublishMsg(t, u, newTracedMsg("secret", "x"))
+		expectViolation(t, errs, `permissions violation for publish to "secret"`)
 		nextTrace(t, traces, `in secret (Permissions Violation for Publish to "secret")`)
 	})
 }
 
 // A trace message is compressed when its sender accepts that. [T-29]
 func TestTraceCompressed(t *testing.T) {
-	tracing(t, "", func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		traces := harness.Subscribe(t, nc, "trace")
-		m := traced("news", "x")
+		m := newTracedMsg("news", "x")
 		m.Header.Set("Accept-Encoding", "gzip")
 		harness.PublishMsg(t, nc, m)
 		got := harness.Next(t, traces)
@@ -248,22 +248,22 @@ func TestTraceAcrossAccounts(t *testing.T) {
 			]
 		}
 	}`
-	tracing(t, config, func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
 		shop := harness.Connect(t, srv, nats.UserInfo("shop", "pw"), nats.Name("shop"))
 		b := harness.Connect(t, srv, nats.UserInfo("b", "pw"), nats.Name("b"))
 		traces := harness.Subscribe(t, b, "trace")
 		shopTraces := harness.Subscribe(t, shop, "trace")
 		open, closed := harness.Subscribe(t, shop, "open"), harness.Subscribe(t, shop, "closed")
-		harness.PublishMsg(t, b, traced("open", "x"))
+		harness.PublishMsg(t, b, newTracedMsg("open", "x"))
 		nextTrace(t, traces, "in open", "si SHOP open open", "eg shop open")
 		harness.Expect(t, open, "open", "x")
-		harness.PublishMsg(t, b, traced("hidden", "y"))
+		harness.PublishMsg(t, b, newTracedMsg("hidden", "y"))
 		nextTrace(t, traces, "in hidden", "si SHOP hidden closed")
 		if got := harness.Expect(t, closed, "closed", "y"); got.Header.Get("Nats-Trace-Dest") != "trace disabled" {
 			t.Errorf("header %q", got.Header)
 		}
 		prices := harness.Subscribe(t, b, "shop.prices")
-		harness.PublishMsg(t, shop, traced("prices", "1"))
+		harness.PublishMsg(t, shop, newTracedMsg("prices", "1"))
 		nextTrace(t, shopTraces, "in prices", "se B  shop.prices", "eg b prices")
 		harness.Expect(t, prices, "shop.prices", "1")
 	})
@@ -273,7 +273,7 @@ func TestTraceAcrossAccounts(t *testing.T) {
 // header is unchanged.
 func TestTraceparent(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], msg_trace: "acc.trace" } }`
-	tracing(t, config, func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.UserInfo("a", "pw"), nats.Name("a"))
 		traces, sub := harness.Subscribe(t, nc, "acc.trace"), harness.Subscribe(t, nc, "news")
 		for _, name := range []string{"traceparent", "Traceparent", "TRACEPARENT"} {
@@ -302,7 +302,7 @@ func TestTraceparent(t *testing.T) {
 // A share of the sampled messages is traced when the account says so. [T-8]
 func TestTraceSampling(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], msg_trace: {dest: "acc.trace", sampling: 25%} } }`
-	tracing(t, config, func(t *testing.T, srv harness.Server) {
+	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
 		const n = 4000
 		nc := harness.Connect(t, srv, nats.UserInfo("a", "pw"))
 		traces := harness.Subscribe(t, nc, "acc.trace")
@@ -315,9 +315,9 @@ func TestTraceSampling(t *testing.T) {
 		}
 		harness.Flush(t, nc)
 		// Trace messages are sent asynchronously, and only a few can still be in flight.
-		harness.Until(t, "about a quarter is traced", func() bool { return pending(t, traces) > n/5 })
+		harness.Until(t, "about a quarter is traced", func() bool { return pendingMessages(t, traces) > n/5 })
 		harness.Flush(t, nc)
-		if got := pending(t, traces); got > n/3 {
+		if got := pendingMessages(t, traces); got > n/3 {
 			t.Errorf("%d of %d were traced, want a quarter", got, n)
 		}
 	})

@@ -113,9 +113,9 @@ func (c *client) handshake() error {
 	steps := []func() error{c.readGreeting}
 	switch c.spec.TLS {
 	case "first":
-		steps = []func() error{c.upgrade, c.readGreeting}
+		steps = []func() error{c.upgradeToTLS, c.readGreeting}
 	case "upgrade":
-		steps = append(steps, c.upgrade)
+		steps = append(steps, c.upgradeToTLS)
 	}
 	if !c.spec.Raw {
 		steps = append(steps, c.logIn)
@@ -128,7 +128,7 @@ func (c *client) handshake() error {
 	return c.conn.SetDeadline(time.Time{})
 }
 
-func (c *client) upgrade() error {
+func (c *client) upgradeToTLS() error {
 	conn := tls.Client(c.conn, c.tls)
 	if conn.Handshake() != nil {
 		return errHandshake
@@ -315,7 +315,7 @@ func (c *client) readOp() error {
 	case "PING":
 		c.send("PONG\r\n")
 	case "PONG":
-		c.pong()
+		c.handlePong()
 	case "-ERR":
 		c.reportEvent(kindError, hideInboxes(errorText(args)))
 	case "INFO":
@@ -336,7 +336,7 @@ func (c *client) readOp() error {
 	return nil
 }
 
-func (c *client) pong() {
+func (c *client) handlePong() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.pongs) > 0 {

@@ -146,8 +146,8 @@ func (r *run) files(spec fileSpec, pid int) any {
 	return files
 }
 
-// log returns the lines that a server has logged since the last log step.
-func (r *run) log(spec logSpec) any {
+// newLogLines returns the lines that a server has logged since the last log step.
+func (r *run) newLogLines(spec logSpec) any {
 	if len(spec.Match) == 0 {
 		spec.Match = []string{`Reload|reload`, `\[ERR\]`, `\[FTL\]`}
 	}

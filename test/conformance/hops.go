@@ -36,7 +36,7 @@ func renumberHops(traces []*trace) map[string]string {
 	for _, t := range traces {
 		if t.renumberedHop != "" {
 			asObject(t.request()["header"])[hopHeader] = []any{t.renumberedHop}
-			t.resize(len(t.renumberedHop) - len(t.hop))
+			t.adjustMessageSize(len(t.renumberedHop) - len(t.hop))
 		}
 		// Sort the events again, because their order depends on the hop ids.
 		sortRuns(t.events(), func(event any) string {

@@ -145,7 +145,7 @@ func (r *run) metaGroup() groupInfo {
 		var jsz struct {
 			Meta groupInfo `json:"meta_cluster"`
 		}
-		if s.running() && s.page("/jsz", &jsz) == nil && jsz.Meta.Leader == name {
+		if s.running() && s.getPage("/jsz", &jsz) == nil && jsz.Meta.Leader == name {
 			return jsz.Meta
 		}
 	}

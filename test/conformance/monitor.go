@@ -56,8 +56,8 @@ func (s *server) fetch(spec httpSpec) (status int, headers http.Header, body []b
 	return response.StatusCode, response.Header, body, err
 }
 
-// page decodes a monitoring page.
-func (s *server) page(path string, into any) error {
+// getPage decodes a monitoring page.
+func (s *server) getPage(path string, into any) error {
 	status, _, body, err := s.fetch(httpSpec{Path: path})
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (r *run) monitor(spec monitorSpec, until condition) any {
 	s := r.server(spec.Server)
 	return selectPaths(r.awaitCondition(until, func() (any, error) {
 		var page any
-		err := s.page(spec.Path, &page)
+		err := s.getPage(spec.Path, &page)
 		return r.normalizer.withRoles(page), err
 	}), spec.Pick)
 }
@@ -122,7 +122,7 @@ type linkInfo struct {
 
 func (s *server) linkPages(paths ...string) (pages linkPages, err error) {
 	for _, path := range paths {
-		if err := s.page(path, &pages); err != nil {
+		if err := s.getPage(path, &pages); err != nil {
 			return pages, err
 		}
 	}

@@ -56,9 +56,9 @@ func (n *normalizer) assignRole(role, server string) {
 	n.roles[server] = role
 }
 
-// name returns the role or the alias of a name, if it has one.
-func (n *normalizer) name(name string) string {
-	return cmp.Or(n.roles[name], n.aliases[name], name)
+// displayName returns the role or the alias of a name, if it has one.
+func (n *normalizer) displayName(displayName string) string {
+	return cmp.Or(n.roles[displayName], n.aliases[displayName], displayName)
 }
 
 // withRoles replaces the names of servers anywhere in v.
@@ -68,7 +68,7 @@ func (n *normalizer) withRoles(v any) any {
 
 // withAliases replaces names, keys and server ids anywhere in v.
 func (n *normalizer) withAliases(v any) any {
-	return mapStrings(v, func(s string) string { return n.withoutKeys(n.name(s)) })
+	return mapStrings(v, func(s string) string { return n.withoutKeys(n.displayName(s)) })
 }
 
 // withoutKeys replaces public keys inside a text.
@@ -156,7 +156,7 @@ func (n *normalizer) requestInfo(info map[string]any) string {
 	var kept []string
 	for _, key := range []string{"acc", "svc", "user"} {
 		if value, ok := info[key].(string); ok {
-			kept = append(kept, key+"="+n.name(value))
+			kept = append(kept, key+"="+n.displayName(value))
 		}
 	}
 	return "{" + strings.Join(kept, " ") + "}"

@@ -114,7 +114,7 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 	}
 	var closed []any
 	for _, e := range events {
-		switch source := r.normalizer.name(e.source); {
+		switch source := r.normalizer.displayName(e.source); {
 		case e.trace:
 		case e.kind == kindMessage:
 			add(e.kind, source, r.normalizer.message(e.message, e.pick, hops))
@@ -144,7 +144,7 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 func (r *run) tracesBySource(events []event) map[string][]*message {
 	traces := make(map[string][]*message)
 	for _, e := range events {
-		if source := r.normalizer.name(e.source); e.trace {
+		if source := r.normalizer.displayName(e.source); e.trace {
 			traces[source] = append(traces[source], e.message)
 		}
 	}

@@ -31,7 +31,7 @@ func TestOutcomesAreCompared(t *testing.T) {
 // If the next step has after_ms, events are assigned to steps by their arrival time. An event that arrives too early
 // counts for the current step, even if the runner collects it late. An event that arrives on time is left for the next
 // step, even if the current step is slow.
-func TestEventsOfTheNextStepStay(t *testing.T) {
+func TestInboxLeavesEventsOfNextStep(t *testing.T) {
 	start := time.Now()
 	for _, c := range []struct{ expected, fromSecond, want int }{{0, 2, 2}, {1, 0, 1}, {1, 3, 3}, {9, 0, 4}} {
 		in := newInbox()
@@ -72,7 +72,7 @@ func egress(name, hop string) string {
 	return fmt.Sprintf(`{"type":"eg","ts":"2026-01-01T00:00:00Z","kind":1,"cid":8,"name":%q,"hop":%q}`, name, hop)
 }
 
-func normalized(traces ...string) string {
+func normalizeTraces(traces ...string) string {
 	n := newNormalizer(nil)
 	n.clients[clientKey{"A", 7}] = "pub"
 	var messages []*message
@@ -84,9 +84,9 @@ func normalized(traces ...string) string {
 }
 
 func TestHopOrderDoesNotMatter(t *testing.T) {
-	one := normalized(traceOf("A", "", 2, ingress, egress("B", "1"), egress("C", "2")),
+	one := normalizeTraces(traceOf("A", "", 2, ingress, egress("B", "1"), egress("C", "2")),
 		traceOf("B", "1", 1, ingress, egress("L", "1.1")), traceOf("L", "1.1", 0, ingress), traceOf("C", "2", 0, ingress))
-	other := normalized(traceOf("C", "1", 0, ingress), traceOf("L", "2.1", 0, ingress),
+	other := normalizeTraces(traceOf("C", "1", 0, ingress), traceOf("L", "2.1", 0, ingress),
 		traceOf("A", "", 2, ingress, egress("C", "1"), egress("B", "2")), traceOf("B", "2", 1, ingress, egress("L", "2.1")))
 	if one != other {
 		t.Errorf("not the same:\n%s\n%s", one, other)
@@ -102,7 +102,7 @@ func TestNormalizingHidesNoFault(t *testing.T) {
 		{`"acc":"A"`, `"acc":"B"`}, {`"request"`, `"extra":1,"request"`}, {`"subj":"x"`, `"subj":"y"`},
 		{ingress + "," + egress("B", "1"), egress("B", "1") + "," + ingress},
 	} {
-		if normalized(strings.Replace(right, fault[0], fault[1], 1)) == normalized(right) {
+		if normalizeTraces(strings.Replace(right, fault[0], fault[1], 1)) == normalizeTraces(right) {
 			t.Errorf("%s in the place of %s is not noticed", fault[1], fault[0])
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// sideBySide replaces the default of -parallel, the number of cores: scenarios
+// defaultParallelism replaces the default of -parallel, the number of cores: scenarios
 // mostly wait for timers and elections.
-const sideBySide = "12"
+const defaultParallelism = "12"
 
 var (
 	recordFrom = flag.String("record", "", "write want.json from what this `nats-server` does, and test nothing")
@@ -22,7 +22,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", sideBySide); err != nil { // the command line is parsed later
+	if err := flag.Set("test.parallel", defaultParallelism); err != nil { // the command line is parsed later
 		panic(err)
 	}
 	harness.Main(m)
@@ -70,18 +70,18 @@ func eachScenario(t *testing.T, oldServer string) {
 func choosePrograms(t *testing.T, oldServer string) programs {
 	p := programs{old: oldServer}
 	if *assign != "" {
-		p.peer, p.peerServers = absolute(t, *peer), strings.Split(*assign, ",")
+		p.peer, p.peerServers = absoluteProgramPath(t, *peer), strings.Split(*assign, ",")
 	}
 	if *recordFrom != "" {
-		p.main = absolute(t, *recordFrom)
+		p.main = absoluteProgramPath(t, *recordFrom)
 	} else {
-		p.main = absolute(t, harness.Binary(t))
+		p.main = absoluteProgramPath(t, harness.Binary(t))
 	}
 	return p
 }
 
-// absolute looks up a program and returns its absolute path, because the program will run in another directory.
-func absolute(t *testing.T, program string) string {
+// absoluteProgramPath looks up a program and returns its absolute path, because the program will run in another directory.
+func absoluteProgramPath(t *testing.T, program string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
 	check(t, err)

@@ -110,7 +110,7 @@ func (s *server) readServerID(tlsFirst bool) error {
 	if err != nil {
 		return err
 	}
-	defer s.closeProbe(conn)
+	defer s.closeServerIDConn(conn)
 	if tlsFirst {
 		return nil
 	}
@@ -127,9 +127,9 @@ func (s *server) readServerID(tlsFirst bool) error {
 	return err
 }
 
-// closeProbe closes the connection of readServerID. If the server logs connections, it waits for the line about that,
+// closeServerIDConn closes the connection of readServerID. If the server logs connections, it waits for the line about that,
 // which could otherwise appear among the lines of a later step.
-func (s *server) closeProbe(conn net.Conn) {
+func (s *server) closeServerIDConn(conn net.Conn) {
 	label := regexp.QuoteMeta(conn.LocalAddr().String()) + ` - cid:\d+ - .*connection `
 	_ = conn.Close() // nothing was written
 	if regexp.MustCompile(label + "created").MatchString(s.log()) {

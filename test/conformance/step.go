@@ -151,7 +151,7 @@ func (r *run) result(st step) any {
 	case st.HTTP != nil:
 		return r.awaitCondition(st.Until, func() (any, error) { return r.http(*st.HTTP), nil })
 	case st.Log != nil:
-		return r.log(*st.Log)
+		return r.newLogLines(*st.Log)
 	case st.File != nil:
 		return r.files(*st.File, 0)
 	case st.Signal != nil:

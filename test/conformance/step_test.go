@@ -78,7 +78,7 @@ func TestGroupIsSettled(t *testing.T) {
 	}
 }
 
-func TestTransformsAreNoTemplates(t *testing.T) {
+func TestSubjectTransformsAreNotExpandedAsTemplates(t *testing.T) {
 	r := newRun(t, &scenario{Ports: []string{"A"}}, programs{})
 	for text, want := range map[string]string{"a.{{wildcard(1)}}": "a.{{wildcard(1)}}", "{{.A.name}}": "A", "{{rep `x` 3}}": "xxx"} {
 		if got := r.expand(text); got != want {

@@ -88,7 +88,7 @@ func (t *trace) request() map[string]any { return asObject(t.normalized["request
 func (n *normalizer) traceServer(t *trace) {
 	server := asObject(t.normalized["server"])
 	t.server = asString(server["name"])
-	shown := map[string]any{"name": n.name(t.server)}
+	shown := map[string]any{"name": n.displayName(t.server)}
 	for _, key := range []string{"cluster", "domain"} {
 		if value, ok := server[key]; ok {
 			shown[key] = value
@@ -111,7 +111,7 @@ func (n *normalizer) traceRequest(t *trace) {
 			if text, ok := value.(string); ok {
 				short := n.headerValue(key, text)
 				values[i] = short
-				t.resize(len(short) - len(text))
+				t.adjustMessageSize(len(short) - len(text))
 			}
 		}
 		if key == hopHeader && len(values) > 0 {
@@ -120,8 +120,8 @@ func (n *normalizer) traceRequest(t *trace) {
 	}
 }
 
-// resize adds bytes, which may be negative, to the reported size of the traced message.
-func (t *trace) resize(bytes int) {
+// adjustMessageSize adds bytes, which may be negative, to the reported size of the traced message.
+func (t *trace) adjustMessageSize(bytes int) {
 	if size, err := strconv.Atoi(fmt.Sprint(t.request()["msgsize"])); err == nil {
 		t.request()["msgsize"] = size + bytes
 	}
@@ -140,7 +140,7 @@ func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
 		if cid, err := strconv.ParseUint(number.String(), 10, 64); err != nil || cid == 0 {
 			t.missingMembers = append(t.missingMembers, kind+".cid")
 		} else if event["kind"] == clientKind { // a client's cid must match the one in its INFO
-			event["cid"] = n.name(cmp.Or(n.clients[clientKey{t.server, cid}], "?"))
+			event["cid"] = n.displayName(cmp.Or(n.clients[clientKey{t.server, cid}], "?"))
 		}
 	}
 	for key, value := range event {
@@ -148,7 +148,7 @@ func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
 		switch {
 		case !ok:
 		case key == "name" || key == "acc":
-			event[key] = n.name(text)
+			event[key] = n.displayName(text)
 		case slices.Contains([]string{"subj", "sub", "to", "from", "subject"}, key):
 			event[key] = normalizeSubject(text)
 		case key == "hop" && text == "":

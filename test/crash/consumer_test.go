@@ -11,9 +11,9 @@ import (
 
 // confirmer is a client that consumes one message at a time, and waits for the server to confirm each acknowledgement.
 type confirmer struct {
-	seqs map[uint64]bool // stream sequences whose acknowledgement was confirmed
-	open int             // acknowledgements that were sent and not confirmed
-	err  error
+	seqs           map[uint64]bool // stream sequences whose acknowledgement was confirmed
+	numUnconfirmed int             // acknowledgements that were sent and not confirmed
+	err            error
 }
 
 // work consumes until the server is gone.
@@ -32,7 +32,7 @@ func (c *confirmer) work(ctx context.Context, from jetstream.Consumer) {
 			c.err = errors.New("a message was delivered again after its acknowledgement was confirmed")
 		}
 		if m.DoubleAck(ctx) != nil {
-			c.open++
+			c.numUnconfirmed++
 			continue
 		}
 		c.seqs[meta.Sequence.Stream] = true
@@ -54,8 +54,8 @@ func (c *confirmer) audit(t *testing.T, js jetstream.JetStream, last uint64) {
 	}
 	t.Logf("%d acknowledgements confirmed", confirmed)
 	// An acknowledgement that was sent but not confirmed may or may not have taken effect.
-	if missing := int(last) - len(c.seqs); missing > c.open || confirmed == 0 {
-		t.Errorf("%d messages were neither confirmed nor delivered, %d may be", missing, c.open)
+	if missing := int(last) - len(c.seqs); missing > c.numUnconfirmed || confirmed == 0 {
+		t.Errorf("%d messages were neither confirmed nor delivered, %d may be", missing, c.numUnconfirmed)
 	}
 }
 

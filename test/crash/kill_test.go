@@ -54,7 +54,7 @@ type load struct {
 func newLoad() *load {
 	l := &load{confirmer: &confirmer{seqs: map[uint64]bool{}}, reader: &reader{seqs: map[uint64]bool{}}}
 	for who, window := range []int{1, 1, 1, 16, 100} { // publishes in flight
-		l.publishers = append(l.publishers, &publisher{who: who, window: window})
+		l.publishers = append(l.publishers, &publisher{id: who, window: window})
 	}
 	return l
 }
@@ -124,14 +124,14 @@ func (l *load) audit(t *testing.T, srv harness.Server) {
 	if state.FirstSeq != 1 || state.Msgs != state.LastSeq || state.NumDeleted != 0 {
 		t.Errorf("%d messages from sequence %d to %d, %d of them missing", state.Msgs, state.FirstSeq, state.LastSeq, state.NumDeleted)
 	}
-	have := make([][]stored, len(l.publishers))
+	have := make([][]storedMessage, len(l.publishers))
 	for _, m := range readAll(t, s, state.Msgs) {
 		who := int(m.Subject()[len("s.")] - '0')
 		meta, err := m.Metadata()
 		if err != nil {
 			t.Fatal(err)
 		}
-		have[who] = append(have[who], stored{meta.Sequence.Stream, string(m.Data())})
+		have[who] = append(have[who], storedMessage{meta.Sequence.Stream, string(m.Data())})
 	}
 	acked := 0
 	for who, p := range l.publishers {

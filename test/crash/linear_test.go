@@ -39,8 +39,8 @@ type outcome struct {
 	unknown bool // no response came
 }
 
-// bucket is the sequential model of a key-value bucket. Each key is checked separately.
-var bucket = porcupine.NondeterministicModel{
+// bucketModel is the sequential model of a key-value bucket. Each key is checked separately.
+var bucketModel = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) (keys [][]porcupine.Operation) {
 		at := make(map[string]int)
 		for _, o := range history {
@@ -52,13 +52,15 @@ var bucket = porcupine.NondeterministicModel{
 		}
 		return keys
 	},
-	Init:              func() []any { return []any{entry{}} },
-	Step:              func(state, input, output any) []any { return next(state.(entry), input.(operation), output.(outcome)) },
+	Init: func() []any { return []any{entry{}} },
+	Step: func(state, input, output any) []any {
+		return nextStates(state.(entry), input.(operation), output.(outcome))
+	},
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
 }
 
-// next returns the possible states of a key after an operation with an outcome, or none if that outcome is impossible.
-func next(e entry, c operation, a outcome) []any {
+// nextStates returns the possible states of a key after an operation with an outcome, or none if that outcome is impossible.
+func nextStates(e entry, c operation, a outcome) []any {
 	fits := c.last == 0 || e.revision == 0 && e.value != "" || e.revision == c.last
 	switch {
 	case !c.write:
@@ -109,20 +111,20 @@ func TestLinearizable(t *testing.T) {
 		cancel()
 		wg.Wait()
 	}
-	h.judge(t)
+	h.checkLinearizable(t)
 }
 
 // useBucket creates a bucket with three replicas, whose leader serves all reads, and starts a client on each server
 // that uses it. The returned function stops the clients and checks that their history is linearizable.
 func (x *trio) useBucket(seed uint64) (judge func()) {
 	x.t.Helper()
-	x.create(jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, Replicas: 3, MaxMsgsPerSubject: 3})
+	x.createStream(jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, Replicas: 3, MaxMsgsPerSubject: 3})
 	h := &history{began: time.Now()}
 	ctx, cancel := context.WithCancel(x.t.Context())
 	var clients sync.WaitGroup
 	stop := func() { cancel(); clients.Wait() }
 	x.t.Cleanup(stop)
-	for client, js := range x.near {
+	for client, js := range x.pinnedClients {
 		var kv jetstream.KeyValue
 		harness.Until(x.t, "each server knows the bucket", func() bool {
 			var err error
@@ -132,7 +134,7 @@ func (x *trio) useBucket(seed uint64) (judge func()) {
 		rng := rand.New(rand.NewPCG(seed, uint64(100+client)))
 		clients.Go(func() { h.work(ctx, js, kv, client, rng) })
 	}
-	return func() { stop(); h.judge(x.t) }
+	return func() { stop(); h.checkLinearizable(x.t) }
 }
 
 func dial(t *testing.T, srv harness.Server) *nats.Conn {
@@ -153,25 +155,25 @@ type history struct {
 	all []porcupine.Operation
 }
 
-// judge looks for an order of all operations that explains their responses.
-func (h *history) judge(t *testing.T) {
+// checkLinearizable looks for an order of all operations that explains their responses.
+func (h *history) checkLinearizable(t *testing.T) {
 	t.Helper()
-	result, info := porcupine.CheckOperationsVerbose(bucket.ToModel(), h.all, time.Minute)
+	result, info := porcupine.CheckOperationsVerbose(bucketModel.ToModel(), h.all, time.Minute)
 	t.Logf("%d operations on the bucket: %s", len(h.all), result)
 	switch {
 	case result == porcupine.Unknown:
 		t.Error("the search for an order took too long")
 	case result == porcupine.Illegal:
 		file := t.ArtifactDir() + "/history.html"
-		t.Errorf("no order explains the responses; see %s (%v)", file, porcupine.VisualizePath(bucket.ToModel(), info, file))
+		t.Errorf("no order explains the responses; see %s (%v)", file, porcupine.VisualizePath(bucketModel.ToModel(), info, file))
 	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(outcome).refused }):
 		t.Error("no write was refused: the clients did not meet")
 	}
 }
 
 const (
-	// keyAge is how long the same three keys are used. The search slows down with the length of a key's history.
-	keyAge = time.Second
+	// keyRotationInterval is how long the same three keys are used. The search slows down with the length of a key's history.
+	keyRotationInterval = time.Second
 	// operationInterval is how long a client waits between two operations.
 	operationInterval = time.Millisecond
 )
@@ -183,7 +185,7 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 	defer pace.Stop()
 	for i := 0; ctx.Err() == nil && !js.Conn().IsClosed(); i++ {
 		<-pace.C
-		c := operation{key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyAge)}
+		c := operation{key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyRotationInterval)}
 		switch rng.IntN(6) {
 		case 0, 1:
 			c.write, c.value = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())

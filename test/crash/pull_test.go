@@ -14,14 +14,14 @@ import (
 func TestPullOutlivesAKilledLeader(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "2m")
-	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	s := x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
 	x.awaitCurrent()
 	c, err := s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
 	if err != nil {
 		t.Fatal(err)
 	}
 	leader := int(c.CachedInfo().Cluster.Leader[1] - '1')
-	nc := x.near[(leader+1)%3].Conn()
+	nc := x.pinnedClients[(leader+1)%3].Conn()
 	harness.Until(t, "the client's server knows the consumer", func() bool {
 		_, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", []byte(`{"no_wait":true}`), time.Second)
 		return err == nil

@@ -18,14 +18,14 @@ import (
 
 // trio is a cluster with a stream that has a replica on each of its three servers.
 type trio struct {
-	t       *testing.T
-	servers [3]harness.Server
-	configs [3]string
-	dirs    [3]string
-	routes  [3]*harness.Cable      // to each server
-	js      jetstream.JetStream    // of a client that reconnects to any server
-	near    [3]jetstream.JetStream // of clients that stay with their server
-	streams []string               // names of the streams made by create
+	t             *testing.T
+	servers       [3]harness.Server
+	configs       [3]string
+	dirs          [3]string
+	routes        [3]*harness.Cable      // to each server
+	js            jetstream.JetStream    // of a client that reconnects to any server
+	pinnedClients [3]jetstream.JetStream // of clients that stay with their server
+	streams       []string               // names of the streams made by create
 
 	acks  []uint64 // sequences of the messages, by number; owned by the publisher until it has ended
 	acked atomic.Int64
@@ -53,7 +53,7 @@ func startTrio(t *testing.T, syncInterval string) *trio {
 	}
 	x.js = x.connect(clients[:]...)
 	for i, addr := range clients {
-		x.near[i] = x.connect(addr)
+		x.pinnedClients[i] = x.connect(addr)
 	}
 	return x
 }
@@ -72,8 +72,8 @@ func (x *trio) connect(servers ...string) jetstream.JetStream {
 	return js
 }
 
-// create makes a stream, as soon as the servers can.
-func (x *trio) create(cfg jetstream.StreamConfig) (s jetstream.Stream) {
+// createStream makes a stream, as soon as the servers can.
+func (x *trio) createStream(cfg jetstream.StreamConfig) (s jetstream.Stream) {
 	x.t.Helper()
 	harness.Until(x.t, "stream "+cfg.Name+" is made", func() bool {
 		ctx, cancel := context.WithTimeout(x.t.Context(), 2*time.Second)
@@ -86,10 +86,10 @@ func (x *trio) create(cfg jetstream.StreamConfig) (s jetstream.Stream) {
 	return s
 }
 
-// begin makes the stream and publishes to it until stop is called, or the test ends.
-func (x *trio) begin() (stop func()) {
+// startPublishing makes the stream and publishes to it until stop is called, or the test ends.
+func (x *trio) startPublishing() (stop func()) {
 	x.t.Helper()
-	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
 	ctx, cancel := context.WithCancel(x.t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -107,18 +107,18 @@ func (x *trio) publish(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; {
 		text := fmt.Sprint("text ", len(x.acks))
 		try, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		if ack, err := x.near[i].Publish(try, "s.x", []byte(text), jetstream.WithMsgID(text)); err == nil {
+		if ack, err := x.pinnedClients[i].Publish(try, "s.x", []byte(text), jetstream.WithMsgID(text)); err == nil {
 			x.acks = append(x.acks, ack.Sequence)
 			x.acked.Add(1)
 		} else {
-			i = (i + 1) % len(x.near)
+			i = (i + 1) % len(x.pinnedClients)
 		}
 		cancel()
 	}
 }
 
-// progress waits until 20 more publishes are acknowledged. what describes the situation in the failure message.
-func (x *trio) progress(what string) {
+// awaitMoreAcks waits until 20 more publishes are acknowledged. what describes the situation in the failure message.
+func (x *trio) awaitMoreAcks(what string) {
 	x.t.Helper()
 	want := x.acked.Load() + 20
 	harness.Until(x.t, "messages are stored "+what, func() bool { return x.acked.Load() >= want })
@@ -157,13 +157,13 @@ func TestReplicasOutliveKills(t *testing.T) {
 	seed, _ := testutil.Seeds(1)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	x := startTrio(t, "2m") // acknowledged messages are already written, so a kill loses none
-	stop := x.begin()
+	stop := x.startPublishing()
 	for range max(*kills/4, 1) {
-		x.progress("by all servers")
+		x.awaitMoreAcks("by all servers")
 		x.awaitCurrent()
 		i := rng.IntN(len(x.servers))
 		harness.Kill(t, x.servers[i])
-		x.progress(fmt.Sprintf("without N%d (seed %d)", i+1, seed))
+		x.awaitMoreAcks(fmt.Sprintf("without N%d (seed %d)", i+1, seed))
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
 	x.awaitCurrent()
@@ -202,14 +202,14 @@ func (x *trio) audit() {
 func TestStreamsAreCreatedAtOnce(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "always")
-	x.create(jetstream.StreamConfig{Name: "S", Replicas: 3})
+	x.createStream(jetstream.StreamConfig{Name: "S", Replicas: 3})
 	harness.Parallel(t, 18, 6, func(i int) error {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		name := fmt.Sprint("S", i)
-		_, err := x.near[i%3].CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: 3})
+		_, err := x.pinnedClients[i%3].CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: 3})
 		if err == nil {
-			_, err = x.near[i%3].Publish(ctx, name, nil)
+			_, err = x.pinnedClients[i%3].Publish(ctx, name, nil)
 		}
 		return err
 	})
@@ -220,16 +220,16 @@ func TestStreamsAreCreatedAtOnce(t *testing.T) {
 func TestEmptyReplicaOutlivesKill(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "always")
-	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	s := x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
 	x.awaitCurrent()
 	creator := int(s.CachedInfo().Cluster.Leader[1] - '1')
 	harness.Kill(t, x.servers[creator])
-	stop := x.begin()
-	x.progress("without the server that created the stream")
+	stop := x.startPublishing()
+	x.awaitMoreAcks("without the server that created the stream")
 	x.servers[creator] = harness.StartBinary(t, x.configs[creator])
 	x.awaitCurrent()
 	harness.Kill(t, x.servers[(creator+1)%3])
-	x.progress("with its replica")
+	x.awaitMoreAcks("with its replica")
 	stop()
 	x.expectNoReplicaFailed()
 	x.audit()

@@ -26,8 +26,8 @@ func (x *trio) rescue(input string, args ...string) (string, bool) {
 	return string(out), err == nil
 }
 
-// expect runs "midge js rescue", and checks that it succeeds or fails as expected and that its output contains words.
-func (x *trio) expect(success bool, input string, args, words []string) {
+// expectRescueOutput runs "midge js rescue", and checks that it succeeds or fails as expected and that its output contains words.
+func (x *trio) expectRescueOutput(success bool, input string, args, words []string) {
 	x.t.Helper()
 	out, ok := x.rescue(input, args...)
 	for _, w := range words {
@@ -41,7 +41,7 @@ func (x *trio) expect(success bool, input string, args, words []string) {
 // not even one whose server is about to rejoin the meta group: it may lack messages. [JC-21]
 func (x *trio) expectOnlyLeaderResponds() {
 	x.t.Helper()
-	for i, js := range x.near {
+	for i, js := range x.pinnedClients {
 		ctx, cancel := context.WithTimeout(x.t.Context(), 100*time.Millisecond)
 		s, err := js.Stream(ctx, "S")
 		cancel()
@@ -54,9 +54,9 @@ func (x *trio) expectOnlyLeaderResponds() {
 	}
 }
 
-// complete reports whether each server belongs to the given number of Raft groups that have three members and no
+// hasCompleteGroups reports whether each server belongs to the given number of Raft groups that have three members and no
 // membership change in progress.
-func (x *trio) complete(groups int) bool {
+func (x *trio) hasCompleteGroups(groups int) bool {
 	for _, s := range x.servers {
 		nc, err := harness.Dial(s, nats.UserInfo("admin", "secret"))
 		if err != nil {
@@ -105,8 +105,8 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 			return err
 		}
 	}
-	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
-	x.create(jetstream.StreamConfig{Name: "EMPTY", Subjects: []string{"empty.>"}, Replicas: 3})
+	x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	x.createStream(jetstream.StreamConfig{Name: "EMPTY", Subjects: []string{"empty.>"}, Replicas: 3})
 	publish := func(n int) {
 		t.Helper()
 		for range n {
@@ -120,9 +120,9 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	}
 	publish(20)
 	x.awaitCurrent()
-	x.expect(true, "", nil, []string{"Nothing needs to be rescued: everything has a leader"})
-	x.expect(false, "", []string{"S"}, []string{"stream S of account $G needs no rescue: it has a leader"})
-	x.expect(false, "", []string{"NONE"}, []string{`no server that responds has a replica of stream "NONE"`, "--dry-run"})
+	x.expectRescueOutput(true, "", nil, []string{"Nothing needs to be rescued: everything has a leader"})
+	x.expectRescueOutput(false, "", []string{"S"}, []string{"stream S of account $G needs no rescue: it has a leader"})
+	x.expectRescueOutput(false, "", []string{"NONE"}, []string{`no server that responds has a replica of stream "NONE"`, "--dry-run"})
 
 	harness.Kill(t, x.servers[1])
 	harness.Kill(t, x.servers[2])
@@ -130,13 +130,13 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		out, ok := x.rescue("", "--dry-run")
 		return ok && strings.Count(out, ": N1 continues from entry ") == 3
 	})
-	x.expect(false, "no\n", nil, []string{"the meta group: N1 continues", "N2 and N3 are missing", "nothing was changed", "--yes"})
+	x.expectRescueOutput(false, "no\n", nil, []string{"the meta group: N1 continues", "N2 and N3 are missing", "nothing was changed", "--yes"})
 	if try(func(ctx context.Context) error { _, err := x.js.Publish(ctx, "s.x", nil); return err }) {
 		t.Fatal("the stream continues by itself")
 	}
-	x.expect(true, "yes\n", []string{"S"}, []string{"stream S of account $G: N1 leads"})
+	x.expectRescueOutput(true, "yes\n", []string{"S"}, []string{"stream S of account $G: N1 leads"})
 	publish(20)
-	x.expect(true, "", []string{"--yes"}, []string{"the meta group: N1 leads", "stream EMPTY of account $G: N1 leads"})
+	x.expectRescueOutput(true, "", []string{"--yes"}, []string{"the meta group: N1 leads", "stream EMPTY of account $G: N1 leads"})
 	harness.Until(t, "streams can be made", func() bool { return try(create("NEW", 1)) })
 	if _, err := x.js.Publish(ctx, "empty.x", nil); err != nil {
 		t.Errorf("an empty stream does not continue: %v", err)
@@ -147,7 +147,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	}
 	harness.Until(t, "three servers have everything again", func() bool {
 		x.expectOnlyLeaderResponds()
-		return x.complete(3)
+		return x.hasCompleteGroups(3)
 	})
 	publish(25)
 	x.audit()

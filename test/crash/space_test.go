@@ -24,7 +24,7 @@ import (
 func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 	const enough, most = 300 << 20, 150 << 20
 	x := startTrio(t, "always")
-	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, MaxBytes: 8 << 20})
+	s := x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, MaxBytes: 8 << 20})
 	x.awaitCurrent()
 	c, err := s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "d"})
 	if err != nil {
@@ -46,14 +46,14 @@ func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 			payload := make([]byte, []int{16 << 10, 900 << 10}[i%2])
 			for ctx.Err() == nil {
 				var refused *jetstream.APIError
-				switch _, err := x.near[i%3].Publish(context.Background(), "s.x", payload); {
+				switch _, err := x.pinnedClients[i%3].Publish(context.Background(), "s.x", payload); {
 				case err == nil:
 					stored.Add(int64(len(payload)))
 				case errors.As(err, &refused):
 					t.Error(err)
 					return
 				default:
-					awaitBacklog(ctx, x.near[i%3])
+					awaitBacklog(ctx, x.pinnedClients[i%3])
 				}
 			}
 		})
@@ -104,7 +104,7 @@ func countBytes(dir string) (n int64) {
 // host, so TestLargestBatchIsReplicated stores that one, in fake time.
 func TestBatchTooLargeToReplicate(t *testing.T) {
 	x := startTrio(t, "2m")
-	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, AllowAtomicPublish: true})
+	x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, AllowAtomicPublish: true})
 	x.awaitCurrent()
 	publishBatch := func(id string, messages int) (response string) {
 		for i := 1; i <= messages && response == ""; i++ {

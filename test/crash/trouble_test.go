@@ -14,36 +14,36 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// trouble is a fault of one server of three. make injects it into server i and returns when it is over.
-type trouble struct {
+// fault is a fault of one server of three. make injects it into server i and returns when it is over.
+type fault struct {
 	what string
 	make func(x *trio, i int, rng *rand.Rand)
 }
 
-// oldCopy names the fault in which a server restarts from an old copy of its disk. The servers detect this fault if the
+// faultOldDiskCopy names the fault in which a server restarts from an old copy of its disk. The servers detect this fault if the
 // copy is more than a second old.
-const oldCopy = "gets back an old copy of its disk"
+const faultOldDiskCopy = "gets back an old copy of its disk"
 
-var troubles = []trouble{
+var faults = []fault{
 	{"is killed", func(x *trio, i int, _ *rand.Rand) { x.restart(i, func() {}) }},
 	{"is stopped and started", func(x *trio, i int, _ *rand.Rand) {
 		x.servers[i].Stop(x.t)
-		x.progress("while a server is away")
+		x.awaitMoreAcks("while a server is away")
 		x.servers[i] = harness.StartBinary(x.t, x.configs[i])
 	}},
 	{"stands still", func(x *trio, i int, _ *rand.Rand) {
 		resume := harness.Pause(x.t, x.servers[i])
-		x.progress("while a server stands still")
+		x.awaitMoreAcks("while a server stands still")
 		resume()
 	}},
 	{"is sent nothing that arrives", func(x *trio, i int, _ *rand.Rand) {
 		x.routes[i].Mute()
-		x.progress("over the other links")
+		x.awaitMoreAcks("over the other links")
 		x.routes[i].Cut()
 	}},
 	{"has slow links", func(x *trio, i int, rng *rand.Rand) {
 		x.routes[i].Slow(time.Duration(10+rng.IntN(60)) * time.Millisecond)
-		x.progress("over slow links")
+		x.awaitMoreAcks("over slow links")
 		x.routes[i].Slow(0)
 	}},
 	{"is the first of a rolling restart", func(x *trio, first int, _ *rand.Rand) {
@@ -56,15 +56,15 @@ var troubles = []trouble{
 	}},
 	{"loses its links", func(x *trio, i int, _ *rand.Rand) { x.routes[i].Cut() }},
 	{"loses its disk", func(x *trio, i int, _ *rand.Rand) {
-		x.restart(i, func() { x.remove(i) })
+		x.restart(i, func() { x.wipeDisk(i) })
 	}},
-	{oldCopy, func(x *trio, i int, _ *rand.Rand) {
+	{faultOldDiskCopy, func(x *trio, i int, _ *rand.Rand) {
 		old := x.t.TempDir()
 		x.restart(i, func() { x.copy(x.dirs[i], old) })
 		x.awaitCurrent()
-		x.progress("after the disk was copied")
+		x.awaitMoreAcks("after the disk was copied")
 		x.restart(i, func() {
-			x.remove(i)
+			x.wipeDisk(i)
 			x.copy(old, x.dirs[i])
 		})
 	}},
@@ -75,7 +75,7 @@ var troubles = []trouble{
 		resume := harness.Pause(x.t, x.servers[i])
 		wish := fmt.Sprintf(`{"placement":{"preferred":"N%d"}}`, i+1)
 		_, _ = x.js.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN.S", []byte(wish), time.Second) // it may lead already
-		x.progress("while the next leader stands still")
+		x.awaitMoreAcks("while the next leader stands still")
 		resume()
 	}},
 }
@@ -86,25 +86,25 @@ var troubles = []trouble{
 func TestReplicasOutliveTrouble(t *testing.T) {
 	from, _ := testutil.Seeds(1)
 	for seed := from; seed < from+uint64(max(*kills/20, 1)); seed++ {
-		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) { makeTrouble(t, seed) })
+		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) { injectAllFaults(t, seed) })
 	}
 }
 
-// makeTrouble injects each fault once, in a random order that the seed determines.
-func makeTrouble(t *testing.T, seed uint64) {
+// injectAllFaults injects each fault once, in a random order that the seed determines.
+func injectAllFaults(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	x := startTrio(t, []string{"always", "2m"}[seed%2])
-	stop := x.begin()
+	stop := x.startPublishing()
 	judgeBucket := x.useBucket(seed)
-	for _, n := range rng.Perm(len(troubles)) {
-		if seed%2 == 1 && troubles[n].what == oldCopy {
+	for _, n := range rng.Perm(len(faults)) {
+		if seed%2 == 1 && faults[n].what == faultOldDiskCopy {
 			continue // no other server remembers what this one has not synced yet
 		}
-		x.progress("by all servers")
+		x.awaitMoreAcks("by all servers")
 		x.awaitCurrent()
 		i := rng.IntN(len(x.servers))
-		t.Logf("after %d messages N%d %s", x.acked.Load(), i+1, troubles[n].what)
-		troubles[n].make(x, i, rng)
+		t.Logf("after %d messages N%d %s", x.acked.Load(), i+1, faults[n].what)
+		faults[n].make(x, i, rng)
 	}
 	x.awaitCurrent()
 	stop()
@@ -116,13 +116,13 @@ func makeTrouble(t *testing.T, seed uint64) {
 func (x *trio) restart(i int, meanwhile func()) {
 	x.t.Helper()
 	harness.Kill(x.t, x.servers[i])
-	x.progress(fmt.Sprintf("without N%d", i+1))
+	x.awaitMoreAcks(fmt.Sprintf("without N%d", i+1))
 	meanwhile()
 	x.servers[i] = harness.StartBinary(x.t, x.configs[i])
 }
 
-// remove empties the disk of a server.
-func (x *trio) remove(i int) {
+// wipeDisk empties the disk of a server.
+func (x *trio) wipeDisk(i int) {
 	if err := os.RemoveAll(x.dirs[i]); err != nil {
 		x.t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// shop is the base server configuration. In account A, user "a" may do anything and user "few" has restricted
+// baseConfig is the base server configuration. In account A, user "a" may do anything and user "few" has restricted
 // permissions.
-var shop = harness.Cluster{}.String() + `
+var baseConfig = harness.Cluster{}.String() + `
 	server_name: S
 	accounts {
 		A {
@@ -27,8 +27,8 @@ var shop = harness.Cluster{}.String() + `
 	leafnodes { listen: "127.0.0.1:-1" }
 `
 
-// stories are scenarios that lose messages, by the drop reason.
-var stories = map[string]struct {
+// dropScenarios are scenarios that lose messages, by the drop reason.
+var dropScenarios = map[string]struct {
 	subject string // subject of the example message in /dropz
 	from    string // its sender's name
 	to      string // the name of the intended receiver
@@ -37,39 +37,39 @@ var stories = map[string]struct {
 	tell    func(t *testing.T, srv harness.Server)
 }{
 	"no_interest": {subject: "nobody", from: "a", n: 1, tell: func(t *testing.T, srv harness.Server) {
-		harness.Publish(t, as(t, srv, "a"), "nobody", "1")
+		harness.Publish(t, connectAs(t, srv, "a"), "nobody", "1")
 	}},
 	"publish_denied": {subject: "secret", from: "few", n: 1, tell: func(t *testing.T, srv harness.Server) {
-		harness.Publish(t, as(t, srv, "few"), "secret", "1")
+		harness.Publish(t, connectAs(t, srv, "few"), "secret", "1")
 	}},
 	"subscription_denied": {subject: "news.secret", from: "a", to: "few", n: 1, tell: func(t *testing.T, srv harness.Server) {
-		harness.Subscribe(t, as(t, srv, "few"), "news.*")
-		harness.Publish(t, as(t, srv, "a"), "news.secret", "1")
+		harness.Subscribe(t, connectAs(t, srv, "few"), "news.*")
+		harness.Publish(t, connectAs(t, srv, "a"), "news.secret", "1")
 	}},
 	"no_echo": {subject: "own", from: "a", to: "a", n: 1, tell: func(t *testing.T, srv harness.Server) {
-		nc := as(t, srv, "a", nats.NoEcho())
+		nc := connectAs(t, srv, "a", nats.NoEcho())
 		harness.Subscribe(t, nc, "own")
 		harness.Publish(t, nc, "own", "1")
 	}},
 	"auto_unsubscribe": {subject: "some", from: "x", to: "x", n: 2, tell: func(t *testing.T, srv harness.Server) {
-		reader, writer := open(t, srv), open(t, srv)
+		reader, writer := openRawConn(t, srv), openRawConn(t, srv)
 		reader.Send(t, "SUB some 1|UNSUB 1 2|")
 		reader.ExpectAlive(t)
 		writer.Send(t, strings.Repeat("PUB some 1|x|", 4))
 		writer.ExpectAlive(t)
 	}},
 	"client_closed": {to: "x", tell: func(t *testing.T, srv harness.Server) {
-		reader := open(t, srv)
+		reader := openRawConn(t, srv)
 		reader.Send(t, "SUB much 1|")
 		reader.ExpectAlive(t)
-		flood(t, as(t, srv, "a"))
+		flood(t, connectAs(t, srv, "a"))
 		reader.Close()
 	}},
 	"slow_consumer": {to: "x", config: "max_pending: 1MB", tell: func(t *testing.T, srv harness.Server) {
-		reader := open(t, srv)
+		reader := openRawConn(t, srv)
 		reader.Send(t, "SUB much 1|")
 		reader.ExpectAlive(t)
-		a := as(t, srv, "a")
+		a := connectAs(t, srv, "a")
 		harness.Until(t, "the reader is closed", func() bool {
 			harness.Publish(t, a, "much", strings.Repeat("x", 60_000))
 			return len(harness.Connz(t, srv, "")) == 1
@@ -79,16 +79,16 @@ var stories = map[string]struct {
 		leaf := harness.OpenLeaf(t, srv)
 		leaf.Send(t, `CONNECT {"user":"a","pass":"a","name":"x"}|LS+ much|`)
 		leaf.ExpectAlive(t)
-		flood(t, as(t, srv, "a"))
+		flood(t, connectAs(t, srv, "a"))
 		leaf.Close()
 	}},
 	"max_payload": {subject: "large", from: "x", n: 1, tell: func(t *testing.T, srv harness.Server) {
-		w := open(t, srv)
+		w := openRawConn(t, srv)
 		w.Send(t, "PUB large 99999999|")
 		w.ReadUntilClosed(t)
 	}},
 	"trace_denied": {subject: "fine", from: "few", n: 1, tell: func(t *testing.T, srv harness.Server) {
-		few := as(t, srv, "few")
+		few := connectAs(t, srv, "few")
 		harness.Subscribe(t, few, "fine")
 		harness.PublishMsg(t, few, &nats.Msg{Subject: "fine", Header: nats.Header{"Nats-Trace-Dest": {"secret"}}})
 	}},
@@ -97,18 +97,18 @@ var stories = map[string]struct {
 		leaf.Send(t, `CONNECT {"user":"a","pass":"a","name":"x","headers":true}|LS+ far|`)
 		leaf.ExpectAlive(t)
 		header := nats.Header{"Nats-Trace-Dest": {"traces"}, "Nats-Trace-Only": {"true"}}
-		harness.PublishMsg(t, as(t, srv, "a"), &nats.Msg{Subject: "far", Header: header})
+		harness.PublishMsg(t, connectAs(t, srv, "a"), &nats.Msg{Subject: "far", Header: header})
 	}},
 }
 
 // For each drop reason, the ledger reports the lost message and its sender or intended receiver.
 func TestReasons(t *testing.T) {
-	for reason, s := range stories {
+	for reason, s := range dropScenarios {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
-			srv := harness.StartEmbedded(t, shop+s.config)
+			srv := harness.StartEmbedded(t, baseConfig+s.config)
 			s.tell(t, srv)
-			x := wants(t, srv, "A", reason, s.n)
+			x := expectDrops(t, srv, "A", reason, s.n)
 			if x.Subject != s.subject || x.From.Name != s.from || x.To.Name != s.to {
 				t.Errorf("the example is %+v, want %q from %q to %q", x, s.subject, s.from, s.to)
 			}
@@ -116,8 +116,8 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// open connects as user a on a raw connection, and ignores what it receives.
-func open(t *testing.T, srv harness.Server) *harness.Wire {
+// openRawConn connects as user a on a raw connection, and ignores what it receives.
+func openRawConn(t *testing.T, srv harness.Server) *harness.Wire {
 	t.Helper()
 	w := harness.OpenWire(t, srv)
 	w.Send(t, `CONNECT {"user":"a","pass":"a","name":"x","verbose":false,"pedantic":false}|`)
@@ -139,13 +139,13 @@ func flood(t *testing.T, nc *nats.Conn) {
 
 // The hub's max_payload applies to a leafnode as it does to a client. A larger message counts as dropped.
 func TestTooLargeFromLeafnode(t *testing.T) {
-	srv := harness.StartEmbedded(t, shop)
+	srv := harness.StartEmbedded(t, baseConfig)
 	leaf := harness.OpenLeaf(t, srv)
 	leaf.Send(t, `CONNECT {"user":"a","pass":"a","name":"x"}|`)
 	leaf.ExpectAlive(t)
 	leaf.Send(t, "LMSG large 99999999|")
 	leaf.ReadUntilClosed(t)
-	if x := wants(t, srv, "A", "max_payload", 1); x.Subject != "large" || x.From.Kind != "Leafnode" || x.From.Name != "x" {
+	if x := expectDrops(t, srv, "A", "max_payload", 1); x.Subject != "large" || x.From.Kind != "Leafnode" || x.From.Name != "x" {
 		t.Errorf("the example is %+v", x)
 	}
 }
@@ -156,20 +156,20 @@ func TestMapping(t *testing.T) {
 	nc := harness.Connect(t, srv)
 	harness.Subscribe(t, nc, "beta")
 	harness.Publish(t, nc, "beta", "1")
-	if x := wants(t, srv, "$G", "mapping", 1); x.Subject != "beta" {
+	if x := expectDrops(t, srv, "$G", "mapping", 1); x.Subject != "beta" {
 		t.Errorf("the example is %+v", x)
 	}
 }
 
 // A message that another server sends for an unknown account counts as a drop in the system account.
 func TestUnknownAccount(t *testing.T) {
-	srv := harness.StartEmbedded(t, shop)
+	srv := harness.StartEmbedded(t, baseConfig)
 	w := harness.OpenRoute(t, srv)
 	w.Send(t, `CONNECT {"server_id":"N","name":"N","cluster":"C","headers":true,"lnoc":true}|`+
 		`INFO {"server_id":"N","server_name":"N","proto":3,"host":"127.0.0.1","port":1,"headers":true,"cluster":"C","lnoc":true}|`+
 		"RMSG NOBODY orders 1|x|")
 	w.ExpectAlive(t)
-	if x := wants(t, srv, "SYS", "unknown_account", 1); x.Subject != "orders" || x.From.Kind != "Router" {
+	if x := expectDrops(t, srv, "SYS", "unknown_account", 1); x.Subject != "orders" || x.From.Kind != "Router" {
 		t.Errorf("the example is %+v", x)
 	}
 }
@@ -186,24 +186,24 @@ func TestImportChain(t *testing.T) {
 		fmt.Fprintf(&config, "A%d { users: [{user: u%d, password: u%d}], exports: [{service: ask}], %s }\n", i, i, i, imports)
 	}
 	srv := harness.StartEmbedded(t, config.String()+"}")
-	harness.Subscribe(t, as(t, srv, "u9"), "ask")
-	harness.Publish(t, as(t, srv, "u0"), "ask", "")
-	if x := wants(t, srv, "A7", "import_chain", 1); x.Subject != "ask" || x.From.Name != "u0" {
+	harness.Subscribe(t, connectAs(t, srv, "u9"), "ask")
+	harness.Publish(t, connectAs(t, srv, "u0"), "ask", "")
+	if x := expectDrops(t, srv, "A7", "import_chain", 1); x.Subject != "ask" || x.From.Name != "u0" {
 		t.Errorf("the example is %+v", x)
 	}
 }
 
 // A message for a queue group is lost when no member takes it, and not before.
 func TestQueueGroup(t *testing.T) {
-	srv := harness.StartEmbedded(t, shop)
-	harness.QueueSubscribe(t, as(t, srv, "few"), "news.*", "q")
-	a := as(t, srv, "a")
+	srv := harness.StartEmbedded(t, baseConfig)
+	harness.QueueSubscribe(t, connectAs(t, srv, "few"), "news.*", "q")
+	a := connectAs(t, srv, "a")
 	harness.Publish(t, a, "news.secret", "1")
-	wants(t, srv, "A", "subscription_denied", 1)
-	other := harness.QueueSubscribe(t, as(t, srv, "a"), "news.*", "q")
+	expectDrops(t, srv, "A", "subscription_denied", 1)
+	other := harness.QueueSubscribe(t, connectAs(t, srv, "a"), "news.*", "q")
 	for range 20 {
 		harness.Publish(t, a, "news.secret", "2")
 		harness.Expect(t, other, "news.secret", "2")
 	}
-	wants(t, srv, "A", "subscription_denied", 1)
+	expectDrops(t, srv, "A", "subscription_denied", 1)
 }

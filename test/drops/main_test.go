@@ -40,9 +40,9 @@ func dropz(t *testing.T, srv harness.Server, account string) ledger {
 	return page.Accounts[0]
 }
 
-// wants waits until an account has dropped n messages for the given reason, or any number if n is 0. It checks that
+// expectDrops waits until an account has dropped n messages for the given reason, or any number if n is 0. It checks that
 // none was dropped for another reason, and returns the latest example.
-func wants(t *testing.T, srv harness.Server, account, reason string, n int64) example {
+func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int64) example {
 	t.Helper()
 	var l ledger
 	harness.Until(t, "a message is discarded: "+reason, func() bool {
@@ -62,8 +62,8 @@ func wants(t *testing.T, srv harness.Server, account, reason string, n int64) ex
 	return last[len(last)-1]
 }
 
-// as connects as the given user. The user name is also the password and the connection's name.
-func as(t *testing.T, srv harness.Server, user string, options ...nats.Option) *nats.Conn {
+// connectAs connects as the given user. The user name is also the password and the connection's name.
+func connectAs(t *testing.T, srv harness.Server, user string, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	return harness.Connect(t, srv, append(options, nats.UserInfo(user, user), nats.Name(user))...)
 }

@@ -14,12 +14,12 @@ import (
 
 // All pages and services report the same figures. Text from other parties appears only in examples, which the users of
 // an account do not see.
-func TestPlaces(t *testing.T) {
-	srv := harness.StartBinary(t, shop)
+func TestAllEndpointsReportSameDrops(t *testing.T) {
+	srv := harness.StartBinary(t, baseConfig)
 	harness.Publish(t, harness.Connect(t, srv, nats.UserInfo("a", "a"), nats.Name("evil\"}\n1")), "no\"body{x=\\\"1\\\"}", "1")
-	a, sys := as(t, srv, "a"), as(t, srv, "sys")
+	a, sys := connectAs(t, srv, "a"), connectAs(t, srv, "sys")
 
-	if x := wants(t, srv, "A", "no_interest", 1); x.Subject != "no\"body{x=\\\"1\\\"}" || x.From.Name != "evil\"}\n1" {
+	if x := expectDrops(t, srv, "A", "no_interest", 1); x.Subject != "no\"body{x=\\\"1\\\"}" || x.From.Name != "evil\"}\n1" {
 		t.Errorf("the example is %+v", x)
 	}
 	var asked struct{ Data struct{ Accounts []ledger } }
@@ -51,8 +51,8 @@ func TestPlaces(t *testing.T) {
 // Accounts that have lost nothing have no field for it: programs that compare the page with a
 // nats-server's find no difference.
 func TestNothingLost(t *testing.T) {
-	srv := harness.StartEmbedded(t, shop)
-	a := as(t, srv, "a")
+	srv := harness.StartEmbedded(t, baseConfig)
+	a := connectAs(t, srv, "a")
 	harness.Subscribe(t, a, "x")
 	harness.Publish(t, a, "x", "1")
 	if _, page := harness.Get(t, srv, "/accstatz?unused=1"); strings.Contains(string(page), "dropped") {
@@ -64,7 +64,7 @@ func TestNothingLost(t *testing.T) {
 }
 
 // The example in docs/reference/drops.md is a server's real response.
-func TestDocument(t *testing.T) {
+func TestDocumentedExampleMatchesServer(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference/drops.md")
 	if err != nil {
 		t.Fatal(err)

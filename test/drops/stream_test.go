@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// streamStories are scenarios in which a stream loses messages, by the drop reason. The stream is S, with the subject
+// streamDropScenarios are scenarios in which a stream loses messages, by the drop reason. The stream is S, with the subject
 // "job".
-var streamStories = map[string]struct {
+var streamDropScenarios = map[string]struct {
 	stream  jetstream.StreamConfig
 	n       int64
 	unknown bool // the ledger cannot tell which message was lost
@@ -24,10 +24,10 @@ var streamStories = map[string]struct {
 		return publish(ctx, js, jetstream.WithMsgID("1"), jetstream.WithMsgID("1"))
 	}},
 	"stream_limits": {n: 1, stream: jetstream.StreamConfig{MaxMsgs: 1, Discard: jetstream.DiscardNew}, tell: func(ctx context.Context, js jetstream.JetStream) error {
-		return refused(publish(ctx, js, jetstream.WithMsgID("1"), jetstream.WithMsgID("2")))
+		return requireRefusal(publish(ctx, js, jetstream.WithMsgID("1"), jetstream.WithMsgID("2")))
 	}},
 	"stream_refused": {n: 1, tell: func(ctx context.Context, js jetstream.JetStream) error {
-		return refused(publish(ctx, js, jetstream.WithExpectStream("OTHER")))
+		return requireRefusal(publish(ctx, js, jetstream.WithExpectStream("OTHER")))
 	}},
 	"stream_no_interest": {n: 1, stream: jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, tell: func(ctx context.Context, js jetstream.JetStream) error {
 		return publish(ctx, js, jetstream.WithMsgID("1"))
@@ -58,8 +58,8 @@ func publish(ctx context.Context, js jetstream.JetStream, options ...jetstream.P
 	return nil
 }
 
-// refused returns an error if err is nil, that is, if the stream accepted a message that it should refuse.
-func refused(err error) error {
+// requireRefusal returns an error if err is nil, that is, if the stream accepted a message that it should refuse.
+func requireRefusal(err error) error {
 	if err == nil {
 		return fmt.Errorf("the stream has taken the message")
 	}
@@ -68,7 +68,7 @@ func refused(err error) error {
 
 // Each drop reason of streams has a scenario.
 func TestStreamReasons(t *testing.T) {
-	for reason, s := range streamStories {
+	for reason, s := range streamDropScenarios {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
 			srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
@@ -85,7 +85,7 @@ func TestStreamReasons(t *testing.T) {
 			if err := s.tell(ctx, js); err != nil {
 				t.Fatal(err)
 			}
-			if x := wants(t, srv, "$G", reason, s.n); x.Subject != "job" || !strings.HasPrefix(x.To.Name, "S") {
+			if x := expectDrops(t, srv, "$G", reason, s.n); x.Subject != "job" || !strings.HasPrefix(x.To.Name, "S") {
 				t.Errorf("the example is %+v", x)
 			}
 		})
@@ -112,13 +112,13 @@ func TestEviction(t *testing.T) {
 		for _, subject := range []string{"ring.1", "ring.2", "ring.3", "ring.4"} {
 			harness.Request(t, nc, subject, "")
 		}
-		if x := wants(t, srv, "$G", "stream_limits", 2); x.To.Name != "RING" || x.Subject != "ring.2" {
+		if x := expectDrops(t, srv, "$G", "stream_limits", 2); x.To.Name != "RING" || x.Subject != "ring.2" {
 			t.Errorf("%s: the example is %+v", storage, x)
 		}
 		for _, subject := range []string{"both.1", "both.2", "both.2", "both.2"} {
 			harness.Request(t, nc, subject, "")
 		}
-		if x := wants(t, srv, "$G", "stream_limits", 3); x.To.Name != "BOTH" || x.Subject != "both.1" {
+		if x := expectDrops(t, srv, "$G", "stream_limits", 3); x.To.Name != "BOTH" || x.Subject != "both.1" {
 			t.Errorf("%s: the example is %+v", storage, x)
 		}
 	}
@@ -133,7 +133,7 @@ func TestTooManyRequests(t *testing.T) {
 	w.Send(t, `CONNECT {"verbose":false,"name":"x"}|`)
 	w.ExpectAlive(t)
 	w.Send(t, strings.Repeat("PUB job 0||", 20))
-	if x := wants(t, srv, "$G", "too_many_requests", 0); x.Subject != "job" || x.From.Name != "x" {
+	if x := expectDrops(t, srv, "$G", "too_many_requests", 0); x.Subject != "job" || x.From.Name != "x" {
 		t.Errorf("the example is %+v", x)
 	}
 }

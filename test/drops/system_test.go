@@ -40,7 +40,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 	servers := map[string]harness.Server{"one": one, "two": two, "west": west, "edge": edge}
 	clients := make(map[string]*nats.Conn)
 	for name, srv := range servers {
-		clients[name] = as(t, srv, "a")
+		clients[name] = connectAs(t, srv, "a")
 		harness.Respond(t, clients[name], "ask."+name, func(*nats.Msg) []byte { return []byte(name) })
 	}
 	for _, from := range clients {
@@ -52,7 +52,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 			})
 		}
 	}
-	news := harness.Subscribe(t, as(t, two, "b"), "news")
+	news := harness.Subscribe(t, connectAs(t, two, "b"), "news")
 	harness.Until(t, "news arrive", func() bool {
 		harness.Publish(t, clients["west"], "news", "")
 		_, err := news.NextMsg(50 * time.Millisecond)
@@ -63,7 +63,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 		before[name] = dropz(t, srv, "A")
 	}
 	for name, srv := range servers {
-		b := as(t, srv, "b")
+		b := connectAs(t, srv, "b")
 		for to := range servers {
 			if name != "edge" || to == "edge" { // the leafnode is in account A alone
 				harness.Request(t, b, "ask."+to, "")

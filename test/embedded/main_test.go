@@ -64,8 +64,8 @@ func run(t *testing.T, name string, env ...string) *program {
 	return p
 }
 
-// next returns the next line that the program prints.
-func (p *program) next(t *testing.T) string {
+// nextLine returns the next line that the program prints.
+func (p *program) nextLine(t *testing.T) string {
 	t.Helper()
 	return harness.Receive(t, "a line of the program", p.lines)
 }
@@ -78,8 +78,8 @@ func (p *program) signal(t *testing.T, sig syscall.Signal) {
 	}
 }
 
-// end waits for the end of the program and returns its status, with what it printed last.
-func (p *program) end(t *testing.T) (status int, rest []string) {
+// awaitExit waits for the end of the program and returns its status, with what it printed last.
+func (p *program) awaitExit(t *testing.T) (status int, rest []string) {
 	t.Helper()
 	for line := harness.Receive(t, "the end of the program", p.lines); line != ""; line = harness.Receive(t, "the end of the program", p.lines) {
 		rest = append(rest, line)

@@ -30,7 +30,7 @@ func TestTLS(t *testing.T) {
 	opts.Port, opts.TLS, opts.TLSCert, opts.TLSKey = -1, true, cert, key
 	plain := test.RunServer(&opts)
 	defer plain.Shutdown()
-	echoes(t, connect(t, plain))
+	expectEcho(t, connect(t, plain))
 
 	config, err := server.GenTLSConfig(&server.TLSConfigOpts{CertFile: cert, KeyFile: key, CaFile: ca.File, Verify: true})
 	if err != nil {
@@ -46,7 +46,7 @@ func TestTLS(t *testing.T) {
 		nc.Close()
 		t.Error("a client without a certificate was let in")
 	}
-	echoes(t, connect(t, s, nats.RootCAs(ca.File), nats.ClientCert(ca.Issue(t, "client", ""))))
+	expectEcho(t, connect(t, s, nats.RootCAs(ca.File), nats.ClientCert(ca.Issue(t, "client", ""))))
 	if _, err := server.GenTLSConfig(&server.TLSConfigOpts{CertFile: cert}); err == nil {
 		t.Error("a certificate without its key")
 	}
@@ -86,7 +86,7 @@ func TestTrustedOperators(t *testing.T) {
 	opts.Port, opts.TrustedOperators, opts.AccountResolver = -1, []*jwt.OperatorClaims{trusted}, resolver
 	s := test.RunServer(&opts)
 	defer s.Shutdown()
-	echoes(t, connect(t, s, me))
+	expectEcho(t, connect(t, s, me))
 	if _, err := s.LookupAccount(id(account)); err != nil {
 		t.Error(err)
 	}
@@ -108,7 +108,7 @@ func TestTrustedOperators(t *testing.T) {
 	if err := files.Store(id(account), sign(jwt.NewAccountClaims(id(account)), operator)); err != nil {
 		t.Fatal(err)
 	}
-	echoes(t, connect(t, kept, me))
+	expectEcho(t, connect(t, kept, me))
 
 	opts = test.DefaultTestOptions
 	opts.Port, opts.TrustedKeys = -1, []string{id(operator)}
@@ -119,7 +119,7 @@ func TestTrustedOperators(t *testing.T) {
 		t.Error("a user of an account that nobody knows was let in")
 	}
 	late.SetAccountResolver(resolver)
-	echoes(t, connect(t, late, me))
+	expectEcho(t, connect(t, late, me))
 }
 
 // A program sees the operators of a file in its options, as claims. They are not counted twice: the server starts and
@@ -233,8 +233,8 @@ func TestMonitoringTypes(t *testing.T) {
 	s := test.RunServer(&opts)
 	defer s.Shutdown()
 	nc := connect(t, s, nats.Name("shop"))
-	echoes(t, nc)
-	store(t, s)
+	expectEcho(t, nc)
+	storeMessage(t, s)
 
 	v, err := s.Varz(nil)
 	if err != nil || v.ID != s.ID() || v.Port != opts.Port || v.InMsgs == 0 || v.JetStream.Config == nil {
@@ -307,7 +307,7 @@ func TestPagesWithoutNetwork(t *testing.T) {
 	if z, err := s.Gatewayz(nil); err != nil || len(z.OutboundGateways) != 0 || z.ID != s.ID() {
 		t.Errorf("%+v, %v", z, err)
 	}
-	echoes(t, connect(t, s, nats.Name("first")))
+	expectEcho(t, connect(t, s, nats.Name("first")))
 	connect(t, s, nats.Name("second"))
 	if z, err := s.Subsz(&server.SubszOptions{Subscriptions: true, Test: "echo"}); err != nil || len(z.Subs) != 1 || z.Subs[0].Subject != "echo" {
 		t.Errorf("%+v, %v", z, err)
@@ -341,7 +341,7 @@ func TestOwnLog(t *testing.T) {
 		opts := test.DefaultTestOptions
 		opts.Port, opts.Debug, opts.Trace = -1, !wanted, !wanted
 		s := test.RunServerCallback(&opts, func(s *server.Server) { s.SetLogger(log, wanted, wanted) })
-		echoes(t, connect(t, s))
+		expectEcho(t, connect(t, s))
 		s.Shutdown()
 		if !log.Has("INF ") || log.Has("TRC ") != wanted || log.Has("DBG ") != wanted {
 			t.Errorf("debug and trace %v: %q", wanted, log.Lines())

@@ -25,7 +25,7 @@ var programs = map[string]func(){
 	"two servers":  runTwoServers,
 	"own signals":  runOwnSignals,
 	"port taken":   runPortTaken,
-	"only started": runOnlyStarted,
+	"only started": runSignalAfterShutdown,
 }
 
 func say(v ...any) { fmt.Fprintln(os.Stdout, v...) }
@@ -51,15 +51,15 @@ func runServer() {
 	say("stopped")
 }
 
-// printer is a program's own log.
-type printer struct{ name string }
+// stdoutLogger is a program's own log.
+type stdoutLogger struct{ name string }
 
-func (p printer) Noticef(format string, v ...any) { say(p.name, fmt.Sprintf(format, v...)) }
-func (p printer) Warnf(format string, v ...any)   { p.Noticef(format, v...) }
-func (p printer) Errorf(format string, v ...any)  { p.Noticef(format, v...) }
-func (p printer) Fatalf(format string, v ...any)  { p.Noticef(format, v...) }
-func (p printer) Debugf(format string, v ...any)  {}
-func (p printer) Tracef(format string, v ...any)  {}
+func (p stdoutLogger) Noticef(format string, v ...any) { say(p.name, fmt.Sprintf(format, v...)) }
+func (p stdoutLogger) Warnf(format string, v ...any)   { p.Noticef(format, v...) }
+func (p stdoutLogger) Errorf(format string, v ...any)  { p.Noticef(format, v...) }
+func (p stdoutLogger) Fatalf(format string, v ...any)  { p.Noticef(format, v...) }
+func (p stdoutLogger) Debugf(format string, v ...any)  {}
+func (p stdoutLogger) Tracef(format string, v ...any)  {}
 
 // runTwoServers runs two servers that both handle the signals of the process.
 func runTwoServers() {
@@ -67,7 +67,7 @@ func runTwoServers() {
 	for _, name := range []string{"a", "b"} {
 		ns, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: filepath.Join(os.Getenv("DIR"), name)})
 		check(err)
-		ns.SetLogger(printer{name}, false, false)
+		ns.SetLogger(stdoutLogger{name}, false, false)
 		ns.Start()
 		all = append(all, ns)
 	}
@@ -99,7 +99,7 @@ func runPortTaken() {
 	ns := server.New(&server.Options{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port, NoLog: os.Getenv("LOG") == "none"})
 	switch os.Getenv("LOG") {
 	case "own":
-		ns.SetLogger(printer{"log:"}, false, false)
+		ns.SetLogger(stdoutLogger{"log:"}, false, false)
 	case "none", "server's":
 		ns.ConfigureLogger()
 	}
@@ -107,9 +107,9 @@ func runPortTaken() {
 	say("ready", ns.ReadyForConnections(10*time.Second))
 }
 
-// runOnlyStarted starts a server and shuts it down. It then sends itself SIGTERM, which must have its default effect
+// runSignalAfterShutdown starts a server and shuts it down. It then sends itself SIGTERM, which must have its default effect
 // again.
-func runOnlyStarted() {
+func runSignalAfterShutdown() {
 	ns := server.New(&server.Options{Host: "127.0.0.1", Port: -1})
 	ns.Start()
 	nc, err := nats.Connect(ns.ClientURL())
@@ -124,13 +124,13 @@ func runOnlyStarted() {
 func TestSignalsStopTheServer(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		p := run(t, "server", "DIR="+t.TempDir())
-		nc, err := nats.Connect(p.next(t))
+		nc, err := nats.Connect(p.nextLine(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer nc.Close()
 		p.signal(t, sig)
-		if status, _ := p.end(t); status != 0 {
+		if status, _ := p.awaitExit(t); status != 0 {
 			t.Errorf("%v: status %d", sig, status)
 		}
 		if log := p.log.String(); !strings.Contains(log, "Server Exiting..") {
@@ -149,7 +149,7 @@ func TestSignalReloads(t *testing.T) {
 	}
 	configure("port: -1")
 	p := run(t, "server", "DIR="+t.TempDir(), "CONFIG="+file)
-	url := p.next(t)
+	url := p.nextLine(t)
 	configure("port: -1, authorization: { token: sesame }")
 	if err := server.ProcessSignal(server.CommandReload, strconv.Itoa(p.cmd.Process.Pid)); err != nil {
 		t.Fatal(err)
@@ -172,23 +172,23 @@ func TestSignalReloads(t *testing.T) {
 // it. [E-1]
 func TestSignalStopsAllServers(t *testing.T) {
 	p := run(t, "two servers", "DIR="+t.TempDir())
-	for p.next(t) != "ready" {
+	for p.nextLine(t) != "ready" {
 	}
 	p.signal(t, syscall.SIGTERM)
-	status, lines := p.end(t)
+	status, lines := p.awaitExit(t)
 	if status != 0 || !slices.Contains(lines, "a Server Exiting..") || !slices.Contains(lines, "b Server Exiting..") {
 		t.Errorf("status %d after %q", status, lines)
 	}
 }
 
 // With NoSigs the server leaves signal handling to the program. [E-1]
-func TestSignalsAreThePrograms(t *testing.T) {
+func TestNoSigsLeavesSignalsToProgram(t *testing.T) {
 	p := run(t, "own signals")
-	if line := p.next(t); line != "ready true" {
+	if line := p.nextLine(t); line != "ready true" {
 		t.Fatal(line)
 	}
 	p.signal(t, syscall.SIGTERM)
-	if status, lines := p.end(t); status != 3 || !slices.Equal(lines, []string{"running true", "cleaned up"}) {
+	if status, lines := p.awaitExit(t); status != 3 || !slices.Equal(lines, []string{"running true", "cleaned up"}) {
 		t.Errorf("status %d after %q", status, lines)
 	}
 }
@@ -196,7 +196,7 @@ func TestSignalsAreThePrograms(t *testing.T) {
 // A server that has stopped leaves the signals as they were. [E-1]
 func TestStoppedServerLeavesSignals(t *testing.T) {
 	p := run(t, "only started")
-	if status, lines := p.end(t); status != -1 {
+	if status, lines := p.awaitExit(t); status != -1 {
 		t.Errorf("status %d after %q, want the end by a signal", status, lines)
 	}
 }
@@ -214,7 +214,7 @@ func TestPortIsTaken(t *testing.T) {
 		{"", 0, "ready false"},
 	} {
 		p := run(t, "port taken", "LOG="+c.log)
-		status, lines := p.end(t)
+		status, lines := p.awaitExit(t)
 		if status != c.status || c.says != "" && lines[len(lines)-1] != c.says {
 			t.Errorf("log %q: status %d after %q", c.log, status, lines)
 		}

@@ -29,8 +29,8 @@ func connect(t *testing.T, s *server.Server, options ...nats.Option) *nats.Conn 
 	return nc
 }
 
-// echoes fails unless a message comes back.
-func echoes(t *testing.T, nc *nats.Conn) {
+// expectEcho fails unless a message comes back.
+func expectEcho(t *testing.T, nc *nats.Conn) {
 	t.Helper()
 	sub := harness.Subscribe(t, nc, "echo")
 	harness.Publish(t, nc, "echo", "hello")
@@ -91,7 +91,7 @@ func TestWaysToRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := start(t)
 			defer s.Shutdown()
-			echoes(t, connect(t, s))
+			expectEcho(t, connect(t, s))
 		})
 	}
 }
@@ -110,7 +110,7 @@ func TestRunDefaultServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	echoes(t, nc)
+	expectEcho(t, nc)
 	if nc.ConnectedClusterName() == "" {
 		t.Error("the client is told no name of a cluster")
 	}
@@ -186,7 +186,7 @@ func TestChosenPorts(t *testing.T) {
 }
 
 // The methods of a server work after Shutdown, and before Start. [E-4]
-func TestBeforeAndAfter(t *testing.T) {
+func TestMethodsBeforeStartAndAfterShutdown(t *testing.T) {
 	opts := test.DefaultTestOptions
 	opts.Port, opts.JetStream, opts.StoreDir = -1, true, t.TempDir()
 	s := server.New(&opts)
@@ -219,5 +219,5 @@ func TestBeforeAndAfter(t *testing.T) {
 func TestRoutesWithoutCluster(t *testing.T) {
 	s := test.RunServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, Routes: server.RoutesFromStr("nats://127.0.0.1:1")})
 	defer s.Shutdown()
-	echoes(t, connect(t, s))
+	expectEcho(t, connect(t, s))
 }

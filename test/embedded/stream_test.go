@@ -25,8 +25,8 @@ func jetStream(t *testing.T, nc *nats.Conn) nats.JetStreamContext {
 	return js
 }
 
-// store publishes a message to the stream ORDERS, and creates the stream if it does not exist.
-func store(t *testing.T, s *server.Server) {
+// storeMessage publishes a message to the stream ORDERS, and creates the stream if it does not exist.
+func storeMessage(t *testing.T, s *server.Server) {
 	t.Helper()
 	js := jetStream(t, connect(t, s))
 	if _, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}); err != nil {
@@ -37,8 +37,8 @@ func store(t *testing.T, s *server.Server) {
 	}
 }
 
-// stored returns how many messages the stream has, -1 without one.
-func stored(t *testing.T, s *server.Server) int {
+// countStoredMessages returns how many messages the stream has, -1 without one.
+func countStoredMessages(t *testing.T, s *server.Server) int {
 	t.Helper()
 	info, err := jetStream(t, connect(t, s)).StreamInfo("ORDERS")
 	if err != nil {
@@ -63,14 +63,14 @@ func TestRestartWithStreams(t *testing.T) {
 			opts := test.DefaultTestOptions
 			opts.Port, opts.JetStream, opts.StoreDir = freePort(t), true, t.TempDir()
 			s := test.RunServer(&opts)
-			store(t, s)
+			storeMessage(t, s)
 			url := s.ClientURL()
 			opts = again(s, opts)
 			s.Shutdown()
 			s = test.RunServer(&opts)
 			defer s.Shutdown()
-			if s.ClientURL() != url || stored(t, s) != 1 {
-				t.Errorf("at %s, before at %s; %d messages", s.ClientURL(), url, stored(t, s))
+			if s.ClientURL() != url || countStoredMessages(t, s) != 1 {
+				t.Errorf("at %s, before at %s; %d messages", s.ClientURL(), url, countStoredMessages(t, s))
 			}
 		})
 	}
@@ -92,23 +92,23 @@ func TestNoStoreDir(t *testing.T) {
 	if dir := first.StoreDir(); dir != filepath.Join(temporary, "nats", "jetstream") {
 		t.Errorf("the first server has %s", dir)
 	}
-	store(t, first)
+	storeMessage(t, first)
 	second, opts := start()
-	if second.StoreDir() == first.StoreDir() || stored(t, second) != -1 {
-		t.Errorf("the second server has %s with %d messages", second.StoreDir(), stored(t, second))
+	if second.StoreDir() == first.StoreDir() || countStoredMessages(t, second) != -1 {
+		t.Errorf("the second server has %s with %d messages", second.StoreDir(), countStoredMessages(t, second))
 	}
-	store(t, second)
+	storeMessage(t, second)
 	third, _ := start()
 	third.Shutdown()
 
 	second.Shutdown()
 	second = test.RunServer(opts)
 	defer second.Shutdown()
-	if stored(t, second) != 1 {
+	if countStoredMessages(t, second) != 1 {
 		t.Error("the second server does not find its streams again")
 	}
 	first.Shutdown()
-	if first, _ = start(); stored(t, first) != 1 {
+	if first, _ = start(); countStoredMessages(t, first) != 1 {
 		t.Error("the first server does not find its streams again")
 	}
 	if dirs, err := os.ReadDir(temporary); err != nil || len(dirs) != 2 {
@@ -146,14 +146,14 @@ func TestClusterInOneProcess(t *testing.T) {
 		}
 		return leaders() == 1
 	})
-	store(t, all[0])
-	if n := stored(t, all[2]); n != 1 {
+	storeMessage(t, all[0])
+	if n := countStoredMessages(t, all[2]); n != 1 {
 		t.Errorf("%d messages by another server", n)
 	}
 }
 
 // Streams are switched on and off while the server runs, and stay on the disk.
-func TestSwitchStreams(t *testing.T) {
+func TestEnableAndDisableJetStream(t *testing.T) {
 	opts := test.DefaultTestOptions
 	opts.Port = -1
 	s := test.RunServer(&opts)
@@ -166,8 +166,8 @@ func TestSwitchStreams(t *testing.T) {
 		if err := s.EnableJetStream(nil); err == nil {
 			t.Error("streams were switched on twice")
 		}
-		if stored(t, s) == -1 {
-			store(t, s)
+		if countStoredMessages(t, s) == -1 {
+			storeMessage(t, s)
 		}
 		config = s.JetStreamConfig() // enabling JetStream with this configuration finds the same streams
 		if config.MaxMemory != 1<<20 {
@@ -183,7 +183,7 @@ func TestSwitchStreams(t *testing.T) {
 	if err := s.EnableJetStream(config); err != nil {
 		t.Fatal(err)
 	}
-	if n := stored(t, s); n != 1 {
+	if n := countStoredMessages(t, s); n != 1 {
 		t.Errorf("%d messages", n)
 	}
 }

@@ -21,11 +21,11 @@ func TestDeepJSON(t *testing.T) {
 	// Lines this long are allowed, so that the JSON is looked at.
 	harness.Everywhere(t, "max_control_line: 64KB", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
-		bounded(t, srv, 64*megabyte, func() {
+		expectBoundedMemory(t, srv, 64*megabyte, func() {
 			for _, doc := range bad {
 				w := harness.OpenWire(t, srv)
 				w.Send(t, "CONNECT "+doc+"|PING|")
-				ends(t, srv, w, mute, "Protocol Violation")
+				expectClose(t, srv, w, noErrText, "Protocol Violation")
 			}
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+right+"|PING|")
@@ -35,7 +35,7 @@ func TestDeepJSON(t *testing.T) {
 				}
 			}
 		})
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
@@ -44,7 +44,7 @@ func TestDeepJSONUnderTheUsualLimit(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, "CONNECT "+strings.Repeat(`{"a":`, 10_000)+"|")
-		endsUnread(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
+		expectCloseOrReset(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
 	})
 }
 
@@ -60,14 +60,14 @@ func TestBadConnect(t *testing.T) {
 		for _, doc := range documents {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+doc+"|PING|")
-			ends(t, srv, w, mute, "Protocol Violation")
+			expectClose(t, srv, w, noErrText, "Protocol Violation")
 		}
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
 // CONNECT that is valid JSON but asks for something unsupported. [P-7]
-func TestConnectThatCannotBe(t *testing.T) {
+func TestUnsupportedConnectOptions(t *testing.T) {
 	cases := []struct{ doc, err, reason string }{
 		{`{"protocol":2}`, "invalid client protocol", "Bad Client Protocol Version"},
 		{`{"protocol":-1}`, "invalid client protocol", "Bad Client Protocol Version"},
@@ -79,7 +79,7 @@ func TestConnectThatCannotBe(t *testing.T) {
 		for _, c := range cases {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+strings.Replace(c.doc, "{", `{"verbose":false,`, 1)+"|")
-			ends(t, srv, w, c.err, c.reason)
+			expectClose(t, srv, w, c.err, c.reason)
 		}
 	})
 }
@@ -97,10 +97,10 @@ func TestHostileCredentials(t *testing.T) {
 		for _, doc := range documents {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+doc+"|PING|")
-			ends(t, srv, w, "Authorization Violation", "Authentication Failure")
+			expectClose(t, srv, w, "Authorization Violation", "Authentication Failure")
 		}
 		w := harness.OpenWire(t, srv)
 		w.Send(t, "PING|")
-		ends(t, srv, w, "Authorization Violation", "Authentication Failure")
+		expectClose(t, srv, w, "Authorization Violation", "Authentication Failure")
 	})
 }

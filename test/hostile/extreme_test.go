@@ -21,8 +21,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// mostAllocated is what all servers together may allocate for one request and its follow-ups.
-const mostAllocated = 128 * megabyte
+// maxAllocatedBytes is what all servers together may allocate for one request and its follow-ups.
+const maxAllocatedBytes = 128 * megabyte
 
 // extremes sends requests to embedded servers. Its tests do not run in parallel with others, whose
 // allocations would count.
@@ -66,7 +66,7 @@ func (x *extremes) try(subject string, body any, f func()) {
 	x.app.about = fmt.Sprintf("%.200s %.600s", subject, asJSON(body))
 	x.sys.about = x.app.about
 	f()
-	if metrics.Read(allocated); allocated[0].Value.Uint64()-before > mostAllocated {
+	if metrics.Read(allocated); allocated[0].Value.Uint64()-before > maxAllocatedBytes {
 		x.t.Errorf("%s allocates %d MB", x.app.about, (allocated[0].Value.Uint64()-before)/megabyte)
 	}
 	if x.sent++; x.sent%64 != 0 {
@@ -79,12 +79,12 @@ func (x *extremes) try(subject string, body any, f func()) {
 	}
 }
 
-// skips reports whether to skip a case. Cases take longer in a cluster, so a cluster runs only a random quarter of
+// shouldSkipCase reports whether to skip a case. Cases take longer in a cluster, so a cluster runs only a random quarter of
 // them.
-func (x *extremes) skips() bool { return len(x.servers) > 1 && x.rand.IntN(4) > 0 }
+func (x *extremes) shouldSkipCase() bool { return len(x.servers) > 1 && x.rand.IntN(4) > 0 }
 
-// costly returns the variants of a request that creates something. A cluster gets few of them.
-func (x *extremes) costly(valid object, fields []field) []any {
+// createVariants returns the variants of a request that creates something. A cluster gets few of them.
+func (x *extremes) createVariants(valid object, fields []field) []any {
 	return slices.DeleteFunc(variants(x.rand, valid, fields), func(any) bool { return len(x.servers) > 1 && x.rand.IntN(20) > 0 })
 }
 
@@ -99,11 +99,11 @@ func (x *extremes) resetStream() {
 	for _, flag := range []string{"allow_msg_ttl", "allow_atomic", "allow_batched", "allow_msg_schedules", "allow_rollup_hdrs"} {
 		cfg[flag] = true
 	}
-	x.app.must("$JS.API.STREAM.CREATE.S", cfg)
+	x.app.retryUntilSuccess("$JS.API.STREAM.CREATE.S", cfg)
 	for i := range 5 {
-		x.app.must(fmt.Sprint("S.", i), "data")
+		x.app.retryUntilSuccess(fmt.Sprint("S.", i), "data")
 	}
-	x.app.must("$JS.API.CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}})
+	x.app.retryUntilSuccess("$JS.API.CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}})
 }
 
 // streamConfigs creates and updates streams, and uses those that are accepted.
@@ -120,19 +120,19 @@ func (x *extremes) streamConfigs() {
 	within := func(member string) []field {
 		return slices.DeleteFunc(slices.Clone(fields), func(f field) bool { return f.path[0] != member })
 	}
-	for _, body := range slices.Concat(x.costly(x.streamConfig("X"), fields), x.costly(mirror, within("mirror")), x.costly(sourcing, within("sources"))) {
+	for _, body := range slices.Concat(x.createVariants(x.streamConfig("X"), fields), x.createVariants(mirror, within("mirror")), x.createVariants(sourcing, within("sources"))) {
 		x.try("create stream", body, func() {
 			if x.app.ask("$JS.API.STREAM.CREATE.X", body) == "" {
 				use()
 			}
 		})
 	}
-	x.app.must("$JS.API.STREAM.CREATE.X", x.streamConfig("X"))
-	for _, body := range x.costly(x.streamConfig("X"), fields) {
+	x.app.retryUntilSuccess("$JS.API.STREAM.CREATE.X", x.streamConfig("X"))
+	for _, body := range x.createVariants(x.streamConfig("X"), fields) {
 		x.try("update stream", body, func() {
 			if x.app.ask("$JS.API.STREAM.UPDATE.X", body) == "" {
 				use()
-				x.app.must("$JS.API.STREAM.CREATE.X", x.streamConfig("X"))
+				x.app.retryUntilSuccess("$JS.API.STREAM.CREATE.X", x.streamConfig("X"))
 			}
 		})
 	}
@@ -143,7 +143,7 @@ func (x *extremes) consumerConfigs() {
 	pull := object{"stream_name": "S", "config": object{"name": "X", "ack_policy": "explicit"}}
 	push := with(pull, []string{"config", "deliver_subject"}, x.app.inbox+"push").(object)
 	fields := fieldsOf[api.ConsumerRequest]()
-	for _, body := range slices.Concat(x.costly(pull, fields), x.costly(push, fields)) {
+	for _, body := range slices.Concat(x.createVariants(pull, fields), x.createVariants(push, fields)) {
 		x.try("create consumer", body, func() {
 			if x.app.ask("$JS.API.CONSUMER.CREATE.S.X", body) == "" {
 				x.app.send("$JS.API.CONSUMER.MSG.NEXT.S.X", "2")
@@ -157,7 +157,7 @@ func (x *extremes) consumerConfigs() {
 // sendAll sends requests that need not get a response, each followed by one that must.
 func (x *extremes) sendAll(from *asker, subject string, bodies []any, then string) {
 	for _, body := range bodies {
-		if x.skips() {
+		if x.shouldSkipCase() {
 			continue
 		}
 		x.try(subject, body, func() {
@@ -189,13 +189,13 @@ func (x *extremes) pullsAndAcks() {
 // publishHeaders publishes with each header that streams read, alone, in a batch and in a schedule.
 func (x *extremes) publishHeaders() {
 	values := slices.Concat(extremeNumbers, extremeTexts[1:4], []any{"S." + strings.Repeat("x", 60_000), "@every 2562047h", "@at 9999-12-31T23:59:59Z", "2562047h"})
-	for _, m := range inSource(x.t, `case "([A-Za-z-]+)":\s+return &h\.`, "jetstream/internal/headers/*.go") {
+	for _, m := range findInSource(x.t, `case "([A-Za-z-]+)":\s+return &h\.`, "jetstream/internal/headers/*.go") {
 		for _, value := range values {
 			for _, header := range []nats.Header{
 				{}, {"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"}},
 				{"Nats-Schedule": {"@at 2000-01-01T00:00:00Z"}, "Nats-Schedule-Target": {"S.target"}},
 			} {
-				if x.skips() {
+				if x.shouldSkipCase() {
 					continue
 				}
 				header.Set("Nats-"+m[1], fmt.Sprint(value))
@@ -238,7 +238,7 @@ func (x *extremes) apiRequests() {
 		{"ACCOUNT.STREAM.MOVE.A.S", object{"server": "nobody"}, fieldsOf[api.MoveRequest]()}, {"ACCOUNT.STREAM.CANCEL_MOVE.A.S", nil, nil},
 		{"STREAM.LEADER.STEPDOWN.S", nowhere, step}, {"CONSUMER.LEADER.STEPDOWN.S.C", nowhere, step}, {"META.LEADER.STEPDOWN", nowhere, step},
 	}
-	for _, m := range inSource(x.t, `(newSystemEndpoint\()?newEndpoint\("([^"]+)"`, "jetstream/*.go") {
+	for _, m := range findInSource(x.t, `(newSystemEndpoint\()?newEndpoint\("([^"]+)"`, "jetstream/*.go") {
 		pattern := strings.Split(m[2], ".")
 		i := slices.IndexFunc(requests, func(c apiRequest) bool {
 			return slices.EqualFunc(pattern, strings.Split(c.subject, "."), func(p, s string) bool { return p == s || p == "*" || p == ">" })
@@ -299,7 +299,7 @@ func (x *extremes) systemRequests() {
 func (x *extremes) pages() {
 	queries := []string{}
 	all := url.Values{}
-	for _, m := range inSource(x.t, `q\.(bool|int|uint64|text)\("([^"]+)"\)`, "internal/monitor/*.go") {
+	for _, m := range findInSource(x.t, `q\.(bool|int|uint64|text)\("([^"]+)"\)`, "internal/monitor/*.go") {
 		if all.Has(m[2]) {
 			continue
 		}
@@ -315,9 +315,9 @@ func (x *extremes) pages() {
 			}
 		}
 	}
-	for _, m := range inSource(x.t, `"(/\w+)": `, "internal/monitor/http.go") {
+	for _, m := range findInSource(x.t, `"(/\w+)": `, "internal/monitor/http.go") {
 		for _, query := range queries {
-			if x.skips() {
+			if x.shouldSkipCase() {
 				continue
 			}
 			x.try(m[1], query, func() {

@@ -77,9 +77,9 @@ func walk(t reflect.Type, path []string) (list []field) {
 	return list
 }
 
-// inSource returns the matches of a pattern in files of the repository. It finds what reflection
+// findInSource returns the matches of a pattern in files of the repository. It finds what reflection
 // cannot reach: unexported types, and names that are only in code.
-func inSource(t *testing.T, pattern string, globs ...string) (found [][]string) {
+func findInSource(t *testing.T, pattern string, globs ...string) (found [][]string) {
 	t.Helper()
 	for _, glob := range globs {
 		names, _ := filepath.Glob(filepath.Join("..", "..", glob))
@@ -102,7 +102,7 @@ func inSource(t *testing.T, pattern string, globs ...string) (found [][]string) 
 // fieldsIn returns the members of the structs in files.
 func fieldsIn(t *testing.T, globs ...string) (list []field) {
 	t.Helper()
-	for _, m := range inSource(t, "(\\S+) +`json:\"(\\w+)", globs...) {
+	for _, m := range findInSource(t, "(\\S+) +`json:\"(\\w+)", globs...) {
 		f := field{[]string{m[2]}, extremeNumbers}
 		switch m[1] {
 		case "bool":

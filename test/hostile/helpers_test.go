@@ -10,40 +10,40 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// hello returns a valid CONNECT line with a connection name that can be looked up in /connz.
-func hello(name string) string {
+// connectLine returns a valid CONNECT line with a connection name that can be looked up in /connz.
+func connectLine(name string) string {
 	return fmt.Sprintf(`CONNECT {"verbose":false,"pedantic":false,"headers":true,"name":%q}`+"\r\n", name)
 }
 
-// mute stands for a close without -ERR.
-const mute = ""
+// noErrText stands for a close without -ERR.
+const noErrText = ""
 
-// ends checks that the server responds to bad input with its -ERR, or not at all, and
+// expectClose checks that the server responds to bad input with its -ERR, or not at all, and
 // ends the connection for the reason that /connz then shows. [P-8] [P-29] [P-30]
-func ends(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
+func expectClose(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
 	t.Helper()
 	want := ""
-	if errText != mute {
+	if errText != noErrText {
 		want = "-ERR '" + errText + "'"
 	}
 	if got := strings.Join(w.ReadUntilClosed(t), "|"); got != want {
 		t.Errorf("response %q, want %q", got, want)
 	}
-	closedFor(t, srv, w, reason)
+	expectCloseReason(t, srv, w, reason)
 }
 
-// endsUnread is like ends, for a client that sent more than the server has read. Closing then resets the connection, so
+// expectCloseOrReset is like ends, for a client that sent more than the server has read. Closing then resets the connection, so
 // the client may miss the -ERR.
-func endsUnread(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
+func expectCloseOrReset(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
 	t.Helper()
 	want := "-ERR '" + errText + "'"
 	if got := strings.Join(w.ReadUntilClosed(t), "|"); got != want && got != "" {
 		t.Errorf("response %q, want %q or a reset", got, want)
 	}
-	closedFor(t, srv, w, reason)
+	expectCloseReason(t, srv, w, reason)
 }
 
-func closedFor(t *testing.T, srv harness.Server, w *harness.Wire, reason string) {
+func expectCloseReason(t *testing.T, srv harness.Server, w *harness.Wire, reason string) {
 	t.Helper()
 	if got := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); got != reason {
 		t.Errorf("closed because of %q, want %q", got, reason)
@@ -64,8 +64,8 @@ func newWitness(t *testing.T, srv harness.Server) *witness {
 	return w
 }
 
-// testify checks that a message still gets from one witness client to the other.
-func (w *witness) testify(t *testing.T) {
+// expectDelivery checks that a message still gets from one witness client to the other.
+func (w *witness) expectDelivery(t *testing.T) {
 	t.Helper()
 	w.n++
 	data := fmt.Sprint("still here ", w.n)
@@ -76,9 +76,9 @@ func (w *witness) testify(t *testing.T) {
 // megabyte is the unit of memory limits here.
 const megabyte = 1 << 20
 
-// bounded checks that the server's memory grows by at most the given number of bytes while work runs. An embedded
+// expectBoundedMemory checks that the server's memory grows by at most the given number of bytes while work runs. An embedded
 // server shares its memory with the test, so only the binary is measured.
-func bounded(t *testing.T, srv harness.Server, most int64, work func()) {
+func expectBoundedMemory(t *testing.T, srv harness.Server, most int64, work func()) {
 	t.Helper()
 	if srv.Embedded() {
 		work()

@@ -13,14 +13,14 @@ import (
 func TestLineWithoutEnd(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
-		bounded(t, srv, 32*megabyte, func() {
+		expectBoundedMemory(t, srv, 32*megabyte, func() {
 			for _, op := range []string{"PUB ", "SUB ", "HPUB ", "UNSUB ", `CONNECT {"name":"`, "CONNECT ", "INFO "} {
 				w := harness.OpenWire(t, srv)
-				w.SendBytes(t, append([]byte(hello(op)+op), bytes.Repeat([]byte("a"), 4<<20)...))
-				endsUnread(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
+				w.SendBytes(t, append([]byte(connectLine(op)+op), bytes.Repeat([]byte("a"), 4<<20)...))
+				expectCloseOrReset(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
 			}
 		})
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
@@ -30,11 +30,11 @@ func TestLineJustTooLong(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		for _, arg := range []string{strings.Repeat("a", 4097), strings.Repeat("a ", 2049), "a" + strings.Repeat(" ", 4096)} {
 			w := harness.OpenWire(t, srv)
-			w.Send(t, hello("line")+"SUB "+arg+" 1|")
-			ends(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
+			w.Send(t, connectLine("line")+"SUB "+arg+" 1|")
+			expectClose(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
 		}
 		w := harness.OpenWire(t, srv)
-		w.Send(t, hello("exact")+"SUB "+strings.Repeat("a", 4094)+" 1|")
+		w.Send(t, connectLine("exact")+"SUB "+strings.Repeat("a", 4094)+" 1|")
 		if got := w.ExpectAlive(t); len(got) != 0 {
 			t.Errorf("4096 bytes: %q", got)
 		}
@@ -62,10 +62,10 @@ func TestNoOperation(t *testing.T) {
 		others := newWitness(t, srv)
 		for _, line := range lines {
 			w := harness.OpenWire(t, srv)
-			w.Send(t, hello("line")+line)
-			ends(t, srv, w, "Unknown Protocol Operation", "Protocol Violation")
+			w.Send(t, connectLine("line")+line)
+			expectClose(t, srv, w, "Unknown Protocol Operation", "Protocol Violation")
 		}
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
@@ -73,8 +73,8 @@ func TestNoOperation(t *testing.T) {
 func TestErrFromClient(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
-		w.Send(t, hello("err")+"-ERR 'no, you'|")
-		ends(t, srv, w, mute, "Parse Error")
+		w.Send(t, connectLine("err")+"-ERR 'no, you'|")
+		expectClose(t, srv, w, noErrText, "Parse Error")
 	})
 }
 
@@ -83,8 +83,8 @@ func TestArgumentCounts(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		for _, line := range []string{"PUB a", "PUB a b c 1", "HPUB a 12", "HPUB a b c 1 2", "SUB a", "SUB a b c d", "UNSUB a b c"} {
 			w := harness.OpenWire(t, srv)
-			w.Send(t, hello(line)+line+"|")
-			ends(t, srv, w, mute, "Protocol Violation")
+			w.Send(t, connectLine(line)+line+"|")
+			expectClose(t, srv, w, noErrText, "Protocol Violation")
 		}
 	})
 }
@@ -94,7 +94,7 @@ func TestHeadersNotNegotiated(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false}|HPUB a 12 12|NATS/1.0||||`)
-		ends(t, srv, w, mute, "Protocol Violation")
+		expectClose(t, srv, w, noErrText, "Protocol Violation")
 	})
 }
 
@@ -110,7 +110,7 @@ func TestRubbishInHeaders(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		for _, block := range blocks {
 			w := harness.OpenWire(t, srv)
-			w.Send(t, hello("headers")+"SUB a 1|")
+			w.Send(t, connectLine("headers")+"SUB a 1|")
 			w.SendBytes(t, fmt.Appendf(nil, "HPUB a %d %d\r\n%shi\r\nPING\r\n", len(block), len(block)+2, block))
 			w.Want(t, fmt.Sprintf("HMSG a 1 %d %d", len(block), len(block)+2))
 			got := w.Bytes(t, len(block)+2)

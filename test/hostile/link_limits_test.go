@@ -12,20 +12,20 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// linked is two servers with a link, and a client on each. near is always midge.
-type linked struct {
-	near, far harness.Server
-	here      *nats.Conn
-	there     *nats.Conn
-	links     []int
+// linkedServers is two servers with a link, and a client on each. near is always midge.
+type linkedServers struct {
+	near, far  harness.Server
+	nearClient *nats.Conn
+	farClient  *nats.Conn
+	links      []int
 }
 
 var linkKinds = []string{"route", "gateway", "hub", "spoke"} // "hub" and "spoke" are the role of the near server
 
 // startLinked starts two servers, each with more configuration, and waits until messages pass.
-func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, farConf string) *linked {
+func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, farConf string) *linkedServers {
 	t.Helper()
-	l, want := new(linked), 1
+	l, want := new(linkedServers), 1
 	nearConf, farConf = "server_name: NEAR\n"+nearConf+"\n", "server_name: FAR\n"+farConf+"\n"
 	port := harness.FreePort(t)
 	listen := fmt.Sprintf(`leafnodes { listen: "127.0.0.1:%d" }`, port)
@@ -46,25 +46,25 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 		l.far = startFar(t, farConf+listen)
 		l.near = harness.StartEmbedded(t, nearConf+remote)
 	}
-	l.here, l.there = harness.Connect(t, l.near), harness.Connect(t, l.far)
+	l.nearClient, l.farClient = harness.Connect(t, l.near), harness.Connect(t, l.far)
 	harness.Until(t, "the link", func() bool { l.links = linkIDs(t, l.near); return len(l.links) == want })
-	l.holds(t)
+	l.expectLinkIntact(t)
 	return l
 }
 
-// holds checks that messages pass in both directions, and that the link has never reconnected. When it returns,
+// expectLinkIntact checks that messages pass in both directions, and that the link has never reconnected. When it returns,
 // everything that was sent earlier has crossed the link too.
-func (l *linked) holds(t *testing.T) {
+func (l *linkedServers) expectLinkIntact(t *testing.T) {
 	t.Helper()
-	harness.AwaitDelivery(t, l.here, l.there, nats.NewInbox())
-	harness.AwaitDelivery(t, l.there, l.here, nats.NewInbox())
+	harness.AwaitDelivery(t, l.nearClient, l.farClient, nats.NewInbox())
+	harness.AwaitDelivery(t, l.farClient, l.nearClient, nats.NewInbox())
 	if now := linkIDs(t, l.near); !slices.Equal(now, l.links) {
 		t.Fatalf("the links were %v, and are %v", l.links, now)
 	}
 }
 
-// dropped waits until a server has counted a drop for a reason.
-func dropped(t *testing.T, srv harness.Server, reason string) {
+// awaitDrop waits until a server has counted a drop for a reason.
+func awaitDrop(t *testing.T, srv harness.Server, reason string) {
 	t.Helper()
 	harness.Until(t, "a drop for "+reason, func() bool {
 		_, page := harness.Get(t, srv, "/dropz")
@@ -89,15 +89,15 @@ func eachLink(t *testing.T, kinds []string, scenario func(t *testing.T, kind str
 func TestLongLinesAreLeftOut(t *testing.T) {
 	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
 		l, long := startLinked(t, kind, startFar, "max_control_line: 200000", ""), strings.Repeat("x", 70_000)
-		all := harness.Subscribe(t, l.there, "s.>")
-		l.holds(t)
+		all := harness.Subscribe(t, l.farClient, "s.>")
+		l.expectLinkIntact(t)
 		w := harness.OpenWire(t, l.near)
-		w.Send(t, hello("long")+"SUB "+long+" 1|SUB a "+long+" 2|UNSUB 1|")
+		w.Send(t, connectLine("long")+"SUB "+long+" 1|SUB a "+long+" 2|UNSUB 1|")
 		w.Send(t, strings.Repeat("PUB s."+long+" 1|x|", 3)+"PUB s.a "+long+" 1|x|PUB s.fits."+long[:60_000]+" 1|y|")
 		w.ExpectAlive(t)
 		harness.Expect(t, all, "s.fits."+long[:60_000], "y")
-		l.holds(t)
-		dropped(t, l.near, "link_limit")
+		l.expectLinkIntact(t)
+		awaitDrop(t, l.near, "link_limit")
 	})
 }
 
@@ -106,9 +106,9 @@ func TestLongLinesPassWhereBothAllowThem(t *testing.T) {
 	t.Parallel()
 	for _, kind := range linkKinds {
 		l, long := startLinked(t, kind, harness.StartEmbedded, "max_control_line: 200000", "max_control_line: 200000"), strings.Repeat("x", 70_000)
-		sub := harness.Subscribe(t, l.there, long)
-		l.holds(t)
-		harness.Publish(t, l.here, long, "hi")
+		sub := harness.Subscribe(t, l.farClient, long)
+		l.expectLinkIntact(t)
+		harness.Publish(t, l.nearClient, long, "hi")
 		harness.Expect(t, sub, long, "hi")
 	}
 }
@@ -118,16 +118,16 @@ func TestManyQueueGroups(t *testing.T) {
 	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
 		l := startLinked(t, kind, startFar, "", "")
 		for i := range 20 {
-			harness.QueueSubscribe(t, l.there, "work", fmt.Sprint(strings.Repeat("q", 4000), i))
+			harness.QueueSubscribe(t, l.farClient, "work", fmt.Sprint(strings.Repeat("q", 4000), i))
 		}
-		plain, short := harness.Subscribe(t, l.there, "work"), harness.QueueSubscribe(t, l.there, "work", "short")
-		l.holds(t)
-		harness.Publish(t, l.here, "work", "job")
+		plain, short := harness.Subscribe(t, l.farClient, "work"), harness.QueueSubscribe(t, l.farClient, "work", "short")
+		l.expectLinkIntact(t)
+		harness.Publish(t, l.nearClient, "work", "job")
 		harness.Expect(t, plain, "work", "job")
 		harness.Expect(t, short, "work", "job")
-		l.holds(t)
-		harness.ExpectNothing(t, l.there, plain)
-		dropped(t, l.near, "link_limit")
+		l.expectLinkIntact(t)
+		harness.ExpectNothing(t, l.farClient, plain)
+		awaitDrop(t, l.near, "link_limit")
 	})
 }
 
@@ -136,26 +136,26 @@ func TestEnlargedPayloads(t *testing.T) {
 	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
 		conf := "max_payload: 2000\n"
 		l := startLinked(t, kind, startFar, conf+fmt.Sprintf("jetstream { store_dir: %q, domain: near }", t.TempDir()), conf)
-		copies, traced := harness.Subscribe(t, l.there, "copy"), harness.Subscribe(t, l.there, "traced")
-		l.holds(t)
-		a := askerOf(t, l.here)
-		a.must("$JS.API.STREAM.CREATE.S", object{"name": "S", "allow_direct": true, "republish": object{"src": "S", "dest": "copy"}})
-		a.must("S", strings.Repeat("x", 2000))
+		copies, traced := harness.Subscribe(t, l.farClient, "copy"), harness.Subscribe(t, l.farClient, "traced")
+		l.expectLinkIntact(t)
+		a := askerOf(t, l.nearClient)
+		a.retryUntilSuccess("$JS.API.STREAM.CREATE.S", object{"name": "S", "allow_direct": true, "republish": object{"src": "S", "dest": "copy"}})
+		a.retryUntilSuccess("S", strings.Repeat("x", 2000))
 		if kind == "route" || kind == "gateway" {
 			harness.Expect(t, copies, "copy", strings.Repeat("x", 2000))
 		} else {
-			dropped(t, l.near, "link_limit")
+			awaitDrop(t, l.near, "link_limit")
 		}
-		if err := l.here.PublishRequest("$JS.API.DIRECT.GET.S", "copy", []byte(`{"seq":1}`)); err != nil {
+		if err := l.nearClient.PublishRequest("$JS.API.DIRECT.GET.S", "copy", []byte(`{"seq":1}`)); err != nil {
 			t.Fatal(err)
 		}
-		a.must("$JS.API.DIRECT.GET.S", object{"seq": 1})
+		a.retryUntilSuccess("$JS.API.DIRECT.GET.S", object{"seq": 1})
 
 		header := nats.Header{trace.DestHeader: {"t"}}
 		full := strings.Repeat("x", 2000-len("NATS/1.0\r\nNats-Trace-Dest: t\r\n\r\n"))
-		harness.PublishMsg(t, l.here, &nats.Msg{Subject: "traced", Header: header, Data: []byte(full)})
+		harness.PublishMsg(t, l.nearClient, &nats.Msg{Subject: "traced", Header: header, Data: []byte(full)})
 		harness.Expect(t, traced, "traced", full) // although the hop header does not fit
-		l.holds(t)
+		l.expectLinkIntact(t)
 	})
 }
 
@@ -166,15 +166,15 @@ func TestLeafnodeWithSmallerPayload(t *testing.T) {
 			t.Skip("a nats-server without a leafnode port does not tell its hub its max_payload")
 		}
 		l := startLinked(t, kind, startFar, "", "max_payload: 1000")
-		sub := harness.Subscribe(t, l.there, "s")
-		l.holds(t)
+		sub := harness.Subscribe(t, l.farClient, "s")
+		l.expectLinkIntact(t)
 		w, fits := harness.OpenWire(t, l.near), strings.Repeat("x", 1000)
-		w.Send(t, hello("burst")+"PUB s 1|a|PUB s 1|b|PUB s 1001|"+fits+"x|PUB s 1000|"+fits+"|")
+		w.Send(t, connectLine("burst")+"PUB s 1|a|PUB s 1|b|PUB s 1001|"+fits+"x|PUB s 1000|"+fits+"|")
 		for _, data := range []string{"a", "b", fits} {
 			harness.Expect(t, sub, "s", data)
 		}
-		l.holds(t)
-		dropped(t, l.near, "link_limit")
+		l.expectLinkIntact(t)
+		awaitDrop(t, l.near, "link_limit")
 	})
 }
 
@@ -189,12 +189,12 @@ func TestTraceOfManySubscribersIsCut(t *testing.T) {
 			fmt.Fprintf(&subs, "SUB wide %d|", i)
 		}
 		w := harness.OpenWire(t, l.near)
-		w.Send(t, hello("many")+subs.String())
+		w.Send(t, connectLine("many")+subs.String())
 		w.ExpectAlive(t)
-		traces := harness.Subscribe(t, l.there, "t")
-		harness.Subscribe(t, l.there, "wide")
-		l.holds(t)
-		harness.PublishMsg(t, l.here, &nats.Msg{Subject: "wide", Header: nats.Header{trace.DestHeader: {"t"}, trace.OnlyHeader: {"true"}}})
+		traces := harness.Subscribe(t, l.farClient, "t")
+		harness.Subscribe(t, l.farClient, "wide")
+		l.expectLinkIntact(t)
+		harness.PublishMsg(t, l.nearClient, &nats.Msg{Subject: "wide", Header: nats.Header{trace.DestHeader: {"t"}, trace.OnlyHeader: {"true"}}})
 		for range 2 {
 			m, err := trace.Parse(harness.Next(t, traces).Data, "")
 			if err != nil {
@@ -205,7 +205,7 @@ func TestTraceOfManySubscribersIsCut(t *testing.T) {
 				t.Errorf("%d events and %d omitted; the last is %+v", len(m.Events), m.OmittedEvents, last)
 			}
 		}
-		l.holds(t)
+		l.expectLinkIntact(t)
 	})
 }
 
@@ -213,16 +213,16 @@ func TestTraceOfManySubscribersIsCut(t *testing.T) {
 func TestSubjectsThatGrow(t *testing.T) {
 	t.Parallel()
 	l := startLinked(t, "route", harness.StartEmbedded, `mappings { "m.*": "`+strings.Repeat("$1.", 30)+`end" }`, "")
-	all := harness.Subscribe(t, l.there, ">")
+	all := harness.Subscribe(t, l.farClient, ">")
 	harness.Until(t, "the interest", func() bool { return harness.HasInterest(t, l.near, ">") })
-	harness.Publish(t, l.here, "m."+strings.Repeat("x", 3000), "too long")
-	harness.PublishMsg(t, l.here, &nats.Msg{Subject: "s", Data: []byte("untraced"), Header: nats.Header{trace.DestHeader: {strings.Repeat("x", 70_000)}}})
-	harness.Publish(t, l.here, "m.x", "fits")
+	harness.Publish(t, l.nearClient, "m."+strings.Repeat("x", 3000), "too long")
+	harness.PublishMsg(t, l.nearClient, &nats.Msg{Subject: "s", Data: []byte("untraced"), Header: nats.Header{trace.DestHeader: {strings.Repeat("x", 70_000)}}})
+	harness.Publish(t, l.nearClient, "m.x", "fits")
 	harness.Expect(t, all, "s", "untraced")
 	harness.Expect(t, all, strings.Repeat("x.", 30)+"end", "fits")
-	harness.ExpectNothing(t, l.there, all)
-	dropped(t, l.near, "subject_too_long")
-	l.holds(t)
+	harness.ExpectNothing(t, l.farClient, all)
+	awaitDrop(t, l.near, "subject_too_long")
+	l.expectLinkIntact(t)
 }
 
 // A user can read the other server's loop detection subject in the account's monitoring. Subscribing to that subject
@@ -240,8 +240,8 @@ func TestUserCannotFakeLoop(t *testing.T) {
 		if i < 0 {
 			t.Fatalf("no loop subject in %q", z.Leafs[0].Subs)
 		}
-		harness.Subscribe(t, l.here, z.Leafs[0].Subs[i])
-		l.holds(t)
+		harness.Subscribe(t, l.nearClient, z.Leafs[0].Subs[i])
+		l.expectLinkIntact(t)
 	})
 }
 

@@ -19,12 +19,12 @@ import (
 // hub is a server with route, gateway and leafnode listeners. Its witness client must be served whatever input arrives
 // on those listeners.
 type hub struct {
-	srv     *server.Server
-	addrs   map[string]string // of the listeners, by protocol
-	witness *nats.Conn
-	sub     *nats.Subscription
-	n       int
-	quiet   uint32 // number of subscriptions while no hostile peer is connected
+	srv         *server.Server
+	addrs       map[string]string // of the listeners, by protocol
+	witness     *nats.Conn
+	sub         *nats.Subscription
+	n           int
+	numIdleSubs uint32 // number of subscriptions while no hostile peer is connected
 }
 
 const linkTimeout = 20 * time.Second
@@ -46,12 +46,12 @@ func newHub(t testing.TB) *hub {
 	h.addrs = map[string]string{"route": srv.ClusterAddr().String(), "gateway": srv.GatewayAddr().String(), "leafnode": leaf}
 	h.witness = harness.ConnectTo(t, srv.ClientURL())
 	h.sub = harness.Subscribe(t, h.witness, "witness")
-	h.quiet = srv.NumSubscriptions() + 2 // an account's first link adds two permanent subscriptions
+	h.numIdleSubs = srv.NumSubscriptions() + 2 // an account's first link adds two permanent subscriptions
 	return h
 }
 
-// wrong is the invalid input for a link's port, one line or message each. speech fills in the placeholders.
-var wrong = []string{
+// invalidLinkInput is the invalid input for a link's port, one line or message each. speech fills in the placeholders.
+var invalidLinkInput = []string{
 	"INFO {\"server_id\":\"%ID\",\"server_name\":\"%ID\",\"version\":\"2.15.2\",\"proto\":3,\"host\":\"127.0.0.1\",\"port\":1,\"headers\":true,\"cluster\":\"C\",\"lnoc\":true,\"lnocu\":true,\"route_pool_size\":3}\r\n",
 	"INFO {\"server_id\":\"%ID\",\"server_name\":\"%ID\",\"gateway\":\"OTHER\",\"gateway_urls\":[\"127.0.0.1:1\"],\"gateway_iom\":true,\"headers\":true}\r\n",
 	"INFO {\"server_id\":\"%ID\",\"server_name\":\"HUB\",\"gateway\":\"C\",\"cluster\":\"C\",\"leafnode_urls\":[\"127.0.0.1:1\"],\"client_id\":1}\r\n",
@@ -75,21 +75,21 @@ var wrong = []string{
 	"SUB a 1\r\n", "UNSUB 1\r\n", "PUB a 2\r\nhi\r\n", "\r\n", "\x00\xff\xfe\r\n", "\xff\x06\x00\x00S2sTwO", "\x16\x03\x01\x02\x00\x01", "GET / HTTP/1.1\r\n\r\n",
 }
 
-// openings are valid handshakes.
-var openings = map[string][]string{"route": {wrong[12], wrong[0]}, "gateway": {wrong[13], wrong[1]}, "leafnode": {wrong[14]}}
+// linkHandshakes are valid handshakes.
+var linkHandshakes = map[string][]string{"route": {invalidLinkInput[12], invalidLinkInput[0]}, "gateway": {invalidLinkInput[13], invalidLinkInput[1]}, "leafnode": {invalidLinkInput[14]}}
 
-// forged is a header block that claims that its message is traced and has already made many hops.
-const forged = "NATS/1.0\r\nNats-Trace-Dest: t\r\nNats-Trace-Hop: 1.2.3.4.5.6.7.8.9\r\nNats-Trace-Origin-Account: A\r\nTraceparent: 00-1-1-01\r\n\r\n"
+// forgedTraceHeaders is a header block that claims that its message is traced and has already made many hops.
+const forgedTraceHeaders = "NATS/1.0\r\nNats-Trace-Dest: t\r\nNats-Trace-Hop: 1.2.3.4.5.6.7.8.9\r\nNats-Trace-Origin-Account: A\r\nTraceparent: 00-1-1-01\r\n\r\n"
 
-// speech fills in the placeholders of a line.
-func speech(line, id string) string {
-	hop := fmt.Sprintf("%d %d\r\n%s", len(forged), len(forged), forged)
+// fillPlaceholders fills in the placeholders of a line.
+func fillPlaceholders(line, id string) string {
+	hop := fmt.Sprintf("%d %d\r\n%s", len(forgedTraceHeaders), len(forgedTraceHeaders), forgedTraceHeaders)
 	return strings.NewReplacer("%ID", id, "%HOP", hop).Replace(line)
 }
 
-// hear sends hostile input to a link's port. It checks that the server keeps no state from that input, and serves the
+// sendHostileInput sends hostile input to a link's port. It checks that the server keeps no state from that input, and serves the
 // witness client meanwhile and afterwards.
-func (h *hub) hear(t *testing.T, addr string, said []byte) {
+func (h *hub) sendHostileInput(t *testing.T, addr string, said []byte) {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -109,16 +109,16 @@ func (h *hub) hear(t *testing.T, addr string, said []byte) {
 			t.Fatal(err)
 		}
 	}
-	h.serves(t, said)
+	h.expectWitnessServed(t, said)
 	_ = nc.Close()
 	<-heard
 	harness.Until(t, fmt.Sprintf("%q is forgotten", said), func() bool {
-		return h.srv.NumRoutes() == 0 && h.srv.NumLeafNodes() == 0 && h.srv.NumSubscriptions() <= h.quiet
+		return h.srv.NumRoutes() == 0 && h.srv.NumLeafNodes() == 0 && h.srv.NumSubscriptions() <= h.numIdleSubs
 	})
 }
 
-// serves checks that the witness is served.
-func (h *hub) serves(t *testing.T, said []byte) {
+// expectWitnessServed checks that the witness is served.
+func (h *hub) expectWitnessServed(t *testing.T, said []byte) {
 	t.Helper()
 	h.n++
 	want := fmt.Sprint(h.n)
@@ -141,11 +141,11 @@ func TestLinksInAnyOrder(t *testing.T) {
 			for i := range 400 {
 				var said strings.Builder
 				id := fmt.Sprintf("N%055d", i)
-				for _, line := range openings[protocol][:random.IntN(len(openings[protocol])+1)] {
-					said.WriteString(speech(line, id))
+				for _, line := range linkHandshakes[protocol][:random.IntN(len(linkHandshakes[protocol])+1)] {
+					said.WriteString(fillPlaceholders(line, id))
 				}
 				for range 1 + random.IntN(8) {
-					line := speech(wrong[random.IntN(len(wrong))], id)
+					line := fillPlaceholders(invalidLinkInput[random.IntN(len(invalidLinkInput))], id)
 					for range 1 + random.IntN(2) {
 						said.WriteString(line)
 					}
@@ -154,7 +154,7 @@ func TestLinksInAnyOrder(t *testing.T) {
 				if random.IntN(3) == 0 {
 					text = text[:random.IntN(len(text)+1)]
 				}
-				h.hear(t, h.addrs[protocol], []byte(text))
+				h.sendHostileInput(t, h.addrs[protocol], []byte(text))
 			}
 		})
 	}
@@ -163,7 +163,7 @@ func TestLinksInAnyOrder(t *testing.T) {
 // A connection that falls silent after any opening is closed.
 func TestLinksThatFallSilent(t *testing.T) {
 	h := newHub(t)
-	for protocol, says := range map[string][]string{"route": {"", wrong[12]}, "gateway": {"", wrong[13]}, "leafnode": {""}} {
+	for protocol, says := range map[string][]string{"route": {"", invalidLinkInput[12]}, "gateway": {"", invalidLinkInput[13]}, "leafnode": {""}} {
 		for _, said := range says {
 			t.Run(fmt.Sprintf("%s after %.7s", protocol, said), func(t *testing.T) {
 				nc, err := net.Dial("tcp", h.addrs[protocol])
@@ -174,7 +174,7 @@ func TestLinksThatFallSilent(t *testing.T) {
 				if err := nc.SetDeadline(time.Now().Add(linkTimeout)); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := io.WriteString(nc, speech(said, "NSILENT")); err != nil {
+				if _, err := io.WriteString(nc, fillPlaceholders(said, "NSILENT")); err != nil {
 					t.Fatal(err)
 				}
 				if text, err := io.ReadAll(nc); err != nil {
@@ -183,7 +183,7 @@ func TestLinksThatFallSilent(t *testing.T) {
 			})
 		}
 	}
-	h.serves(t, nil)
+	h.expectWitnessServed(t, nil)
 }
 
 // A leafnode that subscribes to everything and reads nothing is closed, and does not block publishers indefinitely.
@@ -205,25 +205,25 @@ func TestLinkThatStopsReading(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		h.serves(t, nil)
+		h.expectWitnessServed(t, nil)
 		return h.srv.NumLeafNodes() == 0
 	})
 }
 
 // FuzzLinks sends arbitrary input to the route, gateway and leafnode ports.
 func FuzzLinks(f *testing.F) {
-	for _, line := range wrong {
-		f.Add([]byte(speech(line, "NX")))
+	for _, line := range invalidLinkInput {
+		f.Add([]byte(fillPlaceholders(line, "NX")))
 	}
-	for _, begin := range []string{wrong[12], wrong[12] + wrong[0], wrong[13], wrong[13] + wrong[1], wrong[14], wrong[15]} {
-		for _, line := range wrong {
-			f.Add([]byte(speech(begin+line, "NX")))
+	for _, begin := range []string{invalidLinkInput[12], invalidLinkInput[12] + invalidLinkInput[0], invalidLinkInput[13], invalidLinkInput[13] + invalidLinkInput[1], invalidLinkInput[14], invalidLinkInput[15]} {
+		for _, line := range invalidLinkInput {
+			f.Add([]byte(fillPlaceholders(begin+line, "NX")))
 		}
 	}
 	h := newHub(f)
 	f.Fuzz(func(t *testing.T, said []byte) {
 		for _, addr := range h.addrs {
-			h.hear(t, addr, said)
+			h.sendHostileInput(t, addr, said)
 		}
 	})
 }

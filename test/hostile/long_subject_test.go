@@ -22,7 +22,7 @@ func TestLongSubjectsAreRefused(t *testing.T) {
 			t.Errorf("%s with %s %.20q: %.200q, want %q", subject, path, value, got, want)
 		}
 	}
-	a.must("$JS.API.STREAM.CREATE.S", object{"name": "S", "subjects": []any{"s.>", long[1:]}})
+	a.retryUntilSuccess("$JS.API.STREAM.CREATE.S", object{"name": "S", "subjects": []any{"s.>", long[1:]}})
 	paths := []string{"subjects.0", "subject_transform.src", "subject_transform.dest", "republish.src", "republish.dest"}
 	for _, in := range []string{"filter_subject", "subject_transforms.0.src", "subject_transforms.0.dest", "external.api", "external.deliver", "consumer.name", "consumer.deliver_subject"} {
 		paths = append(paths, "mirror."+in, "sources.0."+in)
@@ -42,7 +42,7 @@ func TestLongSubjectsAreRefused(t *testing.T) {
 	refused("STREAM.SNAPSHOT.S", object{}, "deliver_subject", long, "deliver subject not valid")
 	refused("STREAM.RESTORE.X", object{"config": object{"name": "X"}}, "config.subjects.0", long, "is too long")
 
-	a.must("$JS.API.STREAM.CREATE.T", object{"name": "T", "subjects": []any{"t.*"}, "allow_msg_schedules": true,
+	a.retryUntilSuccess("$JS.API.STREAM.CREATE.T", object{"name": "T", "subjects": []any{"t.*"}, "allow_msg_schedules": true,
 		"subject_transform": object{"src": "t.*", "dest": "t.$1.$1"}})
 	if got := a.ask("t."+long[:3000], "doubled"); got != "subject is too long" {
 		t.Errorf("a subject that the transform doubles: %q", got)
@@ -62,17 +62,17 @@ func TestStoredLongSubjectsOpen(t *testing.T) {
 	conf, long := fmt.Sprintf("jetstream { store_dir: %q, domain: near }\n", t.TempDir()), strings.Repeat("x", 70_000)
 	first := harness.StartEmbedded(t, conf+"max_control_line: 100000")
 	a := askerOf(t, harness.Connect(t, first))
-	a.must("$JS.API.STREAM.CREATE.S", object{"name": "S", "subjects": []any{"s", long}})
-	a.must("$JS.API.CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "deliver_subject": "d." + long}})
-	a.must("s", "kept")
+	a.retryUntilSuccess("$JS.API.STREAM.CREATE.S", object{"name": "S", "subjects": []any{"s", long}})
+	a.retryUntilSuccess("$JS.API.CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "deliver_subject": "d." + long}})
+	a.retryUntilSuccess("s", "kept")
 	first.Stop(t)
 
 	l := startLinked(t, "hub", harness.StartEmbedded, conf, "")
-	harness.Subscribe(t, l.there, "d.>")
-	a = askerOf(t, l.here)
-	a.must("s", "more")
-	a.must("$JS.API.STREAM.MSG.GET.S", object{"seq": 1})
-	a.must("$JS.API.CONSUMER.INFO.S.C", "")
-	l.holds(t)
-	dropped(t, l.near, "link_limit")
+	harness.Subscribe(t, l.farClient, "d.>")
+	a = askerOf(t, l.nearClient)
+	a.retryUntilSuccess("s", "more")
+	a.retryUntilSuccess("$JS.API.STREAM.MSG.GET.S", object{"seq": 1})
+	a.retryUntilSuccess("$JS.API.CONSUMER.INFO.S.C", "")
+	l.expectLinkIntact(t)
+	awaitDrop(t, l.near, "link_limit")
 }

@@ -23,7 +23,7 @@ func TestSilence(t *testing.T) {
 		w.Send(t, `CONNECT {"verbose":false,"user":"a","pass":"pw"}|PING|`)
 		w.Want(t, "PONG")
 		for _, s := range silent {
-			ends(t, srv, s, "Authentication Timeout", "Authentication Timeout")
+			expectClose(t, srv, s, "Authentication Timeout", "Authentication Timeout")
 		}
 		w.ExpectAlive(t)
 	})
@@ -35,12 +35,12 @@ func TestOneByteAtATime(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
-		text := hello("drip") + "SUB drip.* q 1\r\nPUB drip.x reply.to 5\r\nh\r\nlo\r\nHPUB drip.h 12 14\r\nNATS/1.0\r\n\r\nhi\r\nUNSUB 1\r\nPING\r\n"
+		text := connectLine("drip") + "SUB drip.* q 1\r\nPUB drip.x reply.to 5\r\nh\r\nlo\r\nHPUB drip.h 12 14\r\nNATS/1.0\r\n\r\nhi\r\nUNSUB 1\r\nPING\r\n"
 		for i := range len(text) {
 			w.SendBytes(t, []byte{text[i]})
 		}
 		w.Want(t, "MSG drip.x 1 reply.to 5", "h", "lo", "HMSG drip.h 1 12 14", "NATS/1.0", "", "hi", "PONG")
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
@@ -51,12 +51,12 @@ func TestOneBadByteAtATime(t *testing.T) {
 		for range 200 {
 			w.SendBytes(t, []byte("X"))
 		}
-		endsUnread(t, srv, w, "Unknown Protocol Operation", "Protocol Violation")
+		expectCloseOrReset(t, srv, w, "Unknown Protocol Operation", "Protocol Violation")
 		w = harness.OpenWire(t, srv)
 		for _, b := range []byte("SUB " + strings.Repeat("a", 200)) {
 			w.SendBytes(t, []byte{b})
 		}
-		endsUnread(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
+		expectCloseOrReset(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
 	})
 }
 
@@ -66,7 +66,7 @@ func TestFiveThousandReconnects(t *testing.T) {
 	const n = 5000
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
-		bounded(t, srv, 128*megabyte, func() {
+		expectBoundedMemory(t, srv, 128*megabyte, func() {
 			harness.Parallel(t, n, 8, func(i int) error {
 				nc, err := net.Dial("tcp", srv.Addr())
 				if err != nil {
@@ -80,7 +80,7 @@ func TestFiveThousandReconnects(t *testing.T) {
 				case 2:
 					_, err = fmt.Fprintf(nc, "CONNECT {}\r\nPUB a 10\r\nabc")
 				case 3:
-					if _, err = fmt.Fprintf(nc, "%sPING\r\n", hello("polite")); err == nil {
+					if _, err = fmt.Fprintf(nc, "%sPING\r\n", connectLine("polite")); err == nil {
 						_, err = nc.Read(make([]byte, 1))
 					}
 				}
@@ -95,7 +95,7 @@ func TestFiveThousandReconnects(t *testing.T) {
 				return varz.Total >= n && len(harness.Connz(t, srv, "")) == 2
 			})
 		})
-		others.testify(t)
+		others.expectDelivery(t)
 		for _, c := range harness.Connz(t, srv, "state=closed&limit=20000") {
 			// A client that leaves with unread data resets the connection.
 			if c.Reason != "Client Closed" && c.Reason != "Read Error" && c.Reason != "Write Error" {
@@ -112,11 +112,11 @@ func TestReadersThatStop(t *testing.T) {
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		const stopped = 20
 		others := newWitness(t, srv)
-		bounded(t, srv, 64*megabyte, func() {
+		expectBoundedMemory(t, srv, 64*megabyte, func() {
 			var readers []*harness.Wire
 			for i := range stopped {
 				w := harness.OpenWire(t, srv)
-				w.Send(t, hello(fmt.Sprint("stopped ", i))+"SUB witness.flood 1|PING|")
+				w.Send(t, connectLine(fmt.Sprint("stopped ", i))+"SUB witness.flood 1|PING|")
 				w.Want(t, "PONG")
 				readers = append(readers, w)
 			}
@@ -142,7 +142,7 @@ func TestReadersThatStop(t *testing.T) {
 				w.Close()
 			}
 		})
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
@@ -163,7 +163,7 @@ func TestWriterThatNeverReads(t *testing.T) {
 		if reason := harness.AwaitCloseReason(t, srv, "deaf", 0); !strings.HasPrefix(reason, "Slow Consumer (") {
 			t.Errorf("reason %q", reason)
 		}
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
@@ -172,7 +172,7 @@ func TestSubscriptionFlood(t *testing.T) {
 	harness.Everywhere(t, "max_subscriptions: 1000", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
-		w.Send(t, hello("flood"))
+		w.Send(t, connectLine("flood"))
 		var b strings.Builder
 		for i := range 1005 {
 			fmt.Fprintf(&b, "SUB a.%d.%d.*.> %d\r\n", i%7, i, i)
@@ -189,6 +189,6 @@ func TestSubscriptionFlood(t *testing.T) {
 			}
 			return n == 1
 		})
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }

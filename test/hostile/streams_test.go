@@ -41,7 +41,7 @@ func startStreamServers(t *testing.T, size int) (servers []harness.Server) {
 		})
 	}
 	a := newAsker(t, servers[0], "a")
-	a.must("$JS.API.STREAM.CREATE.READY", object{"name": "READY", "num_replicas": size})
+	a.retryUntilSuccess("$JS.API.STREAM.CREATE.READY", object{"name": "READY", "num_replicas": size})
 	return servers
 }
 
@@ -164,8 +164,8 @@ func (a *asker) await(subject string, body any) {
 	})
 }
 
-// must repeats a request until it succeeds.
-func (a *asker) must(subject string, body any) {
+// retryUntilSuccess repeats a request until it succeeds.
+func (a *asker) retryUntilSuccess(subject string, body any) {
 	a.t.Helper()
 	harness.Until(a.t, "the success of "+subject+", after "+a.about, func() bool {
 		failure, responded := a.try(subject, body, 5*time.Second)

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// nasty holds hostile strings for names, subjects and queue groups. These appear in -ERR, in monitoring and in logs,
+// hostileStrings holds hostile strings for names, subjects and queue groups. These appear in -ERR, in monitoring and in logs,
 // and must not corrupt a protocol line, a JSON document or a log line.
-var nasty = []string{
+var hostileStrings = []string{
 	"a\x00b", "a\x01b", "a\x7fb", "a\x1b[31mb", "a\"b", `a\b`, "a'b", "a</script>b", "a\xff\xfeb", "a\u2028b", "a\u202eb", "a\u0085b", "a%sb%d", "a\vb\fb",
 }
 
@@ -21,7 +21,7 @@ var nasty = []string{
 func TestNastySubjects(t *testing.T) {
 	const config = `authorization { users: [{user: u, password: pw, permissions: {publish: "ok", subscribe: "ok"}}] }`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		for _, s := range nasty {
+		for _, s := range hostileStrings {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, `CONNECT {"verbose":false,"user":"u","pass":"pw"}`+"|PING|")
 			w.Want(t, "PONG")
@@ -59,7 +59,7 @@ func TestLineEndsInSubjects(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
-		w.Send(t, hello("lines"))
+		w.Send(t, connectLine("lines"))
 		w.SendBytes(t, []byte("SUB a 1\nPUB a 1\r\nx\r\n"))
 		w.Want(t, "MSG a 1 1", "x")
 		// In a connection name, control characters are JSON escapes, so they do not end the line.
@@ -74,14 +74,14 @@ func TestLineEndsInSubjects(t *testing.T) {
 		if status != http.StatusOK || !json.Valid(body) || !utf8.Valid(body) {
 			t.Errorf("/connz: %d %q", status, body)
 		}
-		others.testify(t)
+		others.expectDelivery(t)
 	})
 }
 
 // Monitoring stays JSON, whatever clients call themselves and subscribe to.
 func TestNastyTextInMonitoring(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
-		for _, s := range nasty {
+		for _, s := range hostileStrings {
 			name, err := json.Marshal(s)
 			if err != nil {
 				t.Fatal(err)
@@ -97,8 +97,8 @@ func TestNastyTextInMonitoring(t *testing.T) {
 				t.Errorf("%s: %d %q", page, status, body)
 			}
 		}
-		if list := harness.Connz(t, srv, "subs=1"); len(list) != len(nasty) {
-			t.Errorf("%d connections shown, want %d", len(list), len(nasty))
+		if list := harness.Connz(t, srv, "subs=1"); len(list) != len(hostileStrings) {
+			t.Errorf("%d connections shown, want %d", len(list), len(hostileStrings))
 		}
 		checkLog(t, srv.Log())
 	})
@@ -111,7 +111,7 @@ func TestNastyTextInLog(t *testing.T) {
 		for _, name := range []string{`x\n[1] 2026/01/01 00:00:00.000000 [INF] forged`, `x\r[INF] forged`} {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, `CONNECT {"user":"`+name+`","pass":"x","name":"`+name+`"}`+"|")
-			ends(t, srv, w, "Authorization Violation", "Authentication Failure")
+			expectClose(t, srv, w, "Authorization Violation", "Authentication Failure")
 		}
 		checkLog(t, srv.Log())
 	})
@@ -166,6 +166,6 @@ func TestNastyMonitoringRequests(t *testing.T) {
 				t.Errorf("%s: %d %s", harness.Printable([]byte(path)), status, harness.Printable(body))
 			}
 		}
-		newWitness(t, srv).testify(t)
+		newWitness(t, srv).expectDelivery(t)
 	})
 }

@@ -89,5 +89,5 @@ func TestFirstMessagesAreLostOnTheWay(t *testing.T) {
 	p.until("they are sent", func() bool { return reader().Delivered.Stream == 3 })
 	p.hub.restart(true)
 	p.cable.Cut()
-	p.settle()
+	p.awaitSourcedAndCompare()
 }

@@ -50,14 +50,14 @@ type side struct {
 func TestWithPeers(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
 		for _, l := range layouts {
-			t.Run(l.name+"/midge first", func(t *testing.T) { talk(t, l.first, l.second, harness.StartBinary, peer) })
-			t.Run(l.name+"/midge second", func(t *testing.T) { talk(t, l.first, l.second, peer, harness.StartBinary) })
+			t.Run(l.name+"/midge first", func(t *testing.T) { testLinkedServers(t, l.first, l.second, harness.StartBinary, peer) })
+			t.Run(l.name+"/midge second", func(t *testing.T) { testLinkedServers(t, l.first, l.second, peer, harness.StartBinary) })
 		}
 	})
 }
 
-// talk connects two servers and has them talk, also after each was restarted.
-func talk(t *testing.T, firstLinks, secondLinks string, first, second harness.Starter) {
+// testLinkedServers connects two servers and has them talk, also after each was restarted.
+func testLinkedServers(t *testing.T, firstLinks, secondLinks string, first, second harness.Starter) {
 	t.Parallel()
 	free := [4]string{}
 	for i := range free {
@@ -97,26 +97,26 @@ func (s *side) connect(t *testing.T) {
 // exchange checks that each side receives the other's messages and responds to its requests.
 func exchange(t *testing.T, a, b *side, when string) {
 	t.Helper()
-	known(t, a.client, b.client) // gateways are one connection each way
-	known(t, b.client, a.client)
+	awaitInterest(t, a.client, b.client) // gateways are one connection each way
+	awaitInterest(t, b.client, a.client)
 	for _, way := range [][2]*side{{a, b}, {b, a}} {
 		from, to := way[0].client, way[1].client
-		messages(t, from, to)
-		queueGroup(t, from, to)
-		requests(t, from, to)
+		checkMessages(t, from, to)
+		checkQueueGroups(t, from, to)
+		checkRequests(t, from, to)
 		if t.Failed() {
 			t.Fatalf("%s: failed", when)
 		}
 	}
 }
 
-// known waits until the server of the client "from" knows all current subscriptions of the client "to". It subscribes
+// awaitInterest waits until the server of the client "from" knows all current subscriptions of the client "to". It subscribes
 // to a probe subject and waits for a message on it; interest propagates in order, so earlier subscriptions are known by
 // then.
 //
 // nats-server 2.9 sometimes never announces a subscription that is made just as its leafnode connects, so a client of
 // that release switches to a new probe subject from time to time.
-func known(t *testing.T, from, to *nats.Conn) {
+func awaitInterest(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	const maxProbes = 100 // publications
 	forgetful := strings.HasPrefix(to.ConnectedServerVersion(), harness.OldNATS+".")
@@ -145,19 +145,19 @@ func unsubscribe(t *testing.T, subs ...*nats.Subscription) {
 	}
 }
 
-// arrived waits until the client "to" has received everything that the client "from" has published so far.
-func arrived(t *testing.T, from, to *nats.Conn) {
+// awaitPublished waits until the client "to" has received everything that the client "from" has published so far.
+func awaitPublished(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
-	known(t, from, to)
+	awaitInterest(t, from, to)
 	harness.Flush(t, to)
 }
 
-// messages checks that subscribed messages cross the link once, in order and with their headers, and that no others are
+// checkMessages checks that subscribed messages cross the link once, in order and with their headers, and that no others are
 // delivered.
-func messages(t *testing.T, from, to *nats.Conn) {
+func checkMessages(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	wild, plain := harness.Subscribe(t, to, "news.>"), harness.Subscribe(t, to, "news.a")
-	known(t, from, to)
+	awaitInterest(t, from, to)
 	const n = 50
 	for i := range n {
 		m := nats.NewMsg("news.a")
@@ -175,25 +175,25 @@ func messages(t *testing.T, from, to *nats.Conn) {
 			}
 		}
 	}
-	arrived(t, from, to)
+	awaitPublished(t, from, to)
 	harness.ExpectNothing(t, to, wild)
 	harness.ExpectNothing(t, to, plain)
 	unsubscribe(t, wild, plain)
 }
 
-// queueGroup checks that each message is delivered to one member of each queue group.
-func queueGroup(t *testing.T, from, to *nats.Conn) {
+// checkQueueGroups checks that each message is delivered to one member of each queue group.
+func checkQueueGroups(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	var subs []*nats.Subscription
 	for _, group := range []string{"x", "x", "x", "y"} {
 		subs = append(subs, harness.QueueSubscribe(t, to, "work.*", group))
 	}
-	known(t, from, to)
+	awaitInterest(t, from, to)
 	const n = 100
 	for i := range n {
 		harness.Publish(t, from, "work.a", fmt.Sprint(i))
 	}
-	arrived(t, from, to)
+	awaitPublished(t, from, to)
 	got := map[string]int{}
 	for _, s := range subs {
 		for pending, _, _ := s.Pending(); pending > 0; pending-- {
@@ -210,9 +210,9 @@ func queueGroup(t *testing.T, from, to *nats.Conn) {
 	unsubscribe(t, subs...)
 }
 
-// requests checks that requests get responses from a queue group member and from a plain subscriber. The reply inbox is
+// checkRequests checks that requests get responses from a queue group member and from a plain subscriber. The reply inbox is
 // new to the responder's server.
-func requests(t *testing.T, from, to *nats.Conn) {
+func checkRequests(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	respond := func(m *nats.Msg) {
 		if strings.HasPrefix(m.Reply, "_GR_.") {
@@ -229,7 +229,7 @@ func requests(t *testing.T, from, to *nats.Conn) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		known(t, from, to)
+		awaitInterest(t, from, to)
 		fresh, err := nats.Connect(from.ConnectedUrl())
 		if err != nil {
 			t.Fatal(err)

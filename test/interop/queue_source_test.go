@@ -47,20 +47,20 @@ func sourceQueue(t *testing.T, startHub, startEdge harness.Starter, retention st
 	far.ask("CREATE.COPY", `{"name":"COPY","sources":[{"name":"Q","external":{"api":"$JS.EDGE.API"}}]}`)
 	far.awaitContact("COPY")
 	queue.publish(10)
-	far.holds("COPY", 10)
-	queue.holds("Q", 0)
+	far.awaitMessageCount("COPY", 10)
+	queue.awaitMessageCount("Q", 0)
 	hub.Stop(t)
 	if away > 0 {
 		queue.publish(away)
-		queue.holds("Q", away)
+		queue.awaitMessageCount("Q", away)
 	}
 	edge.Stop(t)
 	queue.server = startEdge(t, edgeConf)
 	far.server = startHub(t, hubConf)
 	far.awaitContact("COPY")
 	queue.publish(10)
-	far.holds("COPY", 20+away)
-	queue.holds("Q", 0)
+	far.awaitMessageCount("COPY", 20+away)
+	queue.awaitMessageCount("Q", 0)
 }
 
 // stream sends requests to the JetStream API of a server.
@@ -105,8 +105,8 @@ func (s stream) publish(n int) {
 	}
 }
 
-// holds waits until a stream has n messages.
-func (s stream) holds(name string, n int) {
+// awaitMessageCount waits until a stream has n messages.
+func (s stream) awaitMessageCount(name string, n int) {
 	s.t.Helper()
 	s.until(fmt.Sprintf("%s has %d messages", name, n), func() bool { return s.ask("INFO."+name, "") == n })
 }

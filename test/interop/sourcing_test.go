@@ -27,7 +27,7 @@ func TestSourcingSurvivesCuts(t *testing.T) {
 			for range 15 {
 				p.step()
 			}
-			p.settle()
+			p.awaitSourcedAndCompare()
 		})
 	}
 }
@@ -84,8 +84,8 @@ func (p *pair) connect() {
 	p.t.Helper()
 	port := harness.FreePort(p.t)
 	p.cable = harness.NewCable(p.t, fmt.Sprintf("127.0.0.1:%d", port))
-	p.hub.config = p.hub.streams("HUB") + fmt.Sprintf("leafnodes { listen: \"127.0.0.1:%d\" }", port)
-	p.edge.config = p.edge.streams("EDGE") + fmt.Sprintf("leafnodes { reconnect: 1, remotes: [{url: \"nats-leaf://%s\"}] }", p.cable.Addr())
+	p.hub.config = p.hub.jetStreamConfig("HUB") + fmt.Sprintf("leafnodes { listen: \"127.0.0.1:%d\" }", port)
+	p.edge.config = p.edge.jetStreamConfig("EDGE") + fmt.Sprintf("leafnodes { reconnect: 1, remotes: [{url: \"nats-leaf://%s\"}] }", p.cable.Addr())
 	p.hub.start()
 	p.edge.start()
 }
@@ -110,9 +110,9 @@ func (p *pair) start() {
 	})
 }
 
-// streams returns the server's JetStream configuration. The current nats-server gets "sync_interval: always", because
+// jetStreamConfig returns the server's JetStream configuration. The current nats-server gets "sync_interval: always", because
 // otherwise a kill can lose messages that it has acknowledged.
-func (n *node) streams(domain string) string {
+func (n *node) jetStreamConfig(domain string) string {
 	sync := ""
 	if n.release == harness.CurrentNATS {
 		sync = ", sync_interval: always"
@@ -212,8 +212,8 @@ func (p *pair) publish(n int) {
 	p.t.Logf("%d messages are sent", p.sent)
 }
 
-// settle waits until the sourcing is done, and compares the streams.
-func (p *pair) settle() {
+// awaitSourcedAndCompare waits until the sourcing is done, and compares the streams.
+func (p *pair) awaitSourcedAndCompare() {
 	p.t.Helper()
 	p.until(fmt.Sprintf("the hub's stream has %d messages", p.sent), func() bool { return p.hub.ask("INFO.COPY", "").State.Messages >= p.sent })
 	var got, want []string

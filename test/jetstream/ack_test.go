@@ -39,7 +39,7 @@ func TestAckForms(t *testing.T) {
 		if i := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); i.AckFloor.Stream != 2 || i.NumAckPending != 0 {
 			t.Errorf("%+v: after both were acknowledged: %+v", form, i)
 		}
-		flow(t, js.Conn(), strings.Replace(strings.TrimSuffix(form.prefix, "c."), "ACK", "FC", 1))
+		triggerFlowControl(t, js.Conn(), strings.Replace(strings.TrimSuffix(form.prefix, "c."), "ACK", "FC", 1))
 	}
 }
 
@@ -62,8 +62,8 @@ func TestTermEndsAll(t *testing.T) {
 	}
 }
 
-// flow makes a push consumer send a flow control request.
-func flow(t *testing.T, nc *nats.Conn, prefix string) {
+// triggerFlowControl makes a push consumer send a flow control request.
+func triggerFlowControl(t *testing.T, nc *nats.Conn, prefix string) {
 	t.Helper()
 	js := must[nats.JetStreamContext](t)(nc.JetStream())
 	sub := harness.Subscribe(t, nc, "deliver")

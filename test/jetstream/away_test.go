@@ -44,7 +44,7 @@ func TestRestoreWhileOneIsAway(t *testing.T) {
 }
 
 // Two of three servers are lost. The log of the third explains how to recover the meta group and each stream.
-func TestLogNamesTheWayOut(t *testing.T) {
+func TestLogExplainsRecoveryAfterQuorumLoss(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "THREE", 3)
@@ -78,7 +78,7 @@ func TestLogNamesServersWithEmptyDisks(t *testing.T) {
 
 // The first of a stream's two servers returns with an empty disk. It does not describe the stream as empty, and the
 // advice in the other one's log works. [JC-21]
-func TestPlaceholderDoesNotStandIn(t *testing.T) {
+func TestEmptiedServerDoesNotReportStreamAsEmpty(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "S", 2)

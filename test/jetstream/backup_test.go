@@ -42,21 +42,21 @@ func TestBackupAndRestore(t *testing.T) {
 	})
 }
 
-// archived is the body of a restore request.
-type archived struct {
+// restoreRequest is the body of a restore request.
+type restoreRequest struct {
 	Config json.RawMessage `json:"config"`
 	State  json.RawMessage `json:"state"`
 }
 
 // backup backs up a stream. It subscribes to the chunks before it sends the request, because a server waits only
 // briefly for a subscriber and then sends the chunks anyway.
-func backup(t *testing.T, nc *nats.Conn, stream string) (about archived, chunks [][]byte) {
+func backup(t *testing.T, nc *nats.Conn, stream string) (about restoreRequest, chunks [][]byte) {
 	t.Helper()
 	sub := harness.Subscribe(t, nc, nc.NewRespInbox())
 	return requestBackup(t, nc, stream, sub.Subject), receiveChunks(t, sub)
 }
 
-func requestBackup(t *testing.T, nc *nats.Conn, stream, to string) (about archived) {
+func requestBackup(t *testing.T, nc *nats.Conn, stream, to string) (about restoreRequest) {
 	t.Helper()
 	harness.RequestJSON(t, nc, "$JS.API.STREAM.SNAPSHOT."+stream, fmt.Sprintf(`{"deliver_subject":%q,"chunk_size":1024}`, to), &about)
 	return about
@@ -81,7 +81,7 @@ func receiveChunks(t *testing.T, sub *nats.Subscription) (chunks [][]byte) {
 	}
 }
 
-func restore(t *testing.T, nc *nats.Conn, stream string, about archived, chunks [][]byte) {
+func restore(t *testing.T, nc *nats.Conn, stream string, about restoreRequest, chunks [][]byte) {
 	t.Helper()
 	var to struct {
 		Subject string `json:"deliver_subject"`

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// well is the error function of a lister that cannot fail.
-func well() error { return nil }
+// noListerError is the error function of a lister that cannot fail.
+func noListerError() error { return nil }
 
 // Buckets can be looked up, updated and listed, and report their status.
 func TestBuckets(t *testing.T) {
@@ -35,10 +35,10 @@ func TestBuckets(t *testing.T) {
 			t.Errorf("status %+v", st)
 		}
 		names, states := js.KeyValueStoreNames(ctx), js.KeyValueStores(ctx)
-		if list := all(t, names.Name(), names.Error); !slices.Equal(list, []string{"b"}) {
+		if list := drainLister(t, names.Name(), names.Error); !slices.Equal(list, []string{"b"}) {
 			t.Errorf("buckets %q", list)
 		}
-		if list := all(t, states.Status(), states.Error); len(list) != 1 || list[0].Values() != 1 {
+		if list := drainLister(t, states.Status(), states.Error); len(list) != 1 || list[0].Values() != 1 {
 			t.Errorf("states of buckets: %v", list)
 		}
 	})
@@ -57,7 +57,7 @@ func TestKeys(t *testing.T) {
 			t.Errorf("entry %+v", e)
 		}
 		lister := must[jetstream.KeyLister](t)(kv.ListKeysFiltered(ctx, "a.*", "b.*"))
-		if list := slices.Sorted(slices.Values(all(t, lister.Keys(), well))); !slices.Equal(list, []string{"a.1", "a.2", "b.1"}) {
+		if list := slices.Sorted(slices.Values(drainLister(t, lister.Keys(), noListerError))); !slices.Equal(list, []string{"a.1", "a.2", "b.1"}) {
 			t.Errorf("filtered keys %q", list)
 		}
 		if err := kv.Delete(ctx, "b.1", jetstream.LastRevision(1)); err == nil {
@@ -66,7 +66,7 @@ func TestKeys(t *testing.T) {
 		check(t, kv.Delete(ctx, "b.1", jetstream.LastRevision(2)))
 		check(t, kv.Purge(ctx, "c.1", jetstream.PurgeTTL(time.Hour)))
 		lister = must[jetstream.KeyLister](t)(kv.ListKeys(ctx))
-		if list := slices.Sorted(slices.Values(all(t, lister.Keys(), well))); !slices.Equal(list, []string{"a.1", "a.2"}) {
+		if list := slices.Sorted(slices.Values(drainLister(t, lister.Keys(), noListerError))); !slices.Equal(list, []string{"a.1", "a.2"}) {
 			t.Errorf("keys %q", list)
 		}
 		check(t, must[jetstream.KeyLister](t)(kv.ListKeys(ctx)).Stop())
@@ -145,10 +145,10 @@ func TestObjects(t *testing.T) {
 			t.Errorf("status %+v", st)
 		}
 		names, states := js.ObjectStoreNames(ctx), js.ObjectStores(ctx)
-		if list := all(t, names.Name(), names.Error); !slices.Equal(list, []string{"o", "other"}) {
+		if list := drainLister(t, names.Name(), names.Error); !slices.Equal(list, []string{"o", "other"}) {
 			t.Errorf("stores %q", list)
 		}
-		if list := all(t, states.Status(), states.Error); len(list) != 2 {
+		if list := drainLister(t, states.Status(), states.Error); len(list) != 2 {
 			t.Errorf("states of stores: %v", list)
 		}
 	})

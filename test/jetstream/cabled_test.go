@@ -17,10 +17,10 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// cabled is a cluster in which the routes between each pair of servers pass through a harness.Cable, a TCP proxy that
+// cabledCluster is a cluster in which the routes between each pair of servers pass through a harness.Cable, a TCP proxy that
 // can stall traffic. The system account has its own route connections, so replication can be stalled while clients'
 // messages still get through.
-type cabled struct {
+type cabledCluster struct {
 	t       *testing.T
 	servers []harness.Server
 	cables  map[[2]int]*harness.Cable // by pair of server indexes, the higher one first
@@ -52,9 +52,9 @@ const cabledAccounts = `
 	}`
 
 // startCabled starts the cluster. more returns further configuration of a server, unless it is nil.
-func startCabled(t *testing.T, more func(server int) string) *cabled {
+func startCabled(t *testing.T, more func(server int) string) *cabledCluster {
 	t.Helper()
-	c := &cabled{t: t, cables: make(map[[2]int]*harness.Cable)}
+	c := &cabledCluster{t: t, cables: make(map[[2]int]*harness.Cable)}
 	for i := range numCabled {
 		var routes []string
 		for j, srv := range c.servers {
@@ -95,7 +95,7 @@ func startCabled(t *testing.T, more func(server int) string) *cabled {
 }
 
 // connect returns a new client of account A.
-func (c *cabled) connect(server int, options ...nats.Option) jetstream.JetStream {
+func (c *cabledCluster) connect(server int, options ...nats.Option) jetstream.JetStream {
 	c.t.Helper()
 	return connectAsA(c.t, c.servers[server], options...)
 }
@@ -125,7 +125,7 @@ func retry(t *testing.T, what string, f func(ctx context.Context) error) {
 }
 
 // createBucket makes a bucket with three replicas, in which key k is "old" on each.
-func (c *cabled) createBucket(name string) jetstream.KeyValue {
+func (c *cabledCluster) createBucket(name string) jetstream.KeyValue {
 	c.t.Helper()
 	var kv jetstream.KeyValue
 	retry(c.t, "the bucket is created", func(ctx context.Context) (err error) {
@@ -140,7 +140,7 @@ func (c *cabled) createBucket(name string) jetstream.KeyValue {
 
 // roles waits until a stream's three replicas are current, and returns their servers: the leader, a
 // follower that does not lead the meta group, and the other one.
-func (c *cabled) roles(stream string) (leader, follower, other int) {
+func (c *cabledCluster) roles(stream string) (leader, follower, other int) {
 	c.t.Helper()
 	var servers []int
 	retry(c.t, "all replicas are current", func(ctx context.Context) error {
@@ -166,7 +166,7 @@ func (c *cabled) roles(stream string) (leader, follower, other int) {
 
 // awaitServingGets waits until the three replicas of a stream have all that its leader has, and each
 // server can send direct gets to them.
-func (c *cabled) awaitServingGets(stream string) {
+func (c *cabledCluster) awaitServingGets(stream string) {
 	c.t.Helper()
 	c.roles(stream)
 	last := must[jetstream.Stream](c.t)(c.admin.Stream(c.t.Context(), stream)).CachedInfo().State.LastSeq
@@ -185,7 +185,7 @@ func (c *cabled) awaitServingGets(stream string) {
 }
 
 // countServingGets returns how many streams on a server take the direct gets of a name.
-func (c *cabled) countServingGets(server int, stream string) (n int) {
+func (c *cabledCluster) countServingGets(server int, stream string) (n int) {
 	var subsz struct {
 		List []struct {
 			Subject string
@@ -202,7 +202,7 @@ func (c *cabled) countServingGets(server int, stream string) (n int) {
 }
 
 // lastSeqOn returns the last sequence of a server's own replica.
-func (c *cabled) lastSeqOn(server int, stream string) uint64 {
+func (c *cabledCluster) lastSeqOn(server int, stream string) uint64 {
 	var jsz struct {
 		Accounts []struct {
 			Streams []struct {
@@ -222,9 +222,9 @@ func (c *cabled) lastSeqOn(server int, stream string) uint64 {
 	return 0
 }
 
-// hold stalls replication, and all else in the system account, between a server and others; all
+// stallReplication stalls replication, and all else in the system account, between a server and others; all
 // others if none is named.
-func (c *cabled) hold(server int, others ...int) {
+func (c *cabledCluster) stallReplication(server int, others ...int) {
 	for pair, cable := range c.cables {
 		if i := slices.Index(pair[:], server); i >= 0 && (len(others) == 0 || slices.Contains(others, pair[1-i])) {
 			cable.Hold("$SYS._STREAMS.")
@@ -234,9 +234,9 @@ func (c *cabled) hold(server int, others ...int) {
 
 // lag makes a follower fall behind by stalling its traffic with the leader. It also stalls the API requests from the
 // outsider server, which the follower would soon refuse for lack of a leader.
-func (c *cabled) lag(follower, leader int) { c.hold(follower, leader, outsider) }
+func (c *cabledCluster) lag(follower, leader int) { c.stallReplication(follower, leader, outsider) }
 
-func (c *cabled) release() {
+func (c *cabledCluster) release() {
 	for _, cable := range c.cables {
 		cable.Release()
 	}
@@ -301,13 +301,13 @@ func (g gets) expectSome(want string) {
 	}
 }
 
-// lastOf returns the subject of a direct get for a key.
-func lastOf(bucket, key string) string {
+// directGetSubject returns the subject of a direct get for a key.
+func directGetSubject(bucket, key string) string {
 	return "$JS.API.DIRECT.GET.KV_" + bucket + ".$KV." + bucket + "." + key
 }
 
-// acknowledged sends a request, and fails if the response is an error.
-func acknowledged(t *testing.T, nc *nats.Conn, m *nats.Msg) {
+// requestWithoutError sends a request, and fails if the response is an error.
+func requestWithoutError(t *testing.T, nc *nats.Conn, m *nats.Msg) {
 	t.Helper()
 	var a apiResponse
 	response := must[*nats.Msg](t)(nc.RequestMsg(m, timeout))
@@ -318,5 +318,5 @@ func acknowledged(t *testing.T, nc *nats.Conn, m *nats.Msg) {
 
 func put(t *testing.T, nc *nats.Conn, subject, value string) {
 	t.Helper()
-	acknowledged(t, nc, &nats.Msg{Subject: subject, Data: []byte(value)})
+	requestWithoutError(t, nc, &nats.Msg{Subject: subject, Data: []byte(value)})
 }

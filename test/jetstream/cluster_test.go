@@ -23,16 +23,16 @@ type jsCluster struct {
 	clients []jetstream.JetStream // one on each
 	conns   []*nats.Conn
 
-	more    string // added to each configuration
-	alone   bool   // servers without cluster
-	far     int    // how many of the servers are in another cluster
-	gateway string // gateway address of the first server
+	extraConfig        string // added to each configuration
+	alone              bool   // servers without cluster
+	numInSecondCluster int    // how many of the servers are in another cluster
+	gateway            string // gateway address of the first server
 }
 
 func (s *jsCluster) config(i int) string {
 	size, block := len(s.dirs), harness.Cluster{}.Join(s.servers...).String()
-	if s.far > 0 {
-		block = s.joined(i)
+	if s.numInSecondCluster > 0 {
+		block = s.superclusterConfig(i)
 	}
 	if s.alone {
 		block = ""
@@ -44,12 +44,12 @@ func (s *jsCluster) config(i int) string {
 		accounts { A { jetstream { max_file: 2MB, max_mem: 1MB }, users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }
 		system_account: SYS
 		%s
-	`, i+1, s.dirs[i], size, block, s.more)
+	`, i+1, s.dirs[i], size, block, s.extraConfig)
 }
 
-// joined returns the cluster and gateway blocks of a server in one of two clusters.
-func (s *jsCluster) joined(i int) string {
-	near := len(s.dirs) - s.far
+// superclusterConfig returns the cluster and gateway blocks of a server in one of two clusters.
+func (s *jsCluster) superclusterConfig(i int) string {
+	near := len(s.dirs) - s.numInSecondCluster
 	name, other, from := "NEAR", "FAR", 0
 	if i >= near {
 		name, other, from = other, name, near
@@ -73,7 +73,7 @@ func (s *jsCluster) joined(i int) string {
 // group and online for each other. more is added to each server's configuration.
 func startCluster(t *testing.T, size, far int, more ...string) *jsCluster {
 	t.Helper()
-	s := &jsCluster{t: t, far: far, more: strings.Join(more, "\n"), servers: make([]harness.Server, size), dirs: make([]string, size), clients: make([]jetstream.JetStream, size), conns: make([]*nats.Conn, size)}
+	s := &jsCluster{t: t, numInSecondCluster: far, extraConfig: strings.Join(more, "\n"), servers: make([]harness.Server, size), dirs: make([]string, size), clients: make([]jetstream.JetStream, size), conns: make([]*nats.Conn, size)}
 	for i := range size {
 		s.dirs[i] = t.TempDir()
 	}

@@ -120,8 +120,8 @@ func TestTagsOfANewServer(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 2, 0)
 	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S","placement":{"tags":["ssd"]}}`, 10005)
-	s.more = `server_tags: ["SSD"]`
-	s.add()
+	s.extraConfig = `server_tags: ["SSD"]`
+	s.addServer()
 	s.create(jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"ssd"}}}, 1)
 	if on := s.awaitPeers("S", 1); on[0] != "N3" {
 		t.Errorf("the stream is on %s", on[0])

@@ -27,8 +27,8 @@ func fetch(t *testing.T, c jetstream.Consumer, n int) []jetstream.Msg {
 	return msgs
 }
 
-// filled makes a stream with n messages, number i on subject c.<i mod 3>.
-func filled(t *testing.T, srv harness.Server, n int) (jetstream.Stream, jetstream.JetStream) {
+// createFilledStream makes a stream with n messages, number i on subject c.<i mod 3>.
+func createFilledStream(t *testing.T, srv harness.Server, n int) (jetstream.Stream, jetstream.JetStream) {
 	t.Helper()
 	ctx, js := open(t, srv)
 	s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "C", Subjects: []string{"c.*"}}))
@@ -42,7 +42,7 @@ func filled(t *testing.T, srv harness.Server, n int) (jetstream.Stream, jetstrea
 func TestConsume(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		const n = 300
-		s, _ := filled(t, srv, n)
+		s, _ := createFilledStream(t, srv, n)
 		ctx := t.Context()
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: time.Minute}))
 		next := must[jetstream.Msg](t)(c.Next(jetstream.FetchMaxWait(timeout)))
@@ -84,7 +84,7 @@ func TestConsume(t *testing.T) {
 // A message that gets a nak is redelivered, after a delay if requested, up to max_deliver times.
 func TestRedelivery(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, _ := filled(t, srv, 3)
+		s, _ := createFilledStream(t, srv, 3)
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{
 			Durable: "d", AckPolicy: jetstream.AckExplicitPolicy, AckWait: 200 * time.Millisecond, MaxDeliver: 3, MaxAckPending: 1,
 		}))
@@ -160,7 +160,7 @@ func TestRemovedMessagesAreNotAckPending(t *testing.T) {
 // Several filters yield one ordered sequence of messages, without duplicates.
 func TestFilters(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, _ := filled(t, srv, 30)
+		s, _ := createFilledStream(t, srv, 30)
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{
 			FilterSubjects: []string{"c.0", "c.2"}, AckPolicy: jetstream.AckExplicitPolicy,
 		}))
@@ -182,7 +182,7 @@ func TestFilters(t *testing.T) {
 func TestOrderedConsumerSurvives(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		const n = 200
-		s, _ := filled(t, srv, n)
+		s, _ := createFilledStream(t, srv, n)
 		c := must[jetstream.Consumer](t)(s.OrderedConsumer(t.Context(), jetstream.OrderedConsumerConfig{}))
 		it := must[jetstream.MessagesContext](t)(c.Messages(jetstream.PullMaxMessages(10), jetstream.PullHeartbeat(500*time.Millisecond)))
 		defer it.Stop()
@@ -200,7 +200,7 @@ func TestOrderedConsumerSurvives(t *testing.T) {
 // Consumers are created idempotently, updated, paused, listed and deleted.
 func TestConsumerLife(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, js := filled(t, srv, 3)
+		s, js := createFilledStream(t, srv, 3)
 		ctx := t.Context()
 		cfg := jetstream.ConsumerConfig{Durable: "d", AckPolicy: jetstream.AckExplicitPolicy}
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, cfg))

@@ -68,7 +68,7 @@ func TestBootstrapServerOfANewStreamIsLost(t *testing.T) {
 }
 
 // leadMeta makes a server the meta leader.
-func (c *cabled) leadMeta(server int) {
+func (c *cabledCluster) leadMeta(server int) {
 	c.t.Helper()
 	name := fmt.Sprint("N", server+1)
 	sys := harness.Connect(c.t, c.servers[server], nats.UserInfo("sys", "sys"))
@@ -91,7 +91,7 @@ func (c *cabled) leadMeta(server int) {
 
 // sendCreate sends the create of a stream S, and returns a function that waits for the response. It goes
 // through a server without JetStream, which does not repeat it.
-func (c *cabled) sendCreate(config jetstream.StreamConfig) func() *apiResponse {
+func (c *cabledCluster) sendCreate(config jetstream.StreamConfig) func() *apiResponse {
 	c.t.Helper()
 	nc := c.connect(coreOnly).Conn()
 	responses := harness.Subscribe(c.t, nc, nats.NewInbox())
@@ -110,7 +110,7 @@ func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
 	c.leadMeta(outsider)
-	c.hold(0) // N1 is the first by name, and is chosen
+	c.stallReplication(0) // N1 is the first by name, and is chosen
 	config := jetstream.StreamConfig{Name: "S", Placement: onReplicas}
 	first := c.sendCreate(config)
 	var server string
@@ -223,7 +223,7 @@ func TestCreateIsPlacedOnASilentServer(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
 	c.leadMeta(outsider)
-	c.hold(1) // N1 and N2 are the first by name, and are chosen
+	c.stallReplication(1) // N1 and N2 are the first by name, and are chosen
 	config := jetstream.StreamConfig{Name: "S", Replicas: 2, Placement: onReplicas}
 	if a := c.sendCreate(config)(); a.code() != 10008 {
 		t.Fatalf("the create gets %+v", a.Error)
@@ -246,7 +246,7 @@ func TestRepeatedCreateIsOvertakenByADeletion(t *testing.T) {
 		t.Fatalf("the create gets %+v on %+v", a.Error, a.Cluster)
 	}
 	put(t, c.connect(0).Conn(), "S", "stored")
-	c.hold(0)
+	c.stallReplication(0)
 	repeated := c.sendCreate(config)
 	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, c.admin, "S") })
 	c.cables[[2]int{1, 0}].Release()
@@ -318,7 +318,7 @@ func TestRestoreEndsWithoutAMetaLeader(t *testing.T) {
 }
 
 // upload begins the restore of a stream S and sends the chunks. An empty request to the returned subject ends it.
-func upload(t *testing.T, nc *nats.Conn, about archived, chunks [][]byte) string {
+func upload(t *testing.T, nc *nats.Conn, about restoreRequest, chunks [][]byte) string {
 	t.Helper()
 	var to struct {
 		Subject string `json:"deliver_subject"`
@@ -347,7 +347,7 @@ func TestSecondVoterIsLostBeforeTheThirdJoins(t *testing.T) {
 	s.stop(1)
 	s.start(2)
 	s.awaitHealth(2, "?js-meta-only=1", http.StatusOK, "ok")
-	s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(1), 0)
+	s.expectCode(s.connectAsSystem(0), "SERVER.REMOVE", peerRequest(1), 0)
 	s.awaitPeers("S", 2, "N2")
 	s.awaitMessages("S", 3)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// holds reports whether a file of a server, which may be running, has a text.
-func holds(dir, text string) (found bool) {
+// anyFileContains reports whether a file of a server, which may be running, has a text.
+func anyFileContains(dir, text string) (found bool) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
 		b, _ := os.ReadFile(path) // it may be a directory, or gone by now
 		found = found || bytes.Contains(b, []byte(text))
@@ -47,14 +47,14 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 		text := string(bytes.Repeat([]byte("kept "), 200)) // so that no compaction is worth it
 		kept[must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text))).Sequence] = text
 		for _, dir := range c.dirs {
-			harness.Until(t, "each replica has the message", func() bool { return holds(filepath.Join(dir, "jetstream"), secret) })
+			harness.Until(t, "each replica has the message", func() bool { return anyFileContains(filepath.Join(dir, "jetstream"), secret) })
 		}
 		return seq
 	}
 	awaitGone := func(secret string, servers ...int) {
 		t.Helper()
 		for _, i := range servers {
-			harness.Within(t, 45*time.Second, secret+" is in no file", func() bool { return !holds(c.dirs[i], secret) })
+			harness.Within(t, 45*time.Second, secret+" is in no file", func() bool { return !anyFileContains(c.dirs[i], secret) })
 		}
 	}
 
@@ -120,7 +120,7 @@ func TestErasureOnABusyStream(t *testing.T) {
 	erase(secret)
 	harness.Within(t, 45*time.Second, "the secret is in no file", func() bool {
 		erase("another one")
-		return !holds(c.dirs[0], secret) && !holds(c.dirs[1], secret) && !holds(c.dirs[2], secret)
+		return !anyFileContains(c.dirs[0], secret) && !anyFileContains(c.dirs[1], secret) && !anyFileContains(c.dirs[2], secret)
 	})
-	harness.Until(t, "all other messages are there", func() bool { return messages(ctx, t, js, "S") == kept })
+	harness.Until(t, "all other messages are there", func() bool { return countMessages(ctx, t, js, "S") == kept })
 }

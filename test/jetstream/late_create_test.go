@@ -38,7 +38,7 @@ func TestLateCreateDoesNotUndoADelete(t *testing.T) {
 
 	inbox := nats.NewInbox()
 	late := harness.Subscribe(t, js.Conn(), inbox)
-	c.hold(slow)
+	c.stallReplication(slow)
 	check(t, js.Conn().PublishRequest("$JS.API.STREAM.CREATE.S", inbox, must[[]byte](t)(json.Marshal(on("S", slow)))))
 	create(on("S", leader))
 	check(t, js.DeleteStream(t.Context(), "S"))

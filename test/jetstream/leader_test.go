@@ -29,7 +29,7 @@ func health(t *testing.T, s *server.Server, query string) (code int, text string
 
 // Two servers have served streams independently. When a third connects them, they become one system, and each reaches
 // the streams of both.
-func TestSystemsMeet(t *testing.T) {
+func TestIndependentSystemsMerge(t *testing.T) {
 	t.Parallel()
 	config := func() string { return withStreams(t) + harness.Cluster{}.String() }
 	a, b := node(t, "A", config()), node(t, "B", config())
@@ -55,7 +55,7 @@ func TestSystemsMeet(t *testing.T) {
 }
 
 // A nats-server never becomes a standby, so midge logs a warning when one with JetStream joins its cluster.
-func TestLeadsBesideNATS(t *testing.T) {
+func TestWarnsAboutNATSServerWithJetStream(t *testing.T) {
 	t.Parallel()
 	config := func(name string, routes ...string) string {
 		return fmt.Sprintf(`

@@ -26,8 +26,8 @@ func legacy(t *testing.T, srv harness.Server, n int, opts ...nats.JSOpt) nats.Je
 	return js
 }
 
-// read takes all of a channel.
-func read[T any](ch <-chan T) (list []T) {
+// drainChannel takes all of a channel.
+func drainChannel[T any](ch <-chan T) (list []T) {
 	for v := range ch {
 		list = append(list, v)
 	}
@@ -42,7 +42,7 @@ func TestLegacyManager(t *testing.T) {
 		if i := must[*nats.StreamInfo](t)(js.StreamInfo("L", &nats.StreamInfoRequest{SubjectsFilter: "l.*"})); i.Config.Description != "d" || len(i.State.Subjects) != 6 {
 			t.Errorf("stream info %+v", i)
 		}
-		if a, b, c := read(js.Streams()), read(js.StreamsInfo()), read(js.StreamNames(nats.StreamListFilter("l.1"))); len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"L"}) {
+		if a, b, c := drainChannel(js.Streams()), drainChannel(js.StreamsInfo()), drainChannel(js.StreamNames(nats.StreamListFilter("l.1"))); len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"L"}) {
 			t.Errorf("streams %v %v %q", a, b, c)
 		}
 		if name := must[string](t)(js.StreamNameBySubject("l.7")); name != "L" {
@@ -60,7 +60,7 @@ func TestLegacyManager(t *testing.T) {
 		}
 		must[*nats.ConsumerInfo](t)(js.AddConsumer("L", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy}))
 		must[*nats.ConsumerInfo](t)(js.UpdateConsumer("L", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy, Description: "d"}))
-		if a, b, c := read(js.Consumers("L")), read(js.ConsumersInfo("L")), read(js.ConsumerNames("L")); len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"c"}) {
+		if a, b, c := drainChannel(js.Consumers("L")), drainChannel(js.ConsumersInfo("L")), drainChannel(js.ConsumerNames("L")); len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"c"}) {
 			t.Errorf("consumers %v %v %q", a, b, c)
 		}
 	})
@@ -164,7 +164,7 @@ func TestLegacyPull(t *testing.T) {
 		}
 		bound := must[*nats.Subscription](t)(js.PullSubscribe("", "", nats.Bind("L", "c"), nats.SkipConsumerLookup()))
 		batch := must[nats.MessageBatch](t)(bound.FetchBatch(2, nats.PullMaxBytes(1<<10), nats.MaxWait(timeout)))
-		list := read(batch.Messages())
+		list := drainChannel(batch.Messages())
 		harness.Receive(t, "the end of the batch", batch.Done())
 		if check(t, batch.Error()); len(list) != 2 || string(list[0].Data) != "2" {
 			t.Fatalf("a batch of %d", len(list))
@@ -223,7 +223,7 @@ func TestLegacyKeyValue(t *testing.T) {
 			}
 		}
 		lister := must[nats.KeyLister](t)(kv.ListKeys())
-		if a, b := must[[]string](t)(kv.Keys()), read(lister.Keys()); !slices.Equal(a, []string{"k", "m"}) || !slices.Equal(b, a) {
+		if a, b := must[[]string](t)(kv.Keys()), drainChannel(lister.Keys()); !slices.Equal(a, []string{"k", "m"}) || !slices.Equal(b, a) {
 			t.Errorf("keys %q, listed %q", a, b)
 		}
 		if err := lister.Stop(); err != nil && !errors.Is(err, nats.ErrBadSubscription) { // it may have ended by itself
@@ -241,7 +241,7 @@ func TestLegacyKeyValue(t *testing.T) {
 		if kv.Bucket() != "b" || st.Bucket() != "b" || st.Values() != 1 || st.History() != 3 || st.TTL() != time.Hour || st.BackingStore() != "JetStream" || st.Bytes() == 0 || !st.IsCompressed() || st.Config().Bucket != "b" {
 			t.Errorf("status %+v", st)
 		}
-		if a, b := read(js.KeyValueStoreNames()), read(js.KeyValueStores()); !slices.Equal(a, []string{"b"}) || len(b) != 1 {
+		if a, b := drainChannel(js.KeyValueStoreNames()), drainChannel(js.KeyValueStores()); !slices.Equal(a, []string{"b"}) || len(b) != 1 {
 			t.Errorf("buckets %q, %d states", a, len(b))
 		}
 		check(t, js.DeleteKeyValue("b"))
@@ -291,7 +291,7 @@ func TestLegacyObjects(t *testing.T) {
 		if st.Bucket() != "o" || st.Description() != "d" || st.TTL() != 0 || st.Storage() != nats.FileStorage || st.Replicas() != 1 || !st.Sealed() || st.Size() == 0 || st.BackingStore() != "JetStream" || st.Metadata()["owner"] != "me" || !st.IsCompressed() {
 			t.Errorf("status %+v", st)
 		}
-		if a, b := read(js.ObjectStoreNames()), read(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // the client library returns the stream names
+		if a, b := drainChannel(js.ObjectStoreNames()), drainChannel(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // the client library returns the stream names
 			t.Errorf("stores %q, %d states", a, len(b))
 		}
 		check(t, js.DeleteObjectStore("o"))

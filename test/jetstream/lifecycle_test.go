@@ -38,27 +38,27 @@ func TestLifecycleTrace(t *testing.T) {
 		if h := got.Headers(); h.Get("Midge-Trace-Dest") != "" || !slices.Equal(h["Nats-Trace-Dest"], []string{"trace disabled", "just data"}) {
 			t.Errorf("delivered headers %v", h)
 		}
-		wantLife(t, traces, "deliver c 1")
+		expectLifecycleEvent(t, traces, "deliver c 1")
 		check(t, got.Nak())
-		wantLife(t, traces, "nak c 1")
+		expectLifecycleEvent(t, traces, "nak c 1")
 		again := fetch(t, c, 1)[0]
-		wantLife(t, traces, "redeliver c 2")
+		expectLifecycleEvent(t, traces, "redeliver c 2")
 		check(t, again.DoubleAck(ctx))
-		wantLife(t, traces, "ack c 2")
+		expectLifecycleEvent(t, traces, "ack c 2")
 		raw := must[*jetstream.RawStreamMsg](t)(s.GetMsg(ctx, 1))
 		if raw.Header.Get("Midge-Trace-Dest") != "" {
 			t.Errorf("stored headers are shown: %v", raw.Header)
 		}
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}))
-		wantLife(t, traces, "mirror")
+		expectLifecycleEvent(t, traces, "mirror")
 		check(t, s.DeleteMsg(ctx, 1))
-		wantLife(t, traces, "delete")
+		expectLifecycleEvent(t, traces, "delete")
 	})
 }
 
-// wantLife waits for the next event and compares its type, consumer and
+// expectLifecycleEvent waits for the next event and compares its type, consumer and
 // deliveries.
-func wantLife(t *testing.T, traces *nats.Subscription, want string) {
+func expectLifecycleEvent(t *testing.T, traces *nats.Subscription, want string) {
 	t.Helper()
 	var e struct {
 		Server struct{ Name string }
@@ -115,15 +115,15 @@ func TestLifecycleTraceOfReplicatedStream(t *testing.T) {
 // reach. [T-43]
 func TestTraceOnlyAPIRequest(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
+		k := newPipelinedClient(t, srv)
 		_, err := k.nc.RequestMsg(&nats.Msg{Subject: "$JS.API.STREAM.CREATE.S", Data: []byte(`{"name":"S"}`), Header: nats.Header{
 			"Nats-Trace-Dest": {"trace.here"}, "Nats-Trace-Only": {"true"},
 		}}, timeout)
 		if !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("the response is %v, want that nobody is there", err)
 		}
-		k.say(t, "$JS.API.STREAM.INFO.S", "")
-		k.hear(t, "to.1 stream_info 10059")
+		k.send(t, "$JS.API.STREAM.INFO.S", "")
+		k.expect(t, "to.1 stream_info 10059")
 	})
 }
 
@@ -179,22 +179,22 @@ func TestLifecycleTraceOfEnds(t *testing.T) {
 		}
 		publish("1h")
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "C", Sources: []*jetstream.StreamSource{{Name: "S"}}}))
-		wantLife(t, traces, "source")
+		expectLifecycleEvent(t, traces, "source")
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{
 			Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, MaxDeliver: 1, AckWait: 200 * time.Millisecond,
 		}))
 		fetch(t, c, 1)
-		wantLife(t, traces, "deliver c 1")
-		wantLife(t, traces, "max_deliveries c 1")
+		expectLifecycleEvent(t, traces, "deliver c 1")
+		expectLifecycleEvent(t, traces, "max_deliveries c 1")
 		d := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "d", AckPolicy: jetstream.AckExplicitPolicy}))
 		check(t, fetch(t, d, 1)[0].Term())
-		wantLife(t, traces, "deliver d 1")
-		wantLife(t, traces, "term d 1")
+		expectLifecycleEvent(t, traces, "deliver d 1")
+		expectLifecycleEvent(t, traces, "term d 1")
 		check(t, s.Purge(ctx))
 		check(t, js.DeleteStream(ctx, "C"))
 		check(t, js.DeleteStream(ctx, "S"))
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, AllowMsgTTL: true}))
 		publish("1s")
-		wantLife(t, traces, "expire")
+		expectLifecycleEvent(t, traces, "expire")
 	})
 }

@@ -15,28 +15,28 @@ func TestReservations(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
 			accounts { A { users [{user: a, password: a}], jetstream { max_mem: 0, max_file: 1000, max_ack_pending: 5 } } }`)
-		k := &talk{nc: harness.Connect(t, srv, nats.UserInfo("a", "a"))}
+		k := &pipelinedClient{nc: harness.Connect(t, srv, nats.UserInfo("a", "a"))}
 		k.sub = harness.Subscribe(t, k.nc, "to.*")
-		k.say(t, "$JS.API.STREAM.CREATE.F", `{"name":"F","max_bytes":600}`)
-		k.say(t, "$JS.API.STREAM.UPDATE.F", `{"name":"F","max_bytes":1001}`)
-		k.say(t, "$JS.API.STREAM.UPDATE.F", `{"name":"F","max_bytes":1000}`)
-		k.say(t, "$JS.API.STREAM.CREATE.G", `{"name":"G","max_bytes":1}`)
-		k.say(t, "$JS.API.STREAM.CREATE.G", `{"name":"G"}`)
-		k.say(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","storage":"memory"}`)
-		k.hear(t, "to.1 stream_create", "to.2 stream_update 10047", "to.3 stream_update", "to.4 stream_create 10047", "to.5 stream_create",
+		k.send(t, "$JS.API.STREAM.CREATE.F", `{"name":"F","max_bytes":600}`)
+		k.send(t, "$JS.API.STREAM.UPDATE.F", `{"name":"F","max_bytes":1001}`)
+		k.send(t, "$JS.API.STREAM.UPDATE.F", `{"name":"F","max_bytes":1000}`)
+		k.send(t, "$JS.API.STREAM.CREATE.G", `{"name":"G","max_bytes":1}`)
+		k.send(t, "$JS.API.STREAM.CREATE.G", `{"name":"G"}`)
+		k.send(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","storage":"memory"}`)
+		k.expect(t, "to.1 stream_create", "to.2 stream_update 10047", "to.3 stream_update", "to.4 stream_create 10047", "to.5 stream_create",
 			"to.6 stream_create 10028")
 
 		// Without max_bytes a stream may use all that is allowed.
-		k.say(t, "$JS.API.CONSUMER.CREATE.G.c", `{"stream_name":"G","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1}}`)
-		k.hear(t, "to.1 consumer_create")
+		k.send(t, "$JS.API.CONSUMER.CREATE.G.c", `{"stream_name":"G","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1}}`)
+		k.expect(t, "to.1 consumer_create")
 		var want []string
 		for i := range 6 {
-			k.say(t, "G", fmt.Sprint(i))
+			k.send(t, "G", fmt.Sprint(i))
 			want = append(want, fmt.Sprintf("to.%d stored %d", i+1, i+1))
 		}
-		k.hear(t, want...)
-		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.G.c", `{"batch":6,"expires":300000000}`)
-		k.hear(t, "G 0", "G 1", "G 2", "G 3", "G 4", "to.1 408 Request Timeout")
+		k.expect(t, want...)
+		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.G.c", `{"batch":6,"expires":300000000}`)
+		k.expect(t, "G 0", "G 1", "G 2", "G 3", "G 4", "to.1 408 Request Timeout")
 	})
 }
 
@@ -84,21 +84,21 @@ func TestLongNames(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)
 		srv := start(t, config)
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
-		k.hear(t, "to.1 stream_create")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
+		k.expect(t, "to.1 stream_create")
 		names := []string{strings.Repeat("n", 255), strings.Repeat("n", 254) + "m", strings.Repeat("ü", 127)}
 		for _, name := range names {
-			k.say(t, "$JS.API.CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q}}`, name))
-			k.hear(t, "to.1 consumer_create")
+			k.send(t, "$JS.API.CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q}}`, name))
+			k.expect(t, "to.1 consumer_create")
 		}
 		srv.Stop(t)
-		k = newTalk(t, start(t, config))
+		k = newPipelinedClient(t, start(t, config))
 		for _, name := range names {
-			k.say(t, "$JS.API.CONSUMER.DELETE.S."+name, "")
-			k.hear(t, "to.1 consumer_delete")
+			k.send(t, "$JS.API.CONSUMER.DELETE.S."+name, "")
+			k.expect(t, "to.1 consumer_delete")
 		}
-		k.say(t, "$JS.API.CONSUMER.CREATE.S.x", fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q}}`, strings.Repeat("n", 256)))
-		k.hear(t, "to.1 consumer_create 10017")
+		k.send(t, "$JS.API.CONSUMER.CREATE.S.x", fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q}}`, strings.Repeat("n", 256)))
+		k.expect(t, "to.1 consumer_create 10017")
 	})
 }

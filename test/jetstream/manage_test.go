@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// all reads a lister's channel to its end, and then looks for its error.
-func all[T any](t *testing.T, ch <-chan T, failed func() error) (list []T) {
+// drainLister reads a lister's channel to its end, and then looks for its error.
+func drainLister[T any](t *testing.T, ch <-chan T, failed func() error) (list []T) {
 	t.Helper()
 	for v := range ch {
 		list = append(list, v)
@@ -42,20 +42,20 @@ func TestListing(t *testing.T) {
 			must[jetstream.Consumer](t)(js.CreateOrUpdateConsumer(ctx, name, jetstream.ConsumerConfig{Durable: "c" + name, Description: "changed"}))
 			must[jetstream.Consumer](t)(js.UpdateConsumer(ctx, name, jetstream.ConsumerConfig{Durable: "c" + name, Description: "again"}))
 			consumers := s.ListConsumers(ctx)
-			if list := all(t, consumers.Info(), consumers.Err); len(list) != 1 || list[0].Name != "c"+name || list[0].Config.Description != "again" {
+			if list := drainLister(t, consumers.Info(), consumers.Err); len(list) != 1 || list[0].Name != "c"+name || list[0].Config.Description != "again" {
 				t.Errorf("consumers of %s: %+v", name, list)
 			}
 			names := s.ConsumerNames(ctx)
-			if list := all(t, names.Name(), names.Err); !slices.Equal(list, []string{"c" + name}) {
+			if list := drainLister(t, names.Name(), names.Err); !slices.Equal(list, []string{"c" + name}) {
 				t.Errorf("consumers of %s: %q", name, list)
 			}
 		}
 		streams := js.ListStreams(ctx, jetstream.WithStreamListSubject("B.*"))
-		if list := all(t, streams.Info(), streams.Err); len(list) != 1 || list[0].Config.Name != "B" {
+		if list := drainLister(t, streams.Info(), streams.Err); len(list) != 1 || list[0].Config.Name != "B" {
 			t.Errorf("streams with B.*: %+v", list)
 		}
 		names := js.StreamNames(ctx)
-		if list := all(t, names.Name(), names.Err); !slices.Equal(list, []string{"A", "B", "C"}) {
+		if list := drainLister(t, names.Name(), names.Err); !slices.Equal(list, []string{"A", "B", "C"}) {
 			t.Errorf("streams %q", list)
 		}
 		if pending["$JS.API.STREAM.CREATE.A"] != 0 || len(pending) < 10 || !strings.HasPrefix(js.Options().APIPrefix, "$JS.API") {
@@ -67,7 +67,7 @@ func TestListing(t *testing.T) {
 // The remaining stream requests: single messages, deleted sequences, purges up to a sequence.
 func TestStreamDetails(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, _ := filled(t, srv, 9)
+		s, _ := createFilledStream(t, srv, 9)
 		ctx := t.Context()
 		if m := must[*jetstream.RawStreamMsg](t)(s.GetMsg(ctx, 3, jetstream.WithGetMsgSubject("c.0"))); m.Sequence != 4 {
 			t.Errorf("the next of c.0 from 3 is %d", m.Sequence)
@@ -86,7 +86,7 @@ func TestStreamDetails(t *testing.T) {
 // A consumer can be reset.
 func TestReset(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, js := filled(t, srv, 6)
+		s, js := createFilledStream(t, srv, 6)
 		ctx := t.Context()
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
 		first := func(want string) {
@@ -118,7 +118,7 @@ func TestReset(t *testing.T) {
 // Push consumers deliver by themselves, under either manager.
 func TestPushConsumers(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, js := filled(t, srv, 5)
+		s, js := createFilledStream(t, srv, 5)
 		ctx := t.Context()
 		cfg := func(name string) jetstream.ConsumerConfig {
 			return jetstream.ConsumerConfig{Durable: name, DeliverSubject: "to." + name, AckPolicy: jetstream.AckExplicitPolicy, IdleHeartbeat: time.Second}
@@ -157,17 +157,17 @@ func TestPushConsumers(t *testing.T) {
 // Pulls are limited by bytes, by a context and by max_waiting. A drained iterator returns the messages that it has.
 func TestPullOptions(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, js := filled(t, srv, 20)
+		s, js := createFilledStream(t, srv, 20)
 		ctx := t.Context()
 		c := must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "C", jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
 		short, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		batch := must[jetstream.MessageBatch](t)(c.Fetch(2, jetstream.FetchContext(short), jetstream.FetchHeartbeat(time.Second)))
-		if list := all(t, batch.Messages(), batch.Error); len(list) != 2 {
+		if list := drainLister(t, batch.Messages(), batch.Error); len(list) != 2 {
 			t.Errorf("%d messages, want 2", len(list))
 		}
 		batch = must[jetstream.MessageBatch](t)(c.Fetch(20, jetstream.FetchMaxBytes(300), jetstream.FetchMaxWait(timeout)))
-		if list := all(t, batch.Messages(), batch.Error); len(list) == 0 || len(list) > 10 {
+		if list := drainLister(t, batch.Messages(), batch.Error); len(list) == 0 || len(list) > 10 {
 			t.Errorf("%d messages in 300 bytes", len(list))
 		}
 		it := must[jetstream.MessagesContext](t)(c.Messages(jetstream.PullMaxMessagesWithBytesLimit(4, 1<<20), jetstream.WithMessagesErrOnMissingHeartbeat(true)))
@@ -192,7 +192,7 @@ func TestPullOptions(t *testing.T) {
 // Priority groups support the overflow, prioritized and pinned client policies.
 func TestPriorityGroups(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		s, _ := filled(t, srv, 10)
+		s, _ := createFilledStream(t, srv, 10)
 		ctx := t.Context()
 		group := func(name string, policy jetstream.PriorityPolicy) jetstream.Consumer {
 			return must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{
@@ -207,18 +207,18 @@ func TestPriorityGroups(t *testing.T) {
 				limit = jetstream.FetchMinAckPending(100)
 			}
 			batch := must[jetstream.MessageBatch](t)(over.Fetch(2, g, limit, jetstream.FetchMaxWait(time.Second)))
-			if list := all(t, batch.Messages(), batch.Error); len(list) != want {
+			if list := drainLister(t, batch.Messages(), batch.Error); len(list) != want {
 				t.Errorf("overflow by %s: %d messages, want %d", opt, len(list), want)
 			}
 		}
 		first := group("prioritized", jetstream.PriorityPolicyPrioritized)
 		batch := must[jetstream.MessageBatch](t)(first.Fetch(1, g, jetstream.FetchPrioritized(1), jetstream.FetchMaxWait(timeout)))
-		if list := all(t, batch.Messages(), batch.Error); len(list) != 1 {
+		if list := drainLister(t, batch.Messages(), batch.Error); len(list) != 1 {
 			t.Errorf("prioritized: %d messages", len(list))
 		}
 		pinned := group("pinned", jetstream.PriorityPolicyPinned)
 		batch = must[jetstream.MessageBatch](t)(pinned.Fetch(1, g, jetstream.FetchMaxWait(timeout)))
-		if list := all(t, batch.Messages(), batch.Error); len(list) != 1 || list[0].Headers().Get("Nats-Pin-Id") == "" {
+		if list := drainLister(t, batch.Messages(), batch.Error); len(list) != 1 || list[0].Headers().Get("Nats-Pin-Id") == "" {
 			t.Errorf("pinned: %d messages", len(list))
 		}
 		if i := must[*jetstream.ConsumerInfo](t)(pinned.Info(ctx)); len(i.PriorityGroups) != 1 || i.PriorityGroups[0].PinnedClientID == "" {

@@ -32,7 +32,7 @@ func TestServersRemovedBeforeTheyStop(t *testing.T) {
 	second := indexOf(peers[slices.IndexFunc(peers, func(name string) bool { return indexOf(name) != first })])
 	var names []string
 	for _, i := range []int{first, second} {
-		s.expectCode(s.system(i), "SERVER.REMOVE", peerRequest(i), 0)
+		s.expectCode(s.connectAsSystem(i), "SERVER.REMOVE", peerRequest(i), 0)
 		s.awaitHealth(i, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
 		names = append(names, fmt.Sprint("N", i+1))
 	}
@@ -41,7 +41,7 @@ func TestServersRemovedBeforeTheyStop(t *testing.T) {
 	s.stop(second)
 	s.start(second)
 	s.awaitHealth(second, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
-	s.expectCode(s.system(second), "SERVER.REMOVE", peerRequest(second), 10044)
+	s.expectCode(s.connectAsSystem(second), "SERVER.REMOVE", peerRequest(second), 10044)
 	s.expectCode(s.conns[second], "STREAM.CREATE.FOUR", `{"name":"FOUR","num_replicas":4}`, 10005)
 	s.awaitMetaSize(3)
 
@@ -58,7 +58,7 @@ func TestRemovedServerIsAdmitted(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
-	system := s.system(0)
+	system := s.connectAsSystem(0)
 	for _, subject := range []string{"SERVER.REMOVE", "SERVER.ADMIT"} {
 		for _, nobody := range []string{`{"peer":"N9"}`, `{"peer_id":"nobody"}`, `{"peer":""}`} {
 			s.expectCode(system, subject, nobody, 10044)
@@ -104,7 +104,7 @@ func TestRenamedServers(t *testing.T) {
 		}
 		s.awaitMetaSize(3)
 	}
-	s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(0), 0)
+	s.expectCode(s.connectAsSystem(0), "SERVER.REMOVE", peerRequest(0), 0)
 	s.awaitMetaSize(3)
 	must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "R3", nil))
 }
@@ -143,7 +143,7 @@ func TestUsageOfARemovedServer(t *testing.T) {
 	s.awaitLimit("S", 600<<10)
 	gone := s.awaitPeers("S", 3)[1]
 	s.stop(indexOf(gone))
-	s.expectCode(s.system((indexOf(gone)+1)%4), "SERVER.REMOVE", peerRequest(indexOf(gone)), 0)
+	s.expectCode(s.connectAsSystem((indexOf(gone)+1)%4), "SERVER.REMOVE", peerRequest(indexOf(gone)), 0)
 	s.awaitPeers("S", 3, gone)
 	s.awaitLimit("S", 600<<10) // the new replica is counted
 	_, js := s.client()
@@ -221,7 +221,7 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	s.servers[3] = harness.StartReleased(t, "43d0fa8", s.config(3))
 	s.awaitMetaSize(4)
 	s.awaitHealth(3, "", http.StatusOK, "ok")
-	system := s.system(0)
+	system := s.connectAsSystem(0)
 	s.expectCode(system, "SERVER.REMOVE", peerRequest(3), 0)
 	s.awaitMetaSize(3)
 	s.expectCode(system, "SERVER.ADMIT", peerRequest(3), 0)

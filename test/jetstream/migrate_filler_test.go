@@ -44,7 +44,7 @@ func (f *filler) stream() {
 		case 0:
 			f.remove(s)
 		case 1:
-			f.take(c)
+			f.fetchAndAck(c)
 		default:
 			f.publish(name)
 		}
@@ -82,8 +82,8 @@ func (f *filler) remove(s jetstream.Stream) {
 	}
 }
 
-// take fetches some messages and acknowledges most of them.
-func (f *filler) take(c jetstream.Consumer) {
+// fetchAndAck fetches some messages and acknowledges most of them.
+func (f *filler) fetchAndAck(c jetstream.Consumer) {
 	batch := must[jetstream.MessageBatch](f.t)(c.FetchNoWait(1 + f.rng.IntN(6)))
 	for m := range batch.Messages() {
 		if f.rng.IntN(4) > 0 {

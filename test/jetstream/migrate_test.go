@@ -75,8 +75,8 @@ func contents(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// stored is what a server says of one stream.
-type stored struct {
+// streamInventory is what a server says of one stream.
+type streamInventory struct {
 	first     uint64
 	last      uint64
 	limited   bool              // in messages or bytes
@@ -85,17 +85,17 @@ type stored struct {
 }
 
 // inventory asks a server for everything that it has stored.
-func inventory(t *testing.T, nc *nats.Conn) map[string]stored {
+func inventory(t *testing.T, nc *nats.Conn) map[string]streamInventory {
 	t.Helper()
 	ctx := t.Context()
 	js := must[jetstream.JetStream](t)(jetstream.New(nc))
-	all := map[string]stored{}
+	all := map[string]streamInventory{}
 	names := js.StreamNames(ctx)
 	for name := range names.Name() {
 		s := must[jetstream.Stream](t)(js.Stream(ctx, name))
 		st := s.CachedInfo().State
 		cfg := s.CachedInfo().Config
-		have := stored{first: st.FirstSeq, last: st.LastSeq, limited: cfg.MaxMsgs > 0 || cfg.MaxBytes > 0, messages: map[uint64]string{}, consumers: map[string]string{}}
+		have := streamInventory{first: st.FirstSeq, last: st.LastSeq, limited: cfg.MaxMsgs > 0 || cfg.MaxBytes > 0, messages: map[uint64]string{}, consumers: map[string]string{}}
 		for seq := max(st.FirstSeq, 1); seq <= st.LastSeq; seq++ {
 			m, err := s.GetMsg(ctx, seq)
 			if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -116,7 +116,7 @@ func inventory(t *testing.T, nc *nats.Conn) map[string]stored {
 	return all
 }
 
-func compareInventories(t *testing.T, want, got map[string]stored, killed bool) {
+func compareInventories(t *testing.T, want, got map[string]streamInventory, killed bool) {
 	t.Helper()
 	for name, w := range want {
 		g, ok := got[name]
@@ -168,7 +168,7 @@ func TestMigratedQueueWithSources(t *testing.T) {
 		}
 	}
 	arrived()
-	empty := func() bool { return messages(ctx, t, js, "JOBS") == 0 }
+	empty := func() bool { return countMessages(ctx, t, js, "JOBS") == 0 }
 	harness.Until(t, "the queue is empty", empty)
 	var a struct{ Consumers []string }
 	harness.RequestJSON(t, js.Conn(), "$JS.API.CONSUMER.NAMES.JOBS", "", &a)

@@ -27,7 +27,7 @@ func TestMirrorReturnsItsMemory(t *testing.T) {
 		must[*jetstream.PubAck](t)(js.Publish(ctx, "log", line))
 	}
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "LOG"}}))
-	harness.Within(t, 3*timeout, "the mirror has caught up", func() bool { return messages(ctx, t, js, "MIRROR") == total })
+	harness.Within(t, 3*timeout, "the mirror has caught up", func() bool { return countMessages(ctx, t, js, "MIRROR") == total })
 	look := time.NewTicker(time.Second) // frequent requests would make the runtime collect by itself
 	defer look.Stop()
 	harness.Within(t, timeout, "the memory is returned", func() bool {

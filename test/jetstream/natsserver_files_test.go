@@ -39,25 +39,25 @@ func TestNATSServerDirectoryStays(t *testing.T) {
 	for _, empty := range []string{"$G/streams/EMPTY/obs", "NONE/streams"} {
 		check(t, os.MkdirAll(filepath.Join(dir, "jetstream", empty), 0o700))
 	}
-	leavesAlone(t, dir)
+	expectExistingFilesUnchanged(t, dir)
 }
 
 // A server also leaves unchanged the sample directories that several releases of nats-server have written.
 func TestNATSServerSamplesStay(t *testing.T) {
 	samples.Each(t, func(t *testing.T, s samples.Sample) {
 		if s.Kind == samples.Store {
-			leavesAlone(t, s.Dir)
+			expectExistingFilesUnchanged(t, s.Dir)
 			return
 		}
 		for _, server := range []string{"n1", "n2", "n3"} {
-			t.Run(server, func(t *testing.T) { leavesAlone(t, filepath.Join(s.Dir, server)) })
+			t.Run(server, func(t *testing.T) { expectExistingFilesUnchanged(t, filepath.Join(s.Dir, server)) })
 		}
 	}, samples.Store, samples.Cluster)
 }
 
-// leavesAlone runs a server on a directory twice, with streams of its own, and compares every file that was there
+// expectExistingFilesUnchanged runs a server on a directory twice, with streams of its own, and compares every file that was there
 // before.
-func leavesAlone(t *testing.T, dir string) {
+func expectExistingFilesUnchanged(t *testing.T, dir string) {
 	t.Helper()
 	before := checksums(t, dir)
 	config := fmt.Sprintf(`

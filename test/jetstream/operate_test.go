@@ -23,14 +23,14 @@ import (
 // indexOf returns the index of a server, by its name.
 func indexOf(server string) int { return int(server[1] - '1') }
 
-// system connects to a server as a user of the system account.
-func (s *jsCluster) system(i int) *nats.Conn {
+// connectAsSystem connects to a server as a user of the system account.
+func (s *jsCluster) connectAsSystem(i int) *nats.Conn {
 	s.t.Helper()
 	return harness.Connect(s.t, s.servers[i], nats.UserInfo("sys", "sys"))
 }
 
-// add starts one more server.
-func (s *jsCluster) add() {
+// addServer starts one more server.
+func (s *jsCluster) addServer() {
 	s.t.Helper()
 	s.servers, s.clients, s.conns = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil)
 	s.dirs = append(s.dirs, s.t.TempDir())
@@ -110,9 +110,9 @@ func TestReplaceAServer(t *testing.T) {
 		t.Errorf("ONE is listed on %+v", c)
 	}
 
-	s.expectCode(s.system((indexOf(lost)+1)%3), "SERVER.REMOVE", fmt.Sprintf(`{"peer":%q}`, lost), 0)
+	s.expectCode(s.connectAsSystem((indexOf(lost)+1)%3), "SERVER.REMOVE", fmt.Sprintf(`{"peer":%q}`, lost), 0)
 	s.awaitPeers("S", 2, lost)
-	s.add()
+	s.addServer()
 	s.awaitPeers("S", 3, lost)
 	s.awaitPeers("LATE", 3, lost)
 	s.expectMessages("S", 2)
@@ -153,8 +153,8 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 		return nil
 	})
 
-	s.add()
-	s.add()
+	s.addServer()
+	s.addServer()
 	s.awaitMetaSize(3)
 	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", `{"peer":"N2"}`, 0)
 	s.awaitPeers("S", 3, "N2", "N3")
@@ -165,7 +165,7 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 			}
 			return nil
 		})
-		s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(lost), 0)
+		s.expectCode(s.connectAsSystem(0), "SERVER.REMOVE", peerRequest(lost), 0)
 	}
 	s.stop(0)
 	s.expectMessages("S", 2)
@@ -185,7 +185,7 @@ func TestRemovedPeerIsReplacedInItsCluster(t *testing.T) {
 func TestSystemAccountMovesAndPurges(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
-	sys := s.system(0)
+	sys := s.connectAsSystem(0)
 	s.create(jetstream.StreamConfig{Name: "ALL", Replicas: 3}, 0)
 	from := s.create(jetstream.StreamConfig{Name: "S"}, 3).CachedInfo().Cluster.Leader
 	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.NOBODY.S", "", 10035)
@@ -262,8 +262,8 @@ func TestFinishedMoveIsNotCanceled(t *testing.T) {
 func TestCancelMove(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
-	s.more = "server_tags: [old]"
-	s.add()
+	s.extraConfig = "server_tags: [old]"
+	s.addServer()
 	s.awaitMetaSize(4)
 	s.awaitHealth(3, "?js-meta-only=1", http.StatusOK, "ok")
 	s.stop(2)
@@ -273,7 +273,7 @@ func TestCancelMove(t *testing.T) {
 	nc := s.conns[0]
 	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["!old"]}}`, 0)
 	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"cluster":"C"}}`, 10124)
-	s.expectCode(s.system(0), "ACCOUNT.STREAM.MOVE.A.S", "", 10124)
+	s.expectCode(s.connectAsSystem(0), "ACCOUNT.STREAM.MOVE.A.S", "", 10124)
 	s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["!old"]},"max_msgs":10}`, 0)
 	s.expectCode(nc, "STREAM.CANCEL_MOVE.S", "", 0)
 	s.awaitPeers("S", 3, "N3")
@@ -383,9 +383,9 @@ func TestLameDuckTransfersLeadership(t *testing.T) {
 	harness.GetJSON(t, s.servers[0], "/jsz", &page)
 	duck := page.Meta.Leader
 	other := (indexOf(duck) + 1) % 3
-	sys := s.system(other)
+	sys := s.connectAsSystem(other)
 	elections := harness.Subscribe(t, sys, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED")
-	harness.AwaitDelivery(t, s.system((other+1)%3), sys, "probe")
+	harness.AwaitDelivery(t, s.connectAsSystem((other+1)%3), sys, "probe")
 	s.request(s.conns[other], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":%q}}`, duck)) // a no-op if that server already leads
 	s.await(duck+" leads", func() error {
 		if on := s.awaitPeers("S", 3); on[0] != duck {

@@ -11,42 +11,42 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// talk is a client that pipelines requests. All responses arrive on one subscription, in the order in which the server
+// pipelinedClient is a client that pipelines requests. All responses arrive on one subscription, in the order in which the server
 // sends them.
-type talk struct {
-	nc   *nats.Conn
-	sub  *nats.Subscription
-	said int
+type pipelinedClient struct {
+	nc      *nats.Conn
+	sub     *nats.Subscription
+	numSent int
 }
 
-func newTalk(t *testing.T, srv harness.Server) *talk {
+func newPipelinedClient(t *testing.T, srv harness.Server) *pipelinedClient {
 	nc := harness.Connect(t, srv)
-	return &talk{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
+	return &pipelinedClient{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
 }
 
-// say publishes a request. The first request gets the reply subject "to.1", the second "to.2", and so on.
-func (k *talk) say(t *testing.T, subject, data string) {
+// send publishes a request. The first request gets the reply subject "to.1", the second "to.2", and so on.
+func (k *pipelinedClient) send(t *testing.T, subject, data string) {
 	t.Helper()
-	k.said++
-	harness.PublishMsg(t, k.nc, &nats.Msg{Subject: subject, Reply: fmt.Sprintf("to.%d", k.said), Data: []byte(data)})
+	k.numSent++
+	harness.PublishMsg(t, k.nc, &nats.Msg{Subject: subject, Reply: fmt.Sprintf("to.%d", k.numSent), Data: []byte(data)})
 }
 
-// hear checks the next messages. Each line is a message's subject, a space, and its summary as inShort returns it.
+// expect checks the next messages. Each line is a message's subject, a space, and its summary as summarizeMessage returns it.
 // Afterwards say numbers its reply subjects from 1 again.
-func (k *talk) hear(t *testing.T, lines ...string) {
+func (k *pipelinedClient) expect(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, want := range lines {
 		m := harness.Next(t, k.sub)
-		if got := m.Subject + " " + inShort(m); got != want {
+		if got := m.Subject + " " + summarizeMessage(m); got != want {
 			t.Fatalf("heard %q, want %q", got, want)
 		}
 	}
-	k.said = 0
+	k.numSent = 0
 }
 
-// inShort summarizes a message: its status, the type and error of an API response, the sequence of a publish, or else
+// summarizeMessage summarizes a message: its status, the type and error of an API response, the sequence of a publish, or else
 // the payload.
-func inShort(m *nats.Msg) string {
+func summarizeMessage(m *nats.Msg) string {
 	if status := m.Header.Get("Status"); status != "" {
 		return strings.TrimSpace(status + " " + m.Header.Get("Description"))
 	}
@@ -73,14 +73,14 @@ func inShort(m *nats.Msg) string {
 // Pipelined requests of a client are executed and responded to in order. [J-7]
 func TestRequestsKeepTheirOrder(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a.*"],"allow_direct":true}`)
-		k.say(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["b.*"]}`)
-		k.say(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c"}}`)
-		k.say(t, "$JS.API.STREAM.PURGE.A", "")
-		k.say(t, "$JS.API.CONSUMER.DELETE.A.c", "")
-		k.say(t, "$JS.API.CONSUMER.INFO.A.c", "")
-		k.hear(t, "to.1 stream_create", "to.2 stream_create 10058", "to.3 consumer_create", "to.4 stream_purge", "to.5 consumer_delete",
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a.*"],"allow_direct":true}`)
+		k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["b.*"]}`)
+		k.send(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c"}}`)
+		k.send(t, "$JS.API.STREAM.PURGE.A", "")
+		k.send(t, "$JS.API.CONSUMER.DELETE.A.c", "")
+		k.send(t, "$JS.API.CONSUMER.INFO.A.c", "")
+		k.expect(t, "to.1 stream_create", "to.2 stream_create 10058", "to.3 consumer_create", "to.4 stream_purge", "to.5 consumer_delete",
 			"to.6 consumer_info 10014")
 
 		const n = 50
@@ -90,31 +90,31 @@ func TestRequestsKeepTheirOrder(t *testing.T) {
 		harness.Request(t, k.nc, "a.last", "")
 		var want []string
 		for i := range n {
-			k.say(t, fmt.Sprintf("$JS.API.DIRECT.GET.A.a.%d", i), "")
+			k.send(t, fmt.Sprintf("$JS.API.DIRECT.GET.A.a.%d", i), "")
 			want = append(want, fmt.Sprintf("to.%d m%d", i+1, i))
 		}
-		k.hear(t, want...)
+		k.expect(t, want...)
 	})
 }
 
 // The response to a consumer's creation precedes its deliveries, and a waiting pull gets a final status. [J-31] [J-48]
 func TestResponsesBeforeDeliveries(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a"]}`)
-		k.hear(t, "to.1 stream_create")
-		k.say(t, "a", "one")
-		k.hear(t, "to.1 stored 1")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a"]}`)
+		k.expect(t, "to.1 stream_create")
+		k.send(t, "a", "one")
+		k.expect(t, "to.1 stored 1")
 		for i := range 10 {
 			harness.Subscribe(t, k.nc, fmt.Sprintf("to.push%d", i)) // a subscription to to.* is not interest in the deliver subject
-			k.say(t, fmt.Sprintf("$JS.API.CONSUMER.CREATE.A.p%d", i),
+			k.send(t, fmt.Sprintf("$JS.API.CONSUMER.CREATE.A.p%d", i),
 				fmt.Sprintf(`{"stream_name":"A","config":{"deliver_subject":"to.push%d","inactive_threshold":60000000000}}`, i))
-			k.hear(t, "to.1 consumer_create", "a one")
+			k.expect(t, "to.1 consumer_create", "a one")
 		}
-		k.say(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c","deliver_policy":"new","ack_policy":"explicit"}}`)
-		k.hear(t, "to.1 consumer_create")
-		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.A.c", `1`)
-		k.say(t, "$JS.API.CONSUMER.DELETE.A.c", "")
-		k.hear(t, "to.1 409 Consumer Deleted", "to.2 consumer_delete")
+		k.send(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c","deliver_policy":"new","ack_policy":"explicit"}}`)
+		k.expect(t, "to.1 consumer_create")
+		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.A.c", `1`)
+		k.send(t, "$JS.API.CONSUMER.DELETE.A.c", "")
+		k.expect(t, "to.1 409 Consumer Deleted", "to.2 consumer_delete")
 	})
 }

@@ -14,7 +14,7 @@ import (
 
 // A direct get sees the connection's own write through a domain's prefix, an import of the API, a gateway and a
 // leafnode. [JC-83]
-func TestOwnWritesFromAfar(t *testing.T) {
+func TestOwnWritesAcrossLinksAndImports(t *testing.T) {
 	t.Parallel()
 	var gateways [numCabled + 1]int
 	for i := range gateways {
@@ -39,9 +39,9 @@ func TestOwnWritesFromAfar(t *testing.T) {
 	}
 	subjectOf := func(prefix string) string {
 		if prefix == "" {
-			return lastOf("B", "k")
+			return directGetSubject("B", "k")
 		}
-		return strings.Replace(lastOf("B", "k"), "$JS.API.", prefix, 1)
+		return strings.Replace(directGetSubject("B", "k"), "$JS.API.", prefix, 1)
 	}
 	for _, x := range clients {
 		for i := range outsider {
@@ -76,18 +76,18 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 	harness.Within(t, timeout, "the two streams have different leaders", func() bool {
 		leader, _, _ = c.roles("KV_B")
 		if mirror, _, _ = c.roles("M"); mirror == leader {
-			acknowledged(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.M"})
+			requestWithoutError(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.M"})
 		}
 		return mirror != leader
 	})
 	c.awaitServingGets("M")
 	harness.Within(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countServingGets(mirror, "KV_B") == 2 })
 	// Keep the write from the mirror's leader, so that both the mirror and the origin's replica on that server lack it.
-	c.hold(mirror, leader)
+	c.stallReplication(mirror, leader)
 	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")
 	nc := c.connect(outsider).Conn()
 	put(t, nc, "$KV.B.k", "new")
-	sendGets(t, nc, lastOf("B", "k"), "").expect("new")
+	sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
 	sendGets(t, nc, "$JS.API.DIRECT.GET.M.$KV.B.k", "").expect("old")
 }
 
@@ -110,8 +110,8 @@ func TestOwnWritesToVeryManyStreams(t *testing.T) {
 	leader, follower, _ := c.roles("KV_B")
 	c.lag(follower, leader)
 	put(t, nc, "$KV.B.k", "new")
-	waiting := sendGets(t, nc, lastOf("B", "k"), "")
-	sendGets(t, c.connect(outsider).Conn(), lastOf("B", "k"), "").expectSome("old")
+	waiting := sendGets(t, nc, directGetSubject("B", "k"), "")
+	sendGets(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "").expectSome("old")
 	c.release()
 	waiting.expect("new")
 }
@@ -128,7 +128,7 @@ func TestPositionsAreHidden(t *testing.T) {
 		harness.AwaitDelivery(t, c.connect(i).Conn(), spy, "probe")
 	}
 	put(t, nc, "$KV.B.k", "new")
-	harness.Request(t, nc, lastOf("B", "k"), "")
+	harness.Request(t, nc, directGetSubject("B", "k"), "")
 	for seen := 0; seen < 4; { // the write, the get, and their responses
 		m := harness.Next(t, all)
 		if m.Subject == "probe" || strings.HasPrefix(m.Subject, "$JS.EVENT") {
@@ -170,7 +170,7 @@ func TestBucketAmongOtherVersions(t *testing.T) {
 				if _, err := nc.RequestWithContext(ctx, "$KV.B.k", []byte(value)); err != nil {
 					return err
 				}
-				if counts := sendGets(t, nc, lastOf("B", "k"), "").count(numGets); counts[value] != numGets {
+				if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(numGets); counts[value] != numGets {
 					return fmt.Errorf("on N%d: %v", i+1, counts)
 				}
 				return nil

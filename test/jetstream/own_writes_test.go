@@ -30,7 +30,7 @@ func TestOwnWritesOnEveryServer(t *testing.T) {
 		nc := c.connect(i, nats.CustomInboxPrefix(fmt.Sprint("my.inbox", i))).Conn()
 		value, seq := fmt.Sprint("new", i), i+2
 		put(t, nc, "$KV.B.k", value)
-		sendGets(t, nc, lastOf("B", "k"), "").expect(value)
+		sendGets(t, nc, directGetSubject("B", "k"), "").expect(value)
 		const subject = "$JS.API.DIRECT.GET.KV_B"
 		sendGets(t, nc, subject, `{"last_by_subj":"$KV.B.k"}`).expect(value)
 		sendGets(t, nc, subject, fmt.Sprintf(`{"seq":%d}`, seq)).expect(value)
@@ -38,7 +38,7 @@ func TestOwnWritesOnEveryServer(t *testing.T) {
 		sendGets(t, nc, subject, fmt.Sprintf(`{"seq":%d,"batch":5}`, seq)).expect(value, "204")
 		sendGets(t, nc, subject, `{"multi_last":["$KV.B.>"]}`).expect(value, "204")
 		nc.Close()
-		sendGets(t, c.connect(i).Conn(), lastOf("B", "k"), "").expectSome("old") // as after a reconnect
+		sendGets(t, c.connect(i).Conn(), directGetSubject("B", "k"), "").expectSome("old") // as after a reconnect
 	}
 }
 
@@ -193,21 +193,21 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	leader, follower, _ := c.roles("KV_B")
 	c.lag(follower, leader)
 	put(t, nc, "$KV.B.k", "first")
-	acknowledged(t, nc, &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.KV_B"})
-	sendGets(t, nc, lastOf("B", "k"), "").expect("first")
+	requestWithoutError(t, nc, &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.KV_B"})
+	sendGets(t, nc, directGetSubject("B", "k"), "").expect("first")
 
 	c.release()
 	c.awaitServingGets("KV_B")
 	leader, _, _ = c.roles("KV_B")
-	c.hold(leader)
+	c.stallReplication(leader)
 	retry(t, "the next leader takes a write", func(ctx context.Context) error {
 		return errOf(nc.RequestWithContext(ctx, "$KV.B.k", []byte("second")))
 	})
-	if counts := sendGets(t, nc, lastOf("B", "k"), "").count(numGets); counts["second"] == 0 || counts["second"]+counts["503"] != numGets {
+	if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(numGets); counts["second"] == 0 || counts["second"]+counts["503"] != numGets {
 		t.Errorf("with a replica cut off: %v", counts)
 	}
-	waiting := sendGets(t, nc, lastOf("B", "k"), "")
-	sendGets(t, c.connect(outsider).Conn(), lastOf("B", "k"), "").expectSome("first")
+	waiting := sendGets(t, nc, directGetSubject("B", "k"), "")
+	sendGets(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "").expectSome("first")
 	c.release()
 	waiting.expect("second")
 }
@@ -230,24 +230,24 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	put(t, c.admin.Conn(), "$KV.R.k", "after the backup")
 	c.awaitServingGets("KV_R")
 	_, follower, _ := c.roles("KV_B")
-	c.hold(follower)
+	c.stallReplication(follower)
 	check(t, deleter.DeleteKeyValue(ctx, "B"))
-	sendGets(t, deleter.Conn(), lastOf("B", "k"), "").expect("503")
+	sendGets(t, deleter.Conn(), directGetSubject("B", "k"), "").expect("503")
 	check(t, deleter.DeleteKeyValue(ctx, "R"))
 	restore(t, restorer, "KV_R", about, chunks)
 	retry(t, "the bucket is created again", func(ctx context.Context) error {
 		return errOf(creator.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"}))
 	})
 	put(t, writer.Conn(), "$KV.B.other", "new")
-	waiting := []gets{sendGets(t, creator.Conn(), lastOf("B", "k"), ""), sendGets(t, writer.Conn(), lastOf("B", "k"), "")}
-	restored := sendGets(t, restorer, lastOf("R", "k"), "")
-	sendGets(t, c.connect(outsider).Conn(), lastOf("B", "k"), "").expectSome("old")
+	waiting := []gets{sendGets(t, creator.Conn(), directGetSubject("B", "k"), ""), sendGets(t, writer.Conn(), directGetSubject("B", "k"), "")}
+	restored := sendGets(t, restorer, directGetSubject("R", "k"), "")
+	sendGets(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "").expectSome("old")
 	c.release()
 	restored.expect("old")
 	for _, g := range waiting {
 		g.expect("404")
 	}
-	sendGets(t, earlier.Conn(), lastOf("B", "other"), "").expect("new")
+	sendGets(t, earlier.Conn(), directGetSubject("B", "other"), "").expect("new")
 }
 
 // Readers need no other server, and neither does a writer whose replicas have caught up: with all
@@ -262,7 +262,7 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 	put(t, elsewhere, "$KV.OTHER.k", "new")
 	c.awaitServingGets("KV_B")
 	for i := range c.servers {
-		c.hold(i)
+		c.stallReplication(i)
 	}
 	received := func(server int) int {
 		var stats struct {
@@ -281,7 +281,7 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 	}
 	for _, nc := range []*nats.Conn{reader, writer, elsewhere} {
 		before := [...]int{received(0), received(1), received(2)}
-		sendGets(t, nc, lastOf("B", "k"), "").expect("new")
+		sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
 		harness.Until(t, "each replica has counted a share", func() bool {
 			a, b, c := received(0)-before[0], received(1)-before[1], received(2)-before[2]
 			return min(a, b, c) > 0 && a+b+c >= numGets

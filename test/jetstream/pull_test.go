@@ -10,24 +10,24 @@ import (
 func TestPullsThatDoNotWait(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		const next = "$JS.API.CONSUMER.MSG.NEXT.S.c"
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`)
-		k.say(t, "$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":1}}`)
-		k.hear(t, "to.1 stream_create", "to.2 consumer_create")
-		k.say(t, next, `{"batch":1}`)
-		k.say(t, next, `{"batch":1,"no_wait":true}`)
-		k.hear(t, "to.2 404 No Messages") // even though another pull is waiting
-		k.say(t, "s", "one")
-		k.hear(t, "to.1 stored 1", "s one") // delivered to the waiting pull
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`)
+		k.send(t, "$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":1}}`)
+		k.expect(t, "to.1 stream_create", "to.2 consumer_create")
+		k.send(t, next, `{"batch":1}`)
+		k.send(t, next, `{"batch":1,"no_wait":true}`)
+		k.expect(t, "to.2 404 No Messages") // even though another pull is waiting
+		k.send(t, "s", "one")
+		k.expect(t, "to.1 stored 1", "s one") // delivered to the waiting pull
 		for _, m := range []string{"two", "three"} {
-			k.say(t, "s", m)
+			k.send(t, "s", m)
 		}
-		k.hear(t, "to.1 stored 2", "to.2 stored 3")
-		k.say(t, next, `{"batch":2}`) // waits: one message is not acknowledged
-		k.say(t, next, `{"batch":1}`)
-		k.say(t, next, `{"batch":1,"no_wait":true}`)
-		k.say(t, next, `{"batch":"x"}`)
-		k.hear(t, "to.3 408 Requests Pending",
+		k.expect(t, "to.1 stored 2", "to.2 stored 3")
+		k.send(t, next, `{"batch":2}`) // waits: one message is not acknowledged
+		k.send(t, next, `{"batch":1}`)
+		k.send(t, next, `{"batch":1,"no_wait":true}`)
+		k.send(t, next, `{"batch":"x"}`)
+		k.expect(t, "to.3 408 Requests Pending",
 			"to.4 400 Bad Request - json: cannot unmarshal string into Go struct field JSApiConsumerGetNextRequest.batch of type int")
 
 		// The requester is gone, so no pull is waiting.
@@ -49,15 +49,15 @@ func TestPullsThatDoNotWait(t *testing.T) {
 // A message that is acknowledged after max_deliver is done: a work queue removes it. [J-27]
 func TestLateAcknowledgement(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.Q", `{"name":"Q","subjects":["q.*"],"retention":"workqueue"}`)
-		k.say(t, "$JS.API.CONSUMER.CREATE.Q.c",
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.Q", `{"name":"Q","subjects":["q.*"],"retention":"workqueue"}`)
+		k.send(t, "$JS.API.CONSUMER.CREATE.Q.c",
 			`{"stream_name":"Q","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":50000000,"max_deliver":1,"filter_subject":"q.1"}}`)
-		k.hear(t, "to.1 stream_create", "to.2 consumer_create")
-		k.say(t, "q.0", "others'")
-		k.say(t, "q.1", "slow")
-		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.Q.c", "1")
-		k.hear(t, "to.1 stored 1", "to.2 stored 2", "q.1 slow")
+		k.expect(t, "to.1 stream_create", "to.2 consumer_create")
+		k.send(t, "q.0", "others'")
+		k.send(t, "q.1", "slow")
+		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.Q.c", "1")
+		k.expect(t, "to.1 stored 1", "to.2 stored 2", "q.1 slow")
 		state := func() (messages, acks int) {
 			var info struct {
 				State struct{ Messages int }
@@ -82,23 +82,23 @@ func TestDelayedNakSurvivesRestart(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)
 		srv := start(t, config)
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
-		k.say(t, "$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":100000000}}`)
-		k.hear(t, "to.1 stream_create", "to.2 consumer_create")
-		k.say(t, "S", "put off")
-		k.say(t, "S", "forgotten")
-		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", "2")
-		k.hear(t, "to.1 stored 1", "to.2 stored 2", "S put off", "S forgotten")
-		k.say(t, "$JS.ACK.S.c.1.1.1.1.0", `-NAK {"delay":3600000000000}`)
-		k.hear(t, "to.1 ")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
+		k.send(t, "$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":100000000}}`)
+		k.expect(t, "to.1 stream_create", "to.2 consumer_create")
+		k.send(t, "S", "put off")
+		k.send(t, "S", "forgotten")
+		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", "2")
+		k.expect(t, "to.1 stored 1", "to.2 stored 2", "S put off", "S forgotten")
+		k.send(t, "$JS.ACK.S.c.1.1.1.1.0", `-NAK {"delay":3600000000000}`)
+		k.expect(t, "to.1 ")
 		srv.Stop(t)
-		k = newTalk(t, start(t, config))
-		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", "1")
-		k.hear(t, "S forgotten") // without its delay, "put off" would have come first
-		k.say(t, "$JS.ACK.S.c.2.2.3.1.0", "")
-		k.hear(t, "to.1 ")
-		k.say(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`)
-		k.hear(t, "to.1 404 No Messages")
+		k = newPipelinedClient(t, start(t, config))
+		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", "1")
+		k.expect(t, "S forgotten") // without its delay, "put off" would have come first
+		k.send(t, "$JS.ACK.S.c.2.2.3.1.0", "")
+		k.expect(t, "to.1 ")
+		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`)
+		k.expect(t, "to.1 404 No Messages")
 	})
 }

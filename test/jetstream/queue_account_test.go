@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// lending configures an account that exports its queues for sourcing, and one that imports them.
-const lending = `
+// queueExportConfig configures an account that exports its queues for sourcing, and one that imports them.
+const queueExportConfig = `
 accounts {
 	ORIGIN { jetstream: enabled, users: [ { user: origin, password: pwd } ], exports: [
 		{ service: "$JS.API.CONSUMER.>" }, { service: "$JS.FC.>" }, { stream: "copy.>" } ] }
@@ -41,7 +41,7 @@ func texts(ctx context.Context, t *testing.T, s jetstream.Stream) (list []string
 // again: each message arrives once, and the queue keeps what has not been sourced. [J-27] [J-93] [A-9]
 func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		conf := withStreams(t) + lending
+		conf := withStreams(t) + queueExportConfig
 		srv := start(t, conf)
 		var ctx context.Context
 		var near, far jetstream.JetStream
@@ -82,7 +82,7 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 				if !slices.Equal(got, want) {
 					t.Errorf("the sourcing stream of %s has %q, want %q", name, got, want)
 				}
-				harness.Until(t, name+" keeps only what nobody sources", func() bool { return messages(ctx, t, near, name) == left })
+				harness.Until(t, name+" keeps only what nobody sources", func() bool { return countMessages(ctx, t, near, name) == left })
 			}
 			if kind == jetstream.InterestPolicy {
 				first, left = 5, 0 // the earlier messages had no interest, and were not kept

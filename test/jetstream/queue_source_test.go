@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// messages returns the number of messages in a stream.
-func messages(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) uint64 {
+// countMessages returns the number of messages in a stream.
+func countMessages(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) uint64 {
 	t.Helper()
 	return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(js.Stream(ctx, name)).Info(ctx)).State.Msgs
 }
@@ -45,7 +45,7 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 		}
 		send()
 		arrived()
-		if n := messages(ctx, t, js, "JOBS"); n != 5 {
+		if n := countMessages(ctx, t, js, "JOBS"); n != 5 {
 			t.Errorf("the queue has %d jobs that nobody has done, want 5", n)
 		}
 		srv.Stop(t)
@@ -63,7 +63,7 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 			}
 			check(t, batch.Error())
 		}
-		harness.Until(t, "the queue is empty", func() bool { return messages(ctx, t, js, "JOBS") == 0 })
+		harness.Until(t, "the queue is empty", func() bool { return countMessages(ctx, t, js, "JOBS") == 0 })
 	})
 }
 
@@ -97,7 +97,7 @@ func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 			}
 		}
 		send()
-		harness.Until(t, "the edge has sent all", func() bool { return messages(ctx, t, far, both[0])+messages(ctx, t, far, both[1]) == 0 })
+		harness.Until(t, "the edge has sent all", func() bool { return countMessages(ctx, t, far, both[0])+countMessages(ctx, t, far, both[1]) == 0 })
 		hub.Stop(t)
 		send()
 		edge.Stop(t)
@@ -105,7 +105,7 @@ func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 		ctx, far = open(t, edge)
 		send()
 		for _, name := range both {
-			if n := messages(ctx, t, far, name); n != 40 {
+			if n := countMessages(ctx, t, far, name); n != 40 {
 				t.Errorf("%s has %d messages for its hub, want 40", name, n)
 			}
 		}
@@ -243,7 +243,7 @@ func TestUserCreatedSourcingConsumer(t *testing.T) {
 			send(20)
 		}
 		awaitSourced(ctx, t, sourced, "q", sent)
-		if n := messages(ctx, t, js, "Q"); n != uint64(sent) {
+		if n := countMessages(ctx, t, js, "Q"); n != uint64(sent) {
 			t.Errorf("the queue has %d jobs, want %d", n, sent)
 		}
 	})

@@ -46,7 +46,7 @@ func TestAccountComesLateToOneServer(t *testing.T) {
 	first := indexOf(s.describeMeta(0).Leader)
 	late := 2 // the last by name, so that it is not the one to create the stream
 	if first == late {
-		s.expectCode(s.system(0), "META.LEADER.STEPDOWN", "", 0)
+		s.expectCode(s.connectAsSystem(0), "META.LEADER.STEPDOWN", "", 0)
 	}
 	whole := s.config(late)
 	s.servers[late].Reload(t, strings.Replace(whole, "A { jetstream { max_file: 2MB, max_mem: 1MB },", "B { jetstream: enabled }, A {", 1))
@@ -239,7 +239,7 @@ func TestPurgeAccountOnOneServer(t *testing.T) {
 	s.servers[0].Stop(t)
 	s.servers[0] = harness.StartEmbedded(t, config("A", "C"))
 	s.expectCode(harness.Connect(t, s.servers[0], nats.UserInfo("A", "x")), "STREAM.CREATE.M", `{"name":"M","storage":"memory"}`, 0)
-	sys := s.system(0)
+	sys := s.connectAsSystem(0)
 	s.expectCode(sys, "ACCOUNT.PURGE.NOBODY", "", 10035)
 	for _, name := range []string{"A", "B"} {
 		if !s.expectCode(sys, "ACCOUNT.PURGE."+name, "", 0).Initiated {

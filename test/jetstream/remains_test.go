@@ -90,11 +90,11 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 			s.awaitReplicas(s.conns[0], "S", x.replicas)
 			must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", []byte(secret)))
 			away := slices.Max(s.awaitReplicas(s.conns[0], "S", x.replicas)) // the others connect to the first server
-			harness.Until(t, "the replica has the message", func() bool { return holds(s.streamDir(away, "S"), secret) })
+			harness.Until(t, "the replica has the message", func() bool { return anyFileContains(s.streamDir(away, "S"), secret) })
 			s.stop(away)
 			x.drop(s, s.conns[0])
 			s.start(away)
-			harness.Within(t, 45*time.Second, "the message is in no file", func() bool { return !holds(s.dirs[away], secret) })
+			harness.Within(t, 45*time.Second, "the message is in no file", func() bool { return !anyFileContains(s.dirs[away], secret) })
 		})
 	}
 }
@@ -135,7 +135,7 @@ func TestQuarantineEndsWithItsStream(t *testing.T) {
 		t.Fatal("a directory is gone whose stream was not deleted")
 	}
 	s.stop(2)
-	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
+	s.expectCode(s.connectAsSystem(0), "ACCOUNT.PURGE.A", "", 0)
 	s.start(2)
 	harness.Until(t, "all that was quarantined is gone", func() bool { return isGone(ofT) && isGone(unknown) })
 }
@@ -177,7 +177,7 @@ func TestAccountRemovedByReload(t *testing.T) {
 	srv.Reload(t, configOfAccounts(dir, "B"))
 	quarantineCopy(t, s.streamDir(0, "S"), s.streamDir(0, "S"))
 	check(t, metafile.Write(vfs.OS{}, filepath.Join(dir, "readers"), "A", []byte(`[{"stream":"O","name":"reader"}]`)))
-	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
+	s.expectCode(s.connectAsSystem(0), "ACCOUNT.PURGE.A", "", 0)
 	for _, name := range []string{"jetstream/A", "readers/A.meta"} {
 		if !isGone(filepath.Join(dir, name)) {
 			t.Errorf("%s is left", name)
@@ -201,7 +201,7 @@ func TestPurgeDeletesOfflineStreams(t *testing.T) {
 
 	s.servers[0] = harness.StartEmbedded(t, configOfAccounts(dir, "A"))
 	s.awaitHealth(0, "?account=A&stream=S", http.StatusServiceUnavailable, "could not be recovered")
-	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
+	s.expectCode(s.connectAsSystem(0), "ACCOUNT.PURGE.A", "", 0)
 	if !isGone(s.streamDir(0, "S")) {
 		t.Error("the stream's directory is left")
 	}
@@ -226,8 +226,8 @@ func TestCompressionChangesAtOnce(t *testing.T) {
 				})
 			}
 			for i := range s.dirs {
-				harness.Until(t, "the replica has the messages", func() bool { return holds(s.streamDir(i, "S"), "behind "+compression+leader) })
-				if plain := holds(s.streamDir(i, "S"), text); plain != (compression == "none") {
+				harness.Until(t, "the replica has the messages", func() bool { return anyFileContains(s.streamDir(i, "S"), "behind "+compression+leader) })
+				if plain := anyFileContains(s.streamDir(i, "S"), text); plain != (compression == "none") {
 					t.Errorf("with %s and the %s leader, N%d has the plain text: %v", compression, leader, i+1, plain)
 				}
 			}

@@ -104,7 +104,7 @@ func TestRemovalWhileAllReplicasAreDown(t *testing.T) {
 	s.stop(away)
 	s.stop(removed)
 	nc, js := s.client()
-	s.expectCode(s.system(slices.Index(s.conns, nc)), "SERVER.REMOVE", peerRequest(removed), 0)
+	s.expectCode(s.connectAsSystem(slices.Index(s.conns, nc)), "SERVER.REMOVE", peerRequest(removed), 0)
 	s.expectCode(nc, "STREAM.INFO.S", "", 10118)
 	s.servers[removed] = nil
 	s.start(away)

@@ -133,7 +133,7 @@ func TestRemovedServerIsRenamed(t *testing.T) {
 	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "THREE", 3)
 	at := s.fill(s.clients[0], "ONE", 1)
-	system := s.system((at + 1) % 3)
+	system := s.connectAsSystem((at + 1) % 3)
 	s.expectCode(system, "SERVER.REMOVE", peerRequest(at), 0)
 	s.awaitPeers("THREE", 2, fmt.Sprint("N", at+1))
 	s.stop(at)
@@ -153,7 +153,7 @@ func TestRemovedServerIsRenamed(t *testing.T) {
 func TestMembershipAcrossGateways(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 5, 3)
-	system := s.system(0)
+	system := s.connectAsSystem(0)
 	if indexOf(s.readJsz(0).Meta.Leader) >= 2 {
 		s.expectCode(system, "META.LEADER.STEPDOWN", `{"placement":{"cluster":"NEAR"}}`, 0)
 	}

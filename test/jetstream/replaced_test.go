@@ -106,8 +106,8 @@ func (c *replacedCluster) publishAll(subject string) *ledger {
 	return l
 }
 
-// grows waits until the given number of further messages is stored.
-func (l *ledger) grows(t *testing.T, by int) {
+// awaitMoreStored waits until the given number of further messages is stored.
+func (l *ledger) awaitMoreStored(t *testing.T, by int) {
 	t.Helper()
 	count := func() int {
 		l.mu.Lock()
@@ -211,8 +211,8 @@ func (c *replacedCluster) askFloor(js jetstream.JetStream, name string) (done ui
 	return done
 }
 
-// hasDone checks how many messages a consumer has acknowledged.
-func (c *replacedCluster) hasDone(js jetstream.JetStream, name string, count uint64) {
+// expectAckFloor checks how many messages a consumer has acknowledged.
+func (c *replacedCluster) expectAckFloor(js jetstream.JetStream, name string, count uint64) {
 	c.t.Helper()
 	i := must[jetstream.Consumer](c.t)(js.Consumer(c.t.Context(), "ORDERS", name)).CachedInfo()
 	if i.AckFloor.Stream != count {
@@ -232,10 +232,10 @@ func TestReplacedCluster(t *testing.T) {
 		c.create(js, "ORDERS")
 		c.create(js, "GONE")
 		l := c.publishAll("ORDERS")
-		l.grows(t, 200)
+		l.awaitMoreStored(t, 200)
 		c.consume(js, "PACK", 50, 0)
 		c.kill(0)
-		l.grows(t, 100)
+		l.awaitMoreStored(t, 100)
 		harness.Within(t, time.Minute, "the stream is deleted", func() bool {
 			wait, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
@@ -243,7 +243,7 @@ func TestReplacedCluster(t *testing.T) {
 			return err == nil || errors.Is(err, jetstream.ErrStreamNotFound)
 		})
 		done := c.askFloor(js, "PACK") // 2.9 can lose the last acknowledgements with its leader
-		l.grows(t, 100)
+		l.awaitMoreStored(t, 100)
 		c.kill(1)
 		c.kill(2)
 		l.end()
@@ -289,7 +289,7 @@ func startCurrentCluster(t *testing.T) (*replacedCluster, jetstream.JetStream, *
 	js := c.client()
 	c.create(js, "ORDERS")
 	l := c.publishAll("ORDERS")
-	l.grows(t, 100)
+	l.awaitMoreStored(t, 100)
 	return c, js, l
 }
 
@@ -305,18 +305,18 @@ func TestClusterReplacedOneByOne(t *testing.T) {
 		c.servers[i].Stop(t)
 		c.start(harness.StartBinary, i)
 		if i == 0 { // two of three are left
-			l.grows(t, 100)
+			l.awaitMoreStored(t, 100)
 		}
 	}
 	js = c.client()
 	c.awaitCurrent(js, "ORDERS")
 	later := c.publishAll("ORDERS")
-	later.grows(t, 100)
+	later.awaitMoreStored(t, 100)
 	later.end()
 	l.end()
 	l.check(t, js, "ORDERS")
 	later.check(t, js, "ORDERS")
-	c.hasDone(js, "SINGLE", 10)
+	c.expectAckFloor(js, "SINGLE", 10)
 }
 
 // Two servers of a cluster migrate a stream without the third. When that one starts, it has messages that were never

@@ -33,9 +33,9 @@ func requestAPI(t *testing.T, nc *nats.Conn, request, body string) {
 	}
 }
 
-// outputs are the ways in which a user can make the server publish to a subject. The user's stream OWN has one empty
+// serverPublishTriggers are the ways in which a user can make the server publish to a subject. The user's stream OWN has one empty
 // message. The ways with reply set pass the subject as a reply subject, which cannot be below $JS.
-var outputs = map[string]struct {
+var serverPublishTriggers = map[string]struct {
 	reply bool
 	send  func(t *testing.T, srv harness.Server, nc *nats.Conn, to string)
 }{
@@ -100,7 +100,7 @@ var outputs = map[string]struct {
 func TestServerOutputIsNoRequest(t *testing.T) {
 	t.Parallel()
 	const alias = "OTHER.API.STREAM.DELETE.VICTIM"
-	for name, way := range outputs {
+	for name, way := range serverPublishTriggers {
 		for target, to := range map[string]string{"own account": "$JS.API.STREAM.DELETE.VICTIM", "import": alias, "hub": "$JS.hub.API.STREAM.DELETE.VICTIM", "import at the hub": alias} {
 			if way.reply && to != alias {
 				continue

@@ -40,11 +40,11 @@ type sampleMessage struct {
 
 // sampleConsumer is the part of a consumer's information that a migration keeps.
 type sampleConsumer struct {
-	Name      string
-	Delivered samplePosition
-	AckFloor  samplePosition `json:"ack_floor"`
-	Waiting   int            `json:"num_ack_pending"`
-	Pending   uint64         `json:"num_pending"`
+	Name          string
+	Delivered     samplePosition
+	AckFloor      samplePosition `json:"ack_floor"`
+	NumAckPending int            `json:"num_ack_pending"`
+	Pending       uint64         `json:"num_pending"`
 }
 
 type samplePosition struct {
@@ -179,7 +179,7 @@ func TestSamplesAreRestored(t *testing.T) {
 		nc := harness.Connect(t, srv)
 		for _, stream := range s.Accounts["$G"] {
 			dir := filepath.Join(s.Dir, "backup", stream.Name)
-			var about archived
+			var about restoreRequest
 			check(t, json.Unmarshal(must[[]byte](t)(os.ReadFile(filepath.Join(dir, "backup.json"))), &about))
 			archive := must[[]byte](t)(os.ReadFile(filepath.Join(dir, "stream.tar.s2")))
 			restore(t, nc, stream.Name, about, slices.Collect(slices.Chunk(archive, 32<<10)))

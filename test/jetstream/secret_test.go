@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// readable returns the files below a directory that contain a text.
-func readable(t *testing.T, dir, text string) (files []string) {
+// findFilesContaining returns the files below a directory that contain a text.
+func findFilesContaining(t *testing.T, dir, text string) (files []string) {
 	t.Helper()
 	check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -50,7 +50,7 @@ func TestEncryption(t *testing.T) {
 				check(t, fetch(t, c, 1)[0].DoubleAck(ctx))
 				srv.Stop(t)
 				for _, text := range []string{secret, subject, "id-of-"} {
-					if files := readable(t, dir, text); len(files) > 0 {
+					if files := findFilesContaining(t, dir, text); len(files) > 0 {
 						t.Errorf("%q can be read in %v", text, files)
 					}
 				}
@@ -63,18 +63,18 @@ func TestEncryption(t *testing.T) {
 				srv.Stop(t)
 
 				srv = with("key: two, prev_key: one")
-				has(t, srv, secret, 100)
+				expectStreamIntact(t, srv, secret, 100)
 				_, js = open(t, srv)
 				must[*jetstream.PubAck](t)(js.Publish(t.Context(), subject, fmt.Append(nil, secret, 100)))
 				srv.Stop(t)
-				has(t, with("key: two, prev_key: one"), secret, 101)
+				expectStreamIntact(t, with("key: two, prev_key: one"), secret, 101)
 			})
 		})
 	}
 }
 
-// has compares all messages of stream S with what was published, and checks that its consumer has kept its position.
-func has(t *testing.T, srv harness.Server, text string, n int) {
+// expectStreamIntact compares all messages of stream S with what was published, and checks that its consumer has kept its position.
+func expectStreamIntact(t *testing.T, srv harness.Server, text string, n int) {
 	t.Helper()
 	ctx, js := open(t, srv)
 	s := must[jetstream.Stream](t)(js.Stream(ctx, "S"))

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// domains starts a hub and a leafnode of it, each with streams of its own.
-func domains(t *testing.T) (hub, leaf *server.Server) {
+// startHubAndLeafDomains starts a hub and a leafnode of it, each with streams of its own.
+func startHubAndLeafDomains(t *testing.T) (hub, leaf *server.Server) {
 	hub = node(t, "HUB", fmt.Sprintf(`
 		jetstream { store_dir: %q, domain: hub }
 		leafnodes { listen: "127.0.0.1:-1" }`, t.TempDir()))
@@ -30,7 +30,7 @@ func domains(t *testing.T) (hub, leaf *server.Server) {
 // [J-122] [L-23]
 func TestDomains(t *testing.T) {
 	t.Parallel()
-	hub, leaf := domains(t)
+	hub, leaf := startHubAndLeafDomains(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	for _, c := range []struct {
@@ -43,9 +43,9 @@ func TestDomains(t *testing.T) {
 		if info.Domain != c.want {
 			t.Errorf("from %s domain %q is %q", c.from.Name(), c.domain, info.Domain)
 		}
-		usesStream(ctx, t, js, name)
-		pushes(t, old, name)
-		usesBucket(ctx, t, js, name)
+		checkPublishAndPull(ctx, t, js, name)
+		checkPushConsumers(t, old, name)
+		checkBucket(ctx, t, js, name)
 	}
 	_, js := client(t, leaf, "nowhere")
 	if _, err := js.AccountInfo(ctx); err == nil {
@@ -56,7 +56,7 @@ func TestDomains(t *testing.T) {
 // A stream is mirrored and sourced from one domain into another. [J-92] [J-93]
 func TestSourcingBetweenDomains(t *testing.T) {
 	t.Parallel()
-	hub, leaf := domains(t)
+	hub, leaf := startHubAndLeafDomains(t)
 	mirrorAndSource(t, hub, leaf, "hub")
 	mirrorAndSource(t, leaf, hub, "leaf")
 }
@@ -101,8 +101,8 @@ func awaitSourced(ctx context.Context, t *testing.T, s jetstream.Stream, subject
 	}
 }
 
-// sharing configures an account that exports its streams for sourcing, and one that imports them.
-const sharing = `
+// streamExportConfig configures an account that exports its streams for sourcing, and one that imports them.
+const streamExportConfig = `
 accounts {
 	ORIGIN { jetstream: enabled, users: [ { user: origin, password: pwd } ], exports: [
 		{ service: "$JS.API.CONSUMER.CREATE.>" }, { service: "$JS.FC.>" }, { stream: "copy.>" }, { stream: "news.>" } ] }
@@ -120,7 +120,7 @@ system_account: SYS
 // it imports from there. [J-92] [J-93] [A-9]
 func TestSourcingBetweenAccounts(t *testing.T) {
 	t.Parallel()
-	s := node(t, "S", fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), sharing))
+	s := node(t, "S", fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), streamExportConfig))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	as := func(user string) jetstream.JetStream {
@@ -149,14 +149,14 @@ func TestSourcingBetweenAccounts(t *testing.T) {
 // A mirror that starts late uses the sequences of its origin from the first message. [J-92]
 func TestMirrorBeginsLate(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.O", `{"name":"O"}`)
-		k.hear(t, "to.1 stream_create")
-		k.say(t, "O", "")
-		k.say(t, "O", "")
-		k.hear(t, "to.1 stored 1", "to.2 stored 2")
-		k.say(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","opt_start_time":"2099-01-01T00:00:00Z"}}`)
-		k.hear(t, "to.1 stream_create")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.O", `{"name":"O"}`)
+		k.expect(t, "to.1 stream_create")
+		k.send(t, "O", "")
+		k.send(t, "O", "")
+		k.expect(t, "to.1 stored 1", "to.2 stored 2")
+		k.send(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","opt_start_time":"2099-01-01T00:00:00Z"}}`)
+		k.expect(t, "to.1 stream_create")
 		harness.Until(t, "the mirror is where its origin is", func() bool {
 			var info struct {
 				State struct {
@@ -184,11 +184,11 @@ func TestStreamOfAnotherAccount(t *testing.T) {
 			}`)
 		harness.Request(t, harness.Connect(t, srv, nats.UserInfo("a", "a")), "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
 		nc := harness.Connect(t, srv, nats.UserInfo("b", "b"))
-		k := &talk{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
-		k.say(t, "s.1", "one")
-		k.say(t, "A.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`)
-		k.hear(t, "to.1 stored 1", "to.2 consumer_create")
-		k.say(t, "A.API.CONSUMER.MSG.NEXT.S.c", "1")
+		k := &pipelinedClient{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
+		k.send(t, "s.1", "one")
+		k.send(t, "A.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`)
+		k.expect(t, "to.1 stored 1", "to.2 consumer_create")
+		k.send(t, "A.API.CONSUMER.MSG.NEXT.S.c", "1")
 		m := harness.Next(t, k.sub)
 		if m.Subject != "s.1" || string(m.Data) != "one" || len(m.Header) > 0 {
 			t.Errorf("got %q on %q with headers %v", m.Data, m.Subject, m.Header)
@@ -239,12 +239,12 @@ func TestAPIOfAnotherAccount(t *testing.T) {
 // A stream's subject transform also applies to sourced messages. [J-90]
 func TestSourcedMessagesAreTransformed(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`)
-		k.say(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subject_transform":{"src":"o.*","dest":"t.$1"},"sources":[{"name":"O"}]}`)
-		k.hear(t, "to.1 stream_create", "to.2 stream_create")
-		k.say(t, "o.1", "")
-		k.hear(t, "to.1 stored 1")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`)
+		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subject_transform":{"src":"o.*","dest":"t.$1"},"sources":[{"name":"O"}]}`)
+		k.expect(t, "to.1 stream_create", "to.2 stream_create")
+		k.send(t, "o.1", "")
+		k.expect(t, "to.1 stored 1")
 		harness.Until(t, "the sourced message is there under its own subject", func() bool {
 			var got struct {
 				Message struct{ Subject string }

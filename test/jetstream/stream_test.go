@@ -196,15 +196,15 @@ func TestLegacyInterface(t *testing.T) {
 // its subjects. [J-14]
 func TestPurgePositions(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
-		k.say(t, "$JS.API.CONSUMER.CREATE.S.a", `{"stream_name":"S","config":{"durable_name":"a","ack_policy":"explicit","filter_subject":"s.a"}}`)
-		k.say(t, "$JS.API.CONSUMER.CREATE.S.all", `{"stream_name":"S","config":{"durable_name":"all","ack_policy":"explicit"}}`)
-		k.hear(t, "to.1 stream_create", "to.2 consumer_create", "to.3 consumer_create")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
+		k.send(t, "$JS.API.CONSUMER.CREATE.S.a", `{"stream_name":"S","config":{"durable_name":"a","ack_policy":"explicit","filter_subject":"s.a"}}`)
+		k.send(t, "$JS.API.CONSUMER.CREATE.S.all", `{"stream_name":"S","config":{"durable_name":"all","ack_policy":"explicit"}}`)
+		k.expect(t, "to.1 stream_create", "to.2 consumer_create", "to.3 consumer_create")
 		for i := range 6 {
-			k.say(t, []string{"s.a", "s.b"}[i%2], "")
+			k.send(t, []string{"s.a", "s.b"}[i%2], "")
 		}
-		k.hear(t, "to.1 stored 1", "to.2 stored 2", "to.3 stored 3", "to.4 stored 4", "to.5 stored 5", "to.6 stored 6")
+		k.expect(t, "to.1 stored 1", "to.2 stored 2", "to.3 stored 3", "to.4 stored 4", "to.5 stored 5", "to.6 stored 6")
 		floor := func(consumer string) uint64 {
 			var info struct {
 				Floor struct {
@@ -214,16 +214,16 @@ func TestPurgePositions(t *testing.T) {
 			harness.RequestJSON(t, k.nc, "$JS.API.CONSUMER.INFO.S."+consumer, "", &info)
 			return info.Floor.Stream
 		}
-		k.say(t, "$JS.API.STREAM.PURGE.S", `{"filter":"s.a","keep":1}`)
-		k.hear(t, "to.1 stream_purge")
+		k.send(t, "$JS.API.STREAM.PURGE.S", `{"filter":"s.a","keep":1}`)
+		k.expect(t, "to.1 stream_purge")
 		if a, all := floor("a"), floor("all"); a != 4 || all != 1 {
 			t.Errorf("the floors are %d and %d, want just below what is left, 5 and 2", a, all)
 		}
-		k.say(t, "$JS.API.STREAM.PURGE.S", `{"seq":100}`)
-		k.say(t, "$JS.API.STREAM.PURGE.S", `{"seq":9223372036854775808}`)
-		k.hear(t, "to.1 stream_purge", "to.2 stream_purge 10003")
-		k.say(t, "s.a", "")
-		k.hear(t, "to.1 stored 100")
+		k.send(t, "$JS.API.STREAM.PURGE.S", `{"seq":100}`)
+		k.send(t, "$JS.API.STREAM.PURGE.S", `{"seq":9223372036854775808}`)
+		k.expect(t, "to.1 stream_purge", "to.2 stream_purge 10003")
+		k.send(t, "s.a", "")
+		k.expect(t, "to.1 stored 100")
 		if a, all := floor("a"), floor("all"); a != 99 || all != 99 {
 			t.Errorf("the floors are %d and %d, want 99", a, all)
 		}
@@ -233,11 +233,11 @@ func TestPurgePositions(t *testing.T) {
 // A create checks the stream's name first, and an update its configuration. [J-10] [J-12]
 func TestOrderOfStreamChecks(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newTalk(t, srv)
-		k.say(t, "$JS.API.STREAM.CREATE.S", `{"name":"T","max_age":5}`)
-		k.say(t, "$JS.API.STREAM.UPDATE.S", `{"name":"T","max_age":5}`)
-		k.say(t, "$JS.API.STREAM.UPDATE.S", `{"name":"T"}`)
-		k.say(t, "$JS.API.STREAM.UPDATE.S", `{"name":"S"}`)
-		k.hear(t, "to.1 stream_create 10056", "to.2 stream_update 10052", "to.3 stream_update 10056", "to.4 stream_update 10059")
+		k := newPipelinedClient(t, srv)
+		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"T","max_age":5}`)
+		k.send(t, "$JS.API.STREAM.UPDATE.S", `{"name":"T","max_age":5}`)
+		k.send(t, "$JS.API.STREAM.UPDATE.S", `{"name":"T"}`)
+		k.send(t, "$JS.API.STREAM.UPDATE.S", `{"name":"S"}`)
+		k.expect(t, "to.1 stream_create 10056", "to.2 stream_update 10052", "to.3 stream_update 10056", "to.4 stream_update 10059")
 	})
 }

@@ -50,11 +50,11 @@ func leafURL(t *testing.T, s *server.Server) string {
 
 // A topology is one server with streams and, in other places, some without.
 type topology struct {
-	streams *server.Server // in cluster C1
-	member  *server.Server // of the same cluster
-	far     *server.Server // in cluster C2, behind a gateway
-	spoke   *server.Server // a leafnode of the one with streams
-	below   *server.Server // a leafnode of the member
+	streams     *server.Server // in cluster C1
+	member      *server.Server // of the same cluster
+	far         *server.Server // in cluster C2, behind a gateway
+	spoke       *server.Server // a leafnode of the one with streams
+	memberSpoke *server.Server // a leafnode of the member
 }
 
 func newTopology(t *testing.T) *topology {
@@ -70,11 +70,11 @@ func newTopology(t *testing.T) *topology {
 		gateway { name: C2, listen: "127.0.0.1:-1", gateways: [ { name: C1, urls: [ "nats://%s" ] } ] }`, w.streams.GatewayAddr()))
 	w.spoke = node(t, "SPOKE", fmt.Sprintf(`
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, leafURL(t, w.streams)))
-	w.below = node(t, "BELOW", fmt.Sprintf(`
+	w.memberSpoke = node(t, "BELOW", fmt.Sprintf(`
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, leafURL(t, w.member)))
 	harness.Until(t, "everybody is connected", func() bool {
 		return w.streams.NumRoutes() == 1 && w.member.NumOutboundGateways() == 1 && w.streams.NumOutboundGateways() == 1 &&
-			w.far.NumOutboundGateways() == 1 && w.spoke.NumLeafNodes() == 1 && w.below.NumLeafNodes() == 1
+			w.far.NumOutboundGateways() == 1 && w.spoke.NumLeafNodes() == 1 && w.memberSpoke.NumLeafNodes() == 1
 	})
 	return &w
 }
@@ -122,9 +122,9 @@ func TestStreamsFromEverywhere(t *testing.T) {
 				defer cancel()
 				return js.AccountInfo(ctx)
 			})
-			usesStream(ctx, t, js, place.name)
-			pushes(t, old, place.name)
-			usesBucket(ctx, t, js, place.name)
+			checkPublishAndPull(ctx, t, js, place.name)
+			checkPushConsumers(t, old, place.name)
+			checkBucket(ctx, t, js, place.name)
 		})
 	}
 }
@@ -139,8 +139,8 @@ func publish(ctx context.Context, t *testing.T, js jetstream.JetStream, subject,
 	})
 }
 
-// usesStream stores messages and pulls them.
-func usesStream(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) {
+// checkPublishAndPull stores messages and pulls them.
+func checkPublishAndPull(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) {
 	t.Helper()
 	s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, AllowDirect: true}))
 	const n = 20
@@ -191,9 +191,9 @@ func checkMessage(m jetstream.Msg, subject, data string) error {
 	return nil
 }
 
-// pushes has the stream's messages pushed: plainly, to a queue group, and under
+// checkPushConsumers has the stream's messages pushed: plainly, to a queue group, and under
 // flow control.
-func pushes(t *testing.T, js nats.JetStreamContext, name string) {
+func checkPushConsumers(t *testing.T, js nats.JetStreamContext, name string) {
 	t.Helper()
 	for kind, opts := range map[string][]nats.SubOpt{
 		"plain": {nats.ManualAck(), nats.AckExplicit()},
@@ -224,8 +224,8 @@ func pushes(t *testing.T, js nats.JetStreamContext, name string) {
 	}
 }
 
-// usesBucket writes, reads and watches a bucket.
-func usesBucket(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) {
+// checkBucket writes, reads and watches a bucket.
+func checkBucket(ctx context.Context, t *testing.T, js jetstream.JetStream, name string) {
 	t.Helper()
 	kv := must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, History: 3}))
 	w := must[jetstream.KeyWatcher](t)(kv.WatchAll(ctx))
@@ -259,7 +259,7 @@ func TestPushFollowsSubscriber(t *testing.T) {
 	must[*nats.ConsumerInfo](t)(old.AddConsumer("S", &nats.ConsumerConfig{
 		Durable: "push", DeliverSubject: "here", AckPolicy: nats.AckExplicitPolicy,
 	}))
-	for i, place := range []*server.Server{w.far, w.spoke, w.member, w.below, w.far, w.streams} {
+	for i, place := range []*server.Server{w.far, w.spoke, w.member, w.memberSpoke, w.far, w.streams} {
 		nc := harness.ConnectTo(t, place.ClientURL())
 		sub := harness.Subscribe(t, nc, "here")
 		m := harness.Expect(t, sub, "s", fmt.Sprintf("m%d", i+1))

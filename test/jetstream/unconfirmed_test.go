@@ -73,7 +73,7 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 			}
 			s.stop(gone)
 			s.await("the removal", func() error {
-				if a := s.request(s.system((gone+1)%3), "SERVER.REMOVE", peerRequest(gone)); a.Error != nil {
+				if a := s.request(s.connectAsSystem((gone+1)%3), "SERVER.REMOVE", peerRequest(gone)); a.Error != nil {
 					return fmt.Errorf("%+v", a.Error)
 				}
 				return nil
@@ -106,7 +106,7 @@ func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 		}
 		return nil
 	})
-	c.hold(0, 1) // N1 is the first by name, and stands in for a missing leader
+	c.stallReplication(0, 1) // N1 is the first by name, and stands in for a missing leader
 	c.awaitLeaderless(0, "S")
 	check(t, c.admin.DeleteStream(t.Context(), "S"))
 	create("S", 1, "N1")
@@ -114,7 +114,7 @@ func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 
 	// Wait until N1 has stopped holding the delete. A later request that N1 holds for the maximum time is refused only
 	// after that.
-	c.hold(0, 2)
+	c.stallReplication(0, 2)
 	c.awaitLeaderless(0, "OTHER")
 	if m := must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.PURGE.OTHER", nil, timeout)); !strings.Contains(string(m.Data), "10008") {
 		t.Fatalf("a request without a leader gets %s", m.Data)
@@ -125,7 +125,7 @@ func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 }
 
 // awaitLeaderless waits until a server's replica of a stream knows no leader.
-func (c *cabled) awaitLeaderless(server int, stream string) {
+func (c *cabledCluster) awaitLeaderless(server int, stream string) {
 	c.t.Helper()
 	harness.Within(c.t, 2*timeout, "the replica knows no leader", func() bool {
 		var jsz struct {

@@ -35,7 +35,7 @@ func TestReplicaThatNeverJoinedIsRemoved(t *testing.T) {
 		})
 	}
 
-	c.hold(leader, outsider)
+	c.stallReplication(leader, outsider)
 	expect("STREAM.PEER.REMOVE.KV_B", fmt.Sprintf(`{"peer":"N%d"}`, other+1), true)
 	expect("STREAM.CANCEL_MOVE.KV_B", "", false)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// shops configures two accounts, one of which imports events and a service from the other.
-const shops = `accounts {
+// accountsWithImports configures two accounts, one of which imports events and a service from the other.
+const accountsWithImports = `accounts {
 	SHOP: { users: [{user: s, password: s}], exports: [{stream: "ev.>"}, {service: "buy"}] }
 	APP: { users: [{user: a, password: a}], imports: [{stream: {account: SHOP, subject: "ev.>"}}, {service: {account: SHOP, subject: buy}}] }
 }
@@ -20,8 +20,8 @@ const shops = `accounts {
 // return to it through the leafnode, whose accounts have the same imports. [leafnode.md 7.4]
 func TestImportsAtBothEnds(t *testing.T) {
 	for _, cluster := range []string{"", harness.Cluster{Name: "HUBS"}.String()} {
-		hub := harness.StartEmbedded(t, shops+cluster+"\nleafnodes { listen: \"127.0.0.1:-1\" }")
-		spoke := harness.StartEmbedded(t, shops+fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", at(hub, "s:s"), at(hub, "a:a")))
+		hub := harness.StartEmbedded(t, accountsWithImports+cluster+"\nleafnodes { listen: \"127.0.0.1:-1\" }")
+		spoke := harness.StartEmbedded(t, accountsWithImports+fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", leafURL(hub, "s:s"), leafURL(hub, "a:a")))
 		harness.Until(t, "both accounts are linked", func() bool { return leafs(t, hub) == 2 && leafs(t, spoke) == 2 })
 		asShop, asApp := nats.UserInfo("s", "s"), nats.UserInfo("a", "a")
 		shop, app := harness.Connect(t, hub, asShop), harness.Connect(t, hub, asApp)
@@ -99,13 +99,13 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 // that is published at one hub reaches the clients of both hubs exactly once. [leafnode.md 7.4]
 func TestClusterBelowCluster(t *testing.T) {
 	server := func(name, cluster string, join harness.Server, more string) harness.Server {
-		return harness.StartEmbedded(t, fmt.Sprint("server_name: ", name, harness.Cluster{Name: cluster}.Join(join), shops, more))
+		return harness.StartEmbedded(t, fmt.Sprint("server_name: ", name, harness.Cluster{Name: cluster}.Join(join), accountsWithImports, more))
 	}
 	const hub = "leafnodes { listen: \"127.0.0.1:-1\", no_advertise: true }"
 	h1 := server("H1", "HUBS", nil, hub)
 	h2 := server("H2", "HUBS", h1, hub)
 	remotes := func(hub harness.Server) string {
-		return fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", at(hub, "s:s"), at(hub, "a:a"))
+		return fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", leafURL(hub, "s:s"), leafURL(hub, "a:a"))
 	}
 	l1 := server("L1", "BELOW", nil, remotes(h1))
 	l2 := server("L2", "BELOW", l1, remotes(h2))

@@ -19,7 +19,7 @@ func TestStreamsStayInTheirDomain(t *testing.T) {
 	})
 	ch, cs := client(t, h.ClientURL()), client(t, s.ClientURL())
 	respondWith(t, ch, "ready", "", "yes")
-	asks(t, cs, "ready", "yes")
+	awaitResponse(t, cs, "ready", "yes")
 	for nc, subject := range map[*nats.Conn]string{ch: "at.hub", cs: "at.spoke"} {
 		js, err := nc.JetStream()
 		if err != nil {

@@ -19,7 +19,7 @@ func TestDialingHub(t *testing.T) {
 		top := start(t, hubConfig("TOP", "", ""))
 		below := start(t, hubConfig("BELOW", "", ""))
 		middle := start(t, fmt.Sprintf(`server_name: MIDDLE
-			leafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q, hub: true } ] }`, at(top, ""), at(below, "")))
+			leafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q, hub: true } ] }`, leafURL(top, ""), leafURL(below, "")))
 		ct, cm, cb := harness.Connect(t, top), harness.Connect(t, middle), harness.Connect(t, below)
 		harness.AwaitDelivery(t, cb, cm, "up.one")
 		harness.AwaitDelivery(t, cb, ct, "up.two")
@@ -43,13 +43,13 @@ func TestDialingHubIsHeldToItsUser(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		below := start(t, hubConfig("BELOW", "", `authorization { users: [
 			{user: hub, password: pw, permissions: {publish: ["to.below", "ok.>"], subscribe: ["from.below", "ok.>"]}}, {user: c, password: pw} ] }`))
-		above := start(t, spokeConfig("ABOVE", at(below, "hub:pw"), "hub: true", ""))
+		above := start(t, spokeConfig("ABOVE", leafURL(below, "hub:pw"), "hub: true", ""))
 		cb := harness.ConnectTo(t, "nats://c:pw@"+below.Addr())
 		ca := harness.Connect(t, above)
 		harness.AwaitDelivery(t, ca, cb, "to.below")
 		harness.AwaitDelivery(t, cb, ca, "from.below")
-		silent(t, ca, cb, "from.below", "ok.a")
-		silent(t, cb, ca, "to.below", "ok.a")
+		expectNotDelivered(t, ca, cb, "from.below", "ok.a")
+		expectNotDelivered(t, cb, ca, "to.below", "ok.a")
 	})
 }
 
@@ -65,12 +65,12 @@ func TestHandshakeFirst(t *testing.T) {
 		t.Run(tc.hub+" and "+tc.spoke, func(t *testing.T) {
 			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", fmt.Sprintf("tls { cert_file: %q, key_file: %q, handshake_first: %s }", cert, key, tc.hub), ""))
-				spoke := start(t, spokeConfig("SPOKE", at(hub, ""), fmt.Sprintf("tls { ca_file: %q, handshake_first: %s }", ca.File, tc.spoke), ""))
+				spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), fmt.Sprintf("tls { ca_file: %q, handshake_first: %s }", ca.File, tc.spoke), ""))
 				if tc.works {
 					harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 					return
 				}
-				logs(t, spoke, "Error trying to connect as leafnode to remote server")
+				awaitLog(t, spoke, "Error trying to connect as leafnode to remote server")
 				if n := leafs(t, hub); n != 0 {
 					t.Errorf("%d leafnodes, want none", n)
 				}
@@ -89,11 +89,11 @@ func TestVerifyAndMap(t *testing.T) {
 			`accounts { ONE { users: [{user: one, password: pw}] }, TWO { users: [{user: two, password: pw}] } }`))
 		dial := func(name, email string) harness.Server {
 			cert, key := ca.Issue(t, name, email)
-			return start(t, spokeConfig(name, at(hub, ""), fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q }", cert, key, ca.File), ""))
+			return start(t, spokeConfig(name, leafURL(hub, ""), fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q }", cert, key, ca.File), ""))
 		}
 		two, other := dial("TWO", "two@example.com"), dial("OTHER", "other@example.com")
 		harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://two:pw@"+hub.Addr()), harness.Connect(t, two), "a")
-		logs(t, other, "Authorization Violation")
+		awaitLog(t, other, "Authorization Violation")
 	})
 }
 
@@ -120,12 +120,12 @@ func TestCredentials(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", tc.listener, tc.more))
-				spoke := start(t, spokeConfig("SPOKE", at(hub, tc.user), tc.remote, ""))
+				spoke := start(t, spokeConfig("SPOKE", leafURL(hub, tc.user), tc.remote, ""))
 				harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://"+tc.client+"@"+hub.Addr()), harness.Connect(t, spoke), "a")
-				stranger := start(t, spokeConfig("STRANGER", at(hub, "who:what"), "", ""))
-				logs(t, stranger, "Authorization Violation")
-				nameless := start(t, spokeConfig("NAMELESS", at(hub, ""), "", ""))
-				logs(t, nameless, "Authorization Violation")
+				stranger := start(t, spokeConfig("STRANGER", leafURL(hub, "who:what"), "", ""))
+				awaitLog(t, stranger, "Authorization Violation")
+				nameless := start(t, spokeConfig("NAMELESS", leafURL(hub, ""), "", ""))
+				awaitLog(t, nameless, "Authorization Violation")
 			})
 		})
 	}
@@ -175,10 +175,10 @@ func TestCredentialsFile(t *testing.T) {
 		accountKey, token(jwt.NewAccountClaims(accountKey), operator))
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", config))
-		spoke := start(t, spokeConfig("SPOKE", at(hub, ""), fmt.Sprintf("credentials: %q", file), ""))
+		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), fmt.Sprintf("credentials: %q", file), ""))
 		harness.AwaitDelivery(t, harness.ConnectTo(t, hub.URL(), credentials(file)), harness.Connect(t, spoke), "a")
-		nameless := start(t, spokeConfig("NAMELESS", at(hub, ""), "", ""))
-		logs(t, nameless, "Authorization Violation")
+		nameless := start(t, spokeConfig("NAMELESS", leafURL(hub, ""), "", ""))
+		awaitLog(t, nameless, "Authorization Violation")
 	})
 }
 
@@ -196,10 +196,10 @@ func TestMinimumVersion(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		low := start(t, hubConfig("LOW", "min_version: \"2.9.0\"", ""))
 		high := start(t, hubConfig("HIGH", "min_version: \"99.0.0\"", ""))
-		good := start(t, spokeConfig("GOOD", at(low, ""), "", ""))
+		good := start(t, spokeConfig("GOOD", leafURL(low, ""), "", ""))
 		harness.AwaitDelivery(t, harness.Connect(t, low), harness.Connect(t, good), "a")
-		bad := start(t, spokeConfig("BAD", at(high, ""), "", ""))
-		logs(t, bad, `connection rejected since minimum version required is "99.0.0"`)
+		bad := start(t, spokeConfig("BAD", leafURL(high, ""), "", ""))
+		awaitLog(t, bad, `connection rejected since minimum version required is "99.0.0"`)
 		harness.Until(t, "the hub forgets it", func() bool { return leafs(t, high) == 0 })
 	})
 }

@@ -93,7 +93,7 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", accounts))
 		spoke := start(t, fmt.Sprintf("server_name: SPOKE\n%s\nleafnodes { reconnect: 1, remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }",
-			accounts, at(hub, "s:pw"), at(hub, "a:pw")))
+			accounts, leafURL(hub, "s:pw"), leafURL(hub, "a:pw")))
 		as := func(srv harness.Server, user string) *nats.Conn {
 			return harness.Connect(t, srv, nats.UserInfo(user, "pw"))
 		}

@@ -77,8 +77,8 @@ func respondWith(t *testing.T, nc *nats.Conn, subj, queue, text string) {
 	}
 }
 
-// asks repeats a request until the interest has propagated and it gets a response.
-func asks(t *testing.T, nc *nats.Conn, subj, want string) {
+// awaitResponse repeats a request until the interest has propagated and it gets a response.
+func awaitResponse(t *testing.T, nc *nats.Conn, subj, want string) {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
 		if m, err := nc.Request(subj, nil, 200*time.Millisecond); err == nil {
@@ -99,9 +99,9 @@ func TestRequestsCross(t *testing.T) {
 	ch, c1, c2 := client(t, h.ClientURL()), client(t, one.ClientURL()), client(t, two.ClientURL())
 	respondWith(t, ch, "at.hub", "q", "hub")
 	respondWith(t, c1, "at.one", "", "one")
-	asks(t, c1, "at.hub", "hub")
-	asks(t, ch, "at.one", "one")
-	asks(t, c2, "at.one", "one")
+	awaitResponse(t, c1, "at.hub", "hub")
+	awaitResponse(t, ch, "at.one", "one")
+	awaitResponse(t, c2, "at.one", "one")
 }
 
 // A message does not come back to the spoke that it came from. [L-10]
@@ -110,7 +110,7 @@ func TestNothingComesBack(t *testing.T) {
 	one := spokeOf(t, "ONE", addr)
 	ch, c1 := client(t, h.ClientURL()), client(t, one.ClientURL())
 	respondWith(t, ch, "ready", "", "yes")
-	asks(t, c1, "ready", "yes")
+	awaitResponse(t, c1, "ready", "yes")
 	sub, err := c1.SubscribeSync("a")
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestNothingComesBack(t *testing.T) {
 		if err := c1.Publish("a", []byte(text)); err != nil {
 			t.Fatal(err)
 		}
-		asks(t, c1, "ready", "yes") // a round trip through the hub
+		awaitResponse(t, c1, "ready", "yes") // a round trip through the hub
 	}
 	if n, _, err := sub.Pending(); err != nil || n != 2 {
 		t.Errorf("%d messages pending, want 2; %v", n, err)
@@ -128,7 +128,7 @@ func TestNothingComesBack(t *testing.T) {
 
 // A connection to the leafnode port that is no leafnode gets an error and is closed.
 // [L-19] [L-34]
-func TestStrangers(t *testing.T) {
+func TestNonLeafnodeOnLeafnodePortIsClosed(t *testing.T) {
 	_, addr := hub(t)
 	for say, want := range map[string]string{
 		`CONNECT {"lang":"go"}`:               "-ERR 'attempted to connect to leaf node port'",

@@ -27,23 +27,23 @@ func spokeConfig(name, url, remote, more string) string {
 	return fmt.Sprintf("server_name: %s\nleafnodes { reconnect: 1, remotes: [ { url: %q, %s } ] }\n%s\n", name, url, remote, more)
 }
 
-// at returns the URL of a server's leafnode port, for a user.
-func at(srv harness.Server, user string) string {
+// leafURL returns the URL of a server's leafnode port, for a user.
+func leafURL(srv harness.Server, user string) string {
 	if user != "" {
 		user += "@"
 	}
 	return "nats://" + user + srv.LeafAddr()
 }
 
-// logs waits for a line in a server's log.
-func logs(t *testing.T, srv harness.Server, text string) {
+// awaitLog waits for a line in a server's log.
+func awaitLog(t *testing.T, srv harness.Server, text string) {
 	t.Helper()
 	harness.Until(t, fmt.Sprintf("the log says %q", text), func() bool { return strings.Contains(srv.Log(), text) })
 }
 
-// silent checks that a message on subject does not get from one client to the other. It uses the subject other, which
+// expectNotDelivered checks that a message on subject does not get from one client to the other. It uses the subject other, which
 // must get through, to know that the message is not merely late.
-func silent(t *testing.T, from, to *nats.Conn, subject, other string) {
+func expectNotDelivered(t *testing.T, from, to *nats.Conn, subject, other string) {
 	t.Helper()
 	sub := harness.Subscribe(t, to, subject)
 	defer unsubscribe(t, sub)

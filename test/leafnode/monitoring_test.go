@@ -16,7 +16,7 @@ import (
 func TestMonitoringPagesHaveLeafnodes(t *testing.T) {
 	const accounts = `accounts { A { users: [{user: a, password: a}] } }`
 	hub := harness.StartAny(t, hubConfig("HUB", "", accounts))
-	spoke := harness.StartAny(t, spokeConfig("EDGE", at(hub, "a:a"), `account: A`, accounts))
+	spoke := harness.StartAny(t, spokeConfig("EDGE", leafURL(hub, "a:a"), `account: A`, accounts))
 	user := nats.UserInfo("a", "a")
 	above, below := harness.Connect(t, hub, user), harness.Connect(t, spoke, user)
 	sub := harness.Subscribe(t, below, "orders")
@@ -78,7 +78,7 @@ func TestMonitoringOfLeafnodeTLS(t *testing.T) {
 // /varz shows the subjects that a remote denies. [M-1]
 func TestMonitoringOfDeniedSubjects(t *testing.T) {
 	hub := harness.StartEmbedded(t, hubConfig("HUB", "", ""))
-	spoke := harness.StartEmbedded(t, spokeConfig("SPOKE", at(hub, ""), `deny_exports: [out], deny_imports: [in]`, ""))
+	spoke := harness.StartEmbedded(t, spokeConfig("SPOKE", leafURL(hub, ""), `deny_exports: [out], deny_imports: [in]`, ""))
 	var page struct {
 		Leaf struct {
 			Remotes []struct {

@@ -20,7 +20,7 @@ func TestOnlySystemUsers(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, fmt.Sprintf(config, ""))
 		here := harness.Connect(t, hub)
-		for name, url := range map[string]string{"TCP": at(hub, ""), "WebSocket": hub.WebURL()} {
+		for name, url := range map[string]string{"TCP": leafURL(hub, ""), "WebSocket": hub.WebURL()} {
 			spoke := start(t, spokeConfig(name, url, "", ""))
 			harness.AwaitDelivery(t, harness.Connect(t, spoke), here, "up."+name)
 		}

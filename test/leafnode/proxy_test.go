@@ -58,7 +58,7 @@ func TestProxy(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `websocket { listen: "127.0.0.1:-1", no_tls: true }`))
 		ch := harness.Connect(t, hub)
-		for _, url := range []string{at(hub, ""), hub.WebURL()} {
+		for _, url := range []string{leafURL(hub, ""), hub.WebURL()} {
 			p := newProxy(t)
 			remote := fmt.Sprintf("proxy: {url: %q, username: u, password: pw}", p.URL)
 			cs := harness.Connect(t, start(t, spokeConfig("SPOKE", url, remote, "")))
@@ -68,8 +68,8 @@ func TestProxy(t *testing.T) {
 				t.Errorf("%d connections to %s went by the proxy, want 1", n, url)
 			}
 		}
-		stranger := start(t, spokeConfig("STRANGER", at(hub, ""), fmt.Sprintf("proxy: {url: %q}", newProxy(t).URL), ""))
-		logs(t, stranger, "refused: 407 Proxy Authentication Required")
+		stranger := start(t, spokeConfig("STRANGER", leafURL(hub, ""), fmt.Sprintf("proxy: {url: %q}", newProxy(t).URL), ""))
+		awaitLog(t, stranger, "refused: 407 Proxy Authentication Required")
 	})
 }
 
@@ -78,7 +78,7 @@ func TestProxyCredentialsInURL(t *testing.T) {
 	for inURL, options := range map[string]string{"u:pw": "", "u:wrong": "username: u, password: pw"} {
 		hub, p := harness.StartEmbedded(t, hubConfig("HUB", "", "")), newProxy(t)
 		remote := fmt.Sprintf(`proxy: {url: "http://%s@%s", %s}`, inURL, p.Listener.Addr(), options)
-		spoke := harness.StartEmbedded(t, spokeConfig("SPOKE", at(hub, ""), remote, ""))
+		spoke := harness.StartEmbedded(t, spokeConfig("SPOKE", leafURL(hub, ""), remote, ""))
 		harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "down")
 		if p.passed.Load() == 0 {
 			t.Errorf("%s: the connection did not go through the proxy", inURL)

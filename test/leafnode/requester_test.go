@@ -19,7 +19,7 @@ func TestRequesterOverLeafnode(t *testing.T) {
 	}
 	`
 	hub := harness.StartEmbedded(t, accounts+`leafnodes { listen: "127.0.0.1:-1" }`)
-	spoke := harness.StartEmbedded(t, accounts+fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SVC}] }", at(hub, "s:s")))
+	spoke := harness.StartEmbedded(t, accounts+fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SVC}] }", leafURL(hub, "s:s")))
 	asService, asApp := nats.UserInfo("s", "s"), nats.UserInfo("a", "a")
 	for _, c := range []struct {
 		name     string

@@ -19,7 +19,7 @@ const restricted = `authorization { users: [{user: c, password: pw}, {user: leaf
 func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: {max: 2}`)))
-		spoke := start(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
+		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
 		asker, service := harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, spoke)
 		harness.AwaitDelivery(t, asker, service, "svc.first")
 		requests := harness.Subscribe(t, service, "svc.a")
@@ -88,7 +88,7 @@ func TestConnectionsAtOnce(t *testing.T) {
 func TestRepliesOfOtherServers(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
 		hub := harness.StartEmbedded(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: true`)))
-		spoke := peer(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
+		spoke := peer(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
 		asker := harness.Connect(t, hub, nats.UserInfo("c", "pw"))
 		harness.Respond(t, harness.Connect(t, spoke), "svc.a", func(*nats.Msg) []byte { return []byte("response") })
 		harness.Until(t, "a response", func() bool {

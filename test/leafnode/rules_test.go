@@ -20,10 +20,10 @@ func credentials(file string) nats.Option { return nats.UserCredentials(file) }
 func TestLoop(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		one := start(t, hubConfig("ONE", "", ""))
-		two := start(t, fmt.Sprintf("server_name: TWO\nleafnodes { listen: \"127.0.0.1:-1\", reconnect: 1, remotes: [ { url: %q } ] }", at(one, "")))
+		two := start(t, fmt.Sprintf("server_name: TWO\nleafnodes { listen: \"127.0.0.1:-1\", reconnect: 1, remotes: [ { url: %q } ] }", leafURL(one, "")))
 		c1, c2 := harness.Connect(t, one), harness.Connect(t, two)
 		harness.AwaitDelivery(t, c1, c2, "a")
-		three := start(t, fmt.Sprintf("server_name: THREE\nleafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q } ] }", at(one, ""), at(two, "")))
+		three := start(t, fmt.Sprintf("server_name: THREE\nleafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q } ] }", leafURL(one, ""), leafURL(two, "")))
 		harness.Until(t, "the loop is found", func() bool {
 			all := one.Log() + two.Log() + three.Log()
 			return strings.Contains(all, `Loop detected for leafnode account="$G". Delaying attempt to reconnect for 30s`)
@@ -48,8 +48,8 @@ func TestIsolation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", setup.hub, ""))
-				one := start(t, spokeConfig("ONE", at(hub, ""), setup.spoke, ""))
-				two := start(t, spokeConfig("TWO", at(hub, ""), "", ""))
+				one := start(t, spokeConfig("ONE", leafURL(hub, ""), setup.spoke, ""))
+				two := start(t, spokeConfig("TWO", leafURL(hub, ""), "", ""))
 				ch, c1, c2 := harness.Connect(t, hub), harness.Connect(t, one), harness.Connect(t, two)
 				harness.AwaitDelivery(t, ch, c1, "a")
 				harness.AwaitDelivery(t, c1, ch, "b")
@@ -90,10 +90,10 @@ func TestIsolation(t *testing.T) {
 func TestDuplicate(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", ""))
-		local := strings.Replace(at(hub, ""), "127.0.0.1", "localhost", 1)
-		spoke := start(t, fmt.Sprintf("server_name: SPOKE\nleafnodes { reconnect: 60, remotes: [ { url: %q }, { url: %q } ] }", at(hub, ""), local))
-		logs(t, hub, "Replacing connection from same server")
-		logs(t, hub, "Duplicate Remote LeafNode Connection") // the spoke may find its write refused before it reads why
+		local := strings.Replace(leafURL(hub, ""), "127.0.0.1", "localhost", 1)
+		spoke := start(t, fmt.Sprintf("server_name: SPOKE\nleafnodes { reconnect: 60, remotes: [ { url: %q }, { url: %q } ] }", leafURL(hub, ""), local))
+		awaitLog(t, hub, "Replacing connection from same server")
+		awaitLog(t, hub, "Duplicate Remote LeafNode Connection") // the spoke may find its write refused before it reads why
 		harness.Until(t, "one is left", func() bool { return leafs(t, hub) == 1 })
 		harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 	})
@@ -103,11 +103,11 @@ func TestDuplicate(t *testing.T) {
 func TestDenials(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", ""))
-		spoke := start(t, spokeConfig("SPOKE", at(hub, ""), `deny_imports: ["in.>"], deny_exports: ["out.>"]`, ""))
+		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), `deny_imports: ["in.>"], deny_exports: ["out.>"]`, ""))
 		ch, cs := harness.Connect(t, hub), harness.Connect(t, spoke)
-		silent(t, ch, cs, "in.a", "out.b")
-		silent(t, cs, ch, "out.a", "in.b")
-		silent(t, ch, cs, "in.*", "out.b")
+		expectNotDelivered(t, ch, cs, "in.a", "out.b")
+		expectNotDelivered(t, cs, ch, "out.a", "in.b")
+		expectNotDelivered(t, ch, cs, "in.*", "out.b")
 	})
 }
 
@@ -116,12 +116,12 @@ func TestPermissions(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `authorization { users: [
 			{user: leaf, password: pw, permissions: {publish: ["up.>", "ok.>"], subscribe: ["down.>", "ok.>"]}}, {user: c, password: pw} ] }`))
-		spoke := start(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
+		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
 		ch, cs := harness.ConnectTo(t, "nats://c:pw@"+hub.Addr()), harness.Connect(t, spoke)
 		harness.AwaitDelivery(t, cs, ch, "up.a")
 		harness.AwaitDelivery(t, ch, cs, "down.a")
-		silent(t, cs, ch, "down.a", "ok.a")
-		silent(t, ch, cs, "up.a", "ok.a")
+		expectNotDelivered(t, cs, ch, "down.a", "ok.a")
+		expectNotDelivered(t, ch, cs, "up.a", "ok.a")
 		// A wildcard subscription receives only the allowed subjects.
 		all := harness.Subscribe(t, cs, ">")
 		harness.AwaitDelivery(t, ch, cs, "ok.new") // a subject that was used before may have leftover interest
@@ -173,7 +173,7 @@ func TestRequesterIsRenamed(t *testing.T) {
 		hub := start(t, hubConfig("HUB", "", `accounts {
 			SERVICES { users: [ {user: leaf, password: pw} ], exports: [ {service: "ask"} ] }
 			USERS { users: [ {user: c, password: pw} ], imports: [ {service: {account: SERVICES, subject: "ask"}} ] } }`))
-		spoke := start(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "account: BELOW", `accounts { BELOW { users: [ {user: b, password: pw} ] } }`))
+		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "account: BELOW", `accounts { BELOW { users: [ {user: b, password: pw} ] } }`))
 		below := harness.ConnectTo(t, "nats://b:pw@"+spoke.Addr())
 		harness.Respond(t, below, "ask", func(m *nats.Msg) []byte { return []byte(m.Header.Get("Nats-Request-Info")) })
 		nc := harness.ConnectTo(t, "nats://c:pw@"+hub.Addr())
@@ -195,7 +195,7 @@ func TestSpokesFollowTheCluster(t *testing.T) {
 			return start(t, hubConfig(name, "", harness.Cluster{}.Join(join...).String()))
 		}
 		one := member("ONE")
-		spoke := start(t, spokeConfig("SPOKE", at(one, ""), "", ""))
+		spoke := start(t, spokeConfig("SPOKE", leafURL(one, ""), "", ""))
 		cs := harness.Connect(t, spoke)
 		harness.AwaitDelivery(t, harness.Connect(t, one), cs, "a")
 		two := member("TWO", one)

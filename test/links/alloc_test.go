@@ -11,7 +11,7 @@ import (
 // From socket to socket nothing is allocated, for any kind of sender and receiver, whether messages go in a burst to
 // one subject or rotate over several.
 func TestLinkAllocs(t *testing.T) {
-	_, all := surround(t)
+	_, all := startWithPeers(t)
 	const hdr = "12 17|NATS/1.0||hello|"
 	for who, messages := range map[string]map[string]string{
 		"a": {"plain": "PUB x 5|hello|", "headers": "HPUB x " + hdr, "mixed": "PUB x 5|hello|PUB only.s 5|hello|", "groups": "PUB only.far 5|hello|PUB x.a 5|hello|PUB q 5|hello|", "one group": "PUB only.far 5|hello|"},
@@ -26,7 +26,7 @@ func TestLinkAllocs(t *testing.T) {
 					s.listen(t)
 				}
 				all[who].say(t, text)
-				var hearers []*speaker
+				var hearers []*rawPeer
 				var bytes []int // number of bytes that each receiver gets
 				for _, s := range all {
 					if heard := s.listen(t); heard != "" {

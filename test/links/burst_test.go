@@ -17,10 +17,10 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// wishes holds the subscriptions of each peer of the server under test: clients, routes, leafnodes, and a cluster that
+// peerSubscriptions holds the subscriptions of each peer of the server under test: clients, routes, leafnodes, and a cluster that
 // the server dials. The peer "g" is an inbound gateway that only sends. Its entry is a message for an unknown account,
 // which the server reports to it only once.
-var wishes = map[string]string{
+var peerSubscriptions = map[string]string{
 	"a":    "SUB x 1|SUB x.* 2|SUB q a 3|",
 	"b":    "SUB * 1|SUB x 2|",
 	"r":    "RS+ $G x|RS+ $G x.a|",
@@ -36,13 +36,13 @@ var wishes = map[string]string{
 // invisible: the receivers' input and the server's counters are the same whether it reads a conversation at once or
 // one message at a time.
 func TestBurstsOfLinksAreInvisible(t *testing.T) {
-	srv, all := surround(t)
+	srv, all := startWithPeers(t)
 	from, to := testutil.Seeds(4)
 	for seed := from; seed < to; seed++ {
 		for _, who := range []string{"a", "r", "l", "g"} {
 			said := conversation(rand.New(rand.NewPCG(seed, 0)), who)
-			together := overhear(t, srv, all, who, []string{strings.Join(said, "")})
-			apart := overhear(t, srv, all, who, said)
+			together := sendAndCollect(t, srv, all, who, []string{strings.Join(said, "")})
+			apart := sendAndCollect(t, srv, all, who, said)
 			for listener, heard := range together {
 				if heard != apart[listener] {
 					at := firstDifference(heard, apart[listener])
@@ -62,8 +62,8 @@ func firstDifference(a, b string) int {
 	return strings.LastIndex(a[:n], "|") + 1
 }
 
-// surround starts a server, and connects all the simulated peers to it.
-func surround(t *testing.T) (*server.Server, map[string]*speaker) {
+// startWithPeers starts a server, and connects all the simulated peers to it.
+func startWithPeers(t *testing.T) (*server.Server, map[string]*rawPeer) {
 	t.Helper()
 	far, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -79,8 +79,8 @@ func surround(t *testing.T) (*server.Server, map[string]*speaker) {
 		LeafNode: conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1},
 	})
 	ports := portsOf(srv)
-	all := map[string]*speaker{"far": beDialed(t, far)}
-	for who := range wishes {
+	all := map[string]*rawPeer{"far": acceptGateway(t, far)}
+	for who := range peerSubscriptions {
 		g, known := greetings[who]
 		if !known {
 			g = greetings["a"]
@@ -90,21 +90,21 @@ func surround(t *testing.T) (*server.Server, map[string]*speaker) {
 		}
 	}
 	for who, s := range all {
-		s.say(t, wishes[who])
+		s.say(t, peerSubscriptions[who])
 	}
 	return srv, all
 }
 
-// beDialed accepts the server's gateway connection to another cluster, and announces that all its interest will
+// acceptGateway accepts the server's gateway connection to another cluster, and announces that all its interest will
 // follow.
-func beDialed(t *testing.T, l net.Listener) *speaker {
+func acceptGateway(t *testing.T, l net.Listener) *rawPeer {
 	t.Helper()
 	nc, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	s := &speaker{Conn: nc, r: bufio.NewReader(nc)}
+	s := &rawPeer{Conn: nc, r: bufio.NewReader(nc)}
 	info := `INFO {"server_id":"F","server_name":"F","gateway":"FAR","headers":true,"gateway_iom":true`
 	command := `,"gateway_cmd":%d,"gateway_cmd_payload":"` + base64.StdEncoding.EncodeToString([]byte("$G")) + `"}|`
 	s.say(t, info+"}|"+info+fmt.Sprintf(command, 2)+info+fmt.Sprintf(command, 3))
@@ -164,9 +164,9 @@ func message(who, subject, payload string, verb, rare int) string {
 	return "RMSG " + account + " " + plain
 }
 
-// overhear makes one peer send the given parts, one at a time. It returns what each peer received, and the server's
+// sendAndCollect makes one peer send the given parts, one at a time. It returns what each peer received, and the server's
 // counters.
-func overhear(t *testing.T, srv *server.Server, all map[string]*speaker, who string, parts []string) map[string]string {
+func sendAndCollect(t *testing.T, srv *server.Server, all map[string]*rawPeer, who string, parts []string) map[string]string {
 	t.Helper()
 	count := func() [4]int64 {
 		v, err := srv.Varz(nil)

@@ -66,7 +66,7 @@ func awaitLinks(t *testing.T, n int, servers ...harness.Server) {
 	for _, from := range servers {
 		for _, to := range servers {
 			if from != to && n > 0 {
-				reaches(t, from, to, nats.NewInbox())
+				awaitDeliveryBetween(t, from, to, nats.NewInbox())
 			}
 		}
 	}
@@ -79,13 +79,13 @@ func awaitLogins(t *testing.T, servers ...harness.Server) {
 	awaitLinks(t, len(linkIDs(t, servers[0])), servers...)
 }
 
-// seeded returns the configuration of a server that joins its cluster through a seed server. For the seed server
+// seededClusterConfig returns the configuration of a server that joins its cluster through a seed server. For the seed server
 // itself, seed is nil.
-func seeded(name string, seed harness.Server, more, accepted, presented string) string {
+func seededClusterConfig(name string, seed harness.Server, more, accepted, presented string) string {
 	if seed != nil && name != "A" {
 		more += fmt.Sprintf("\nroutes: [\"nats://u:%s@%s\"]", presented, seed.ClusterAddr())
 	}
-	return fmt.Sprintf(member, name, fmt.Sprintf("authorization { %s, timeout: 20 }\n%s\n", accepted, more))
+	return fmt.Sprintf(clusterMemberConfig, name, fmt.Sprintf("authorization { %s, timeout: 20 }\n%s\n", accepted, more))
 }
 
 var names = []string{"A", "B", "C"}
@@ -93,9 +93,9 @@ var names = []string{"A", "B", "C"}
 func startSeeded(t *testing.T, more string, links int) []harness.Server {
 	t.Helper()
 	first := rotation[0]
-	servers := []harness.Server{harness.StartEmbedded(t, seeded("A", nil, more, first.accepted, first.presented))}
+	servers := []harness.Server{harness.StartEmbedded(t, seededClusterConfig("A", nil, more, first.accepted, first.presented))}
 	for i, name := range names[1:] {
-		servers = append(servers, harness.StartEmbedded(t, seeded(name, servers[0], more, first.accepted, first.presented)))
+		servers = append(servers, harness.StartEmbedded(t, seededClusterConfig(name, servers[0], more, first.accepted, first.presented)))
 		awaitLinks(t, links*(i+1), servers...)
 	}
 	return servers
@@ -110,14 +110,14 @@ func TestRotateRoutePassword(t *testing.T) {
 			before := fmt.Sprint(linkIDs(t, servers[0]), linkIDs(t, servers[1]), linkIDs(t, servers[2]))
 			for _, step := range rotation[1:] {
 				for i, srv := range servers {
-					reload(t, srv, seeded(names[i], servers[0], more, step.accepted, step.presented))
+					reload(t, srv, seededClusterConfig(names[i], servers[0], more, step.accepted, step.presented))
 				}
 				awaitLogins(t, servers...)
 			}
 			if now := fmt.Sprint(linkIDs(t, servers[0]), linkIDs(t, servers[1]), linkIDs(t, servers[2])); now != before {
 				t.Errorf("the routes were %s and are %s", before, now)
 			}
-			late := harness.StartEmbedded(t, seeded("D", servers[0], more, rotation[0].accepted, "old"))
+			late := harness.StartEmbedded(t, seededClusterConfig("D", servers[0], more, rotation[0].accepted, "old"))
 			harness.Until(t, "the old password is refused", func() bool { return strings.Contains(late.Log(), "Authorization Violation") })
 		})
 	}
@@ -132,7 +132,9 @@ func TestStaleRoutesAreClosed(t *testing.T) {
 				t.Parallel()
 				const pool = 4 // with the route of the system account
 				servers, last := startSeeded(t, more, pool), rotation[len(rotation)-1]
-				change := func(i int) { reload(t, servers[i], seeded(names[i], servers[0], more, last.accepted, last.presented)) }
+				change := func(i int) {
+					reload(t, servers[i], seededClusterConfig(names[i], servers[0], more, last.accepted, last.presented))
+				}
 				change(order[0])
 				change(order[1])
 				awaitLinks(t, 0, servers[order[2]])
@@ -195,15 +197,15 @@ func awaitClosed(t *testing.T, srv harness.Server, ids []uint64) {
 
 // A route that was accepted without a password is closed when a reload requires one.
 func TestRouteWithoutPasswordIsClosed(t *testing.T) {
-	a := harness.StartEmbedded(t, fmt.Sprintf(member, "A", ""))
-	b := harness.StartEmbedded(t, fmt.Sprintf(member, "B", fmt.Sprintf(`routes: ["nats://%s"]`, a.ClusterAddr())))
+	a := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "A", ""))
+	b := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "B", fmt.Sprintf(`routes: ["nats://%s"]`, a.ClusterAddr())))
 	awaitLinks(t, 4, a, b)
-	reload(t, a, seeded("A", nil, "", rotation[0].accepted, ""))
+	reload(t, a, seededClusterConfig("A", nil, "", rotation[0].accepted, ""))
 	awaitLinks(t, 0, a)
 }
 
-// certified returns the fields of a tls block with a new certificate, and the pin of its key.
-func certified(t *testing.T, ca *harness.Authority) (fields, pin string) {
+// newTLSFieldsAndPin returns the fields of a tls block with a new certificate, and the pin of its key.
+func newTLSFieldsAndPin(t *testing.T, ca *harness.Authority) (fields, pin string) {
 	t.Helper()
 	certFile, keyFile := ca.Issue(t, "server", "")
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
@@ -218,17 +220,19 @@ func certified(t *testing.T, ca *harness.Authority) (fields, pin string) {
 // server's own certificate is renewed.
 func TestRoutesWithStaleCertificatesAreClosed(t *testing.T) {
 	ca := harness.NewAuthority(t)
-	own, ownPin := certified(t, ca)
-	renewed, _ := certified(t, ca)
-	peer, peerPin := certified(t, ca)
-	foreign, _ := certified(t, harness.NewAuthority(t))
-	config := func(fields string) string { return fmt.Sprintf(member, "A", "pool_size: -1, tls { "+fields+" }") }
+	own, ownPin := newTLSFieldsAndPin(t, ca)
+	renewed, _ := newTLSFieldsAndPin(t, ca)
+	peer, peerPin := newTLSFieldsAndPin(t, ca)
+	foreign, _ := newTLSFieldsAndPin(t, harness.NewAuthority(t))
+	config := func(fields string) string {
+		return fmt.Sprintf(clusterMemberConfig, "A", "pool_size: -1, tls { "+fields+" }")
+	}
 	for name, stale := range map[string]string{
 		"pin": fmt.Sprintf("%s, pinned_certs: [%q]", own, ownPin), "authority": foreign, "host": own + ", verify_cert_and_check_known_urls: true",
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := harness.StartEmbedded(t, config(own))
-			b := harness.StartEmbedded(t, fmt.Sprintf(member, "B", fmt.Sprintf(`pool_size: -1, tls { %s }, routes: ["nats://%s"]`, peer, a.ClusterAddr())))
+			b := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "B", fmt.Sprintf(`pool_size: -1, tls { %s }, routes: ["nats://%s"]`, peer, a.ClusterAddr())))
 			awaitLinks(t, 1, a, b)
 			before := linkIDs(t, a)
 			reload(t, a, config(fmt.Sprintf("%s, pinned_certs: [%q]", renewed, peerPin)))
@@ -246,8 +250,8 @@ func TestRoutesWithStaleCertificatesAreClosed(t *testing.T) {
 // other's key.
 func TestStaleLeafnodesAreClosed(t *testing.T) {
 	ca := harness.NewAuthority(t)
-	hubTLS, hubPin := certified(t, ca)
-	spokeTLS, spokePin := certified(t, ca)
+	hubTLS, hubPin := newTLSFieldsAndPin(t, ca)
+	spokeTLS, spokePin := newTLSFieldsAndPin(t, ca)
 	hubConfig := func(password, pin string) string {
 		return fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1", authorization { user: u, password: %s, timeout: 20 }, tls { %s, verify: true, pinned_certs: [%q] } }`,
 			password, hubTLS, pin)
@@ -259,7 +263,7 @@ func TestStaleLeafnodesAreClosed(t *testing.T) {
 				return fmt.Sprintf(spoke, fmt.Sprintf(`{ url: "nats://u:old@%s", tls { %s, pinned_certs: [%q] } }`, hub.LeafAddr(), spokeTLS, pin))
 			}
 			s := harness.StartEmbedded(t, spokeConfig(hubPin))
-			reaches(t, hub, s, "before")
+			awaitDeliveryBetween(t, hub, s, "before")
 			switch stale {
 			case "password":
 				reload(t, hub, hubConfig("new", spokePin))
@@ -276,7 +280,7 @@ func TestStaleLeafnodesAreClosed(t *testing.T) {
 // A client is closed when its key is no longer pinned; one whose key is stays.
 func TestUnpinnedClientIsClosed(t *testing.T) {
 	ca := harness.NewAuthority(t)
-	own, _ := certified(t, ca)
+	own, _ := newTLSFieldsAndPin(t, ca)
 	srv := harness.StartEmbedded(t, fmt.Sprintf("tls { %s, verify: true }", own))
 	connect := func() (*nats.Conn, string) {
 		pair, err := tls.LoadX509KeyPair(ca.Issue(t, "client", ""))

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// dialing holds a pair of configurations for each kind of link. The near server dials one server of the cluster FAR,
+// failoverConfigs holds a pair of configurations for each kind of link. The near server dials one server of the cluster FAR,
 // and learns of the other server from it.
-var dialing = map[string]struct{ far, near string }{
+var failoverConfigs = map[string]struct{ far, near string }{
 	"gateway": {
 		`gateway { name: FAR, listen: "127.0.0.1:%d" }`,
 		`gateway { name: NEAR, listen: "127.0.0.1:-1", gateways: [{name: FAR, urls: [%s]}] }`,
@@ -52,9 +52,9 @@ func echoes(nc *nats.Conn, size int) bool {
 
 // If the server at the other end of a link freezes, the link moves to another server of that cluster. It does not wait
 // for the pings to time out, which takes at least 30 s. [G-42] [L-37]
-func TestFrozenServerIsLeft(t *testing.T) {
+func TestLinkFailsOverFromFrozenServer(t *testing.T) {
 	t.Parallel()
-	for kind, config := range dialing {
+	for kind, config := range failoverConfigs {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			far, addresses := startFar(t, config.far)
@@ -73,7 +73,7 @@ func TestFrozenServerIsLeft(t *testing.T) {
 // A connection that is only slow stays, with all that is queued for it. [G-42] [L-37]
 func TestSlowLinkStays(t *testing.T) {
 	t.Parallel()
-	for kind, config := range dialing {
+	for kind, config := range failoverConfigs {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			far, addresses := startFar(t, config.far)

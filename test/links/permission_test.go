@@ -10,8 +10,8 @@ import (
 // Subjects that may not be exported to the cluster are not sent, also when a wildcard
 // subscription there includes them.
 func TestDeniedSubjectOfWildcard(t *testing.T) {
-	one := harness.StartEmbedded(t, fmt.Sprintf(member, "ONE", ""))
-	two := harness.StartEmbedded(t, fmt.Sprintf(member, "TWO", "permissions: {export: {deny: [a.secret]}}, routes: [\"nats://"+one.ClusterAddr()+"\"]"))
+	one := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "ONE", ""))
+	two := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "TWO", "permissions: {export: {deny: [a.secret]}}, routes: [\"nats://"+one.ClusterAddr()+"\"]"))
 	far, near := harness.Connect(t, one), harness.Connect(t, two)
 	all, group, own := harness.Subscribe(t, far, "a.>"), harness.QueueSubscribe(t, far, "a.*", "workers"), harness.Subscribe(t, near, "a.*")
 	harness.AwaitDelivery(t, near, far, "there")

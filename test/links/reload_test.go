@@ -20,9 +20,9 @@ func links(t *testing.T, srv harness.Server, page, list string) int {
 func routes(t *testing.T, srv harness.Server) int { return links(t, srv, "/routez", "routes") }
 func leafs(t *testing.T, srv harness.Server) int  { return links(t, srv, "/leafz", "leafs") }
 
-// reaches waits until a message that is published on one server reaches a client of another. The subject must not have
+// awaitDeliveryBetween waits until a message that is published on one server reaches a client of another. The subject must not have
 // had subscribers before.
-func reaches(t *testing.T, from, to harness.Server, subject string) {
+func awaitDeliveryBetween(t *testing.T, from, to harness.Server, subject string) {
 	t.Helper()
 	sub := harness.Subscribe(t, harness.Connect(t, to), subject)
 	nc := harness.Connect(t, from)
@@ -34,28 +34,28 @@ func reaches(t *testing.T, from, to harness.Server, subject string) {
 	})
 }
 
-const member = "server_name: %s\ncluster { name: C, listen: \"127.0.0.1:-1\", %s }"
+const clusterMemberConfig = "server_name: %s\ncluster { name: C, listen: \"127.0.0.1:-1\", %s }"
 
 // A route that a reload adds is dialed, one that it removes ends. [C-18]
 func TestReloadRoutes(t *testing.T) {
-	a := harness.StartEmbedded(t, fmt.Sprintf(member, "A", ""))
-	b := harness.StartEmbedded(t, fmt.Sprintf(member, "B", ""))
+	a := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "A", ""))
+	b := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "B", ""))
 	to := fmt.Sprintf("routes: [\"nats://%s\"]", a.ClusterAddr())
 	for i := range 2 { // again after its end
-		b.Reload(t, fmt.Sprintf(member, "B", to))
-		reaches(t, a, b, fmt.Sprint("there.", i))
-		b.Reload(t, fmt.Sprintf(member, "B", ""))
+		b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", to))
+		awaitDeliveryBetween(t, a, b, fmt.Sprint("there.", i))
+		b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", ""))
 		harness.Until(t, "no route", func() bool { return routes(t, a) == 0 && routes(t, b) == 0 })
 	}
 }
 
 // A reload also applies settings that servers negotiate when they connect, by reconnecting them. [C-18]
 func TestReloadCluster(t *testing.T) {
-	a := harness.StartEmbedded(t, fmt.Sprintf(member, "A", "pool_size: 1"))
+	a := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "A", "pool_size: 1"))
 	to := fmt.Sprintf("pool_size: 1, routes: [\"nats://%s\"]", a.ClusterAddr())
-	b := harness.StartEmbedded(t, fmt.Sprintf(member, "B", to))
-	reaches(t, a, b, "small.pool")
-	b.Reload(t, fmt.Sprintf(member, "B", "compression: s2_fast, "+to))
+	b := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "B", to))
+	awaitDeliveryBetween(t, a, b, "small.pool")
+	b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", "compression: s2_fast, "+to))
 	harness.Until(t, "compression", func() bool {
 		var page struct {
 			Routes []struct{ Compression string }
@@ -63,14 +63,14 @@ func TestReloadCluster(t *testing.T) {
 		harness.GetJSON(t, a, "/routez", &page)
 		return len(page.Routes) == 2 && page.Routes[0].Compression == "s2_fast" && page.Routes[1].Compression == "s2_fast"
 	})
-	reaches(t, a, b, "compressed")
-	b.Reload(t, fmt.Sprintf(member, "B", "permissions { export: { deny: secret } }, "+to))
-	reaches(t, b, a, "open")
+	awaitDeliveryBetween(t, a, b, "compressed")
+	b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", "permissions { export: { deny: secret } }, "+to))
+	awaitDeliveryBetween(t, b, a, "open")
 	hears := harness.Subscribe(t, harness.Connect(t, a), "secret")
-	reaches(t, b, a, "later") // so b has heard of that interest too
+	awaitDeliveryBetween(t, b, a, "later") // so b has heard of that interest too
 	nc := harness.Connect(t, b)
 	harness.Publish(t, nc, "secret", "x")
-	reaches(t, b, a, "last")
+	awaitDeliveryBetween(t, b, a, "last")
 	if n, _, _ := hears.Pending(); n != 0 {
 		t.Error("a message passed that the cluster's permissions forbid")
 	}
@@ -88,22 +88,22 @@ func TestReloadRemotes(t *testing.T) {
 		return fmt.Sprintf("{ url: \"nats://%s\", %s }\n", srv.LeafAddr(), more)
 	}
 	s.Reload(t, fmt.Sprintf(spoke, remote(one, "")))
-	reaches(t, one, s, "first")
-	before := ids(t, one)
+	awaitDeliveryBetween(t, one, s, "first")
+	before := leafnodeIDs(t, one)
 	s.Reload(t, fmt.Sprintf(spoke, remote(one, "")+remote(two, "")))
-	reaches(t, two, s, "second")
-	if now := ids(t, one); now != before {
+	awaitDeliveryBetween(t, two, s, "second")
+	if now := leafnodeIDs(t, one); now != before {
 		t.Errorf("the first hub had the connections %s and has %s", before, now)
 	}
 	s.Reload(t, fmt.Sprintf(spoke, remote(one, "disabled: true")+remote(two, "deny_imports: secret")))
 	harness.Until(t, "the disabled hub is left", func() bool { return leafs(t, one) == 0 && leafs(t, two) == 1 })
-	reaches(t, two, s, "third")
+	awaitDeliveryBetween(t, two, s, "third")
 	s.Reload(t, "server_name: S")
 	harness.Until(t, "no hub", func() bool { return leafs(t, two) == 0 && leafs(t, s) == 0 })
 }
 
-// ids returns the ids of a server's leafnode connections.
-func ids(t *testing.T, srv harness.Server) string {
+// leafnodeIDs returns the ids of a server's leafnode connections.
+func leafnodeIDs(t *testing.T, srv harness.Server) string {
 	t.Helper()
 	var page struct{ Leafs []struct{ ID uint64 } }
 	harness.GetJSON(t, srv, "/leafz", &page)

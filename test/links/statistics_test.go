@@ -24,9 +24,9 @@ func TestStatisticsOfLinks(t *testing.T) {
 	one := harness.StartEmbedded(t, "server_name: ONE\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}, port, port))
 	two := harness.StartEmbedded(t, "server_name: TWO\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}.Join(one), -1, port))
 	far := harness.StartEmbedded(t, "server_name: FAR\n"+fmt.Sprintf(system, "C2", harness.Cluster{Name: "C2"}, -1, port))
-	reaches(t, one, two, "near")
-	reaches(t, one, far, "far")
-	reaches(t, far, one, "back")
+	awaitDeliveryBetween(t, one, two, "near")
+	awaitDeliveryBetween(t, one, far, "far")
+	awaitDeliveryBetween(t, far, one, "back")
 	sys := harness.Connect(t, one, nats.UserInfo("sys", "p"))
 	harness.Until(t, "the statistics name both links", func() bool {
 		var m struct {

@@ -15,8 +15,8 @@ import (
 // A subject that the cluster's permissions do not import cannot be a trace destination
 // either: a message with such a destination that comes by a route is dropped. [T-14]
 func TestRoutePermissionsHoldForTraces(t *testing.T) {
-	one := harness.StartEmbedded(t, fmt.Sprintf(member, "ONE", ""))
-	two := harness.StartEmbedded(t, fmt.Sprintf(member, "TWO", fmt.Sprintf("permissions: {import: {deny: \"no.>\"}}, routes: [\"nats://%s\"]", one.ClusterAddr())))
+	one := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "ONE", ""))
+	two := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "TWO", fmt.Sprintf("permissions: {import: {deny: \"no.>\"}}, routes: [\"nats://%s\"]", one.ClusterAddr())))
 	here, there := harness.Connect(t, one), harness.Connect(t, two)
 	harness.AwaitDelivery(t, here, there, "a")
 	got := harness.Subscribe(t, there, "a")
@@ -35,8 +35,8 @@ func TestRoutePermissionsHoldForTraces(t *testing.T) {
 // or not at all. [T-11]
 func TestTracesOfSampledMessagesAreWhole(t *testing.T) {
 	const accounts = "accounts { A { users: [{user: a, password: pw}], msg_trace: {dest: traces, sampling: 50%%} } }\n"
-	one := harness.StartEmbedded(t, fmt.Sprintf(accounts+member, "ONE", ""))
-	two := harness.StartEmbedded(t, fmt.Sprintf(accounts+member, "TWO", fmt.Sprintf("routes: [\"nats://%s\"]", one.ClusterAddr())))
+	one := harness.StartEmbedded(t, fmt.Sprintf(accounts+clusterMemberConfig, "ONE", ""))
+	two := harness.StartEmbedded(t, fmt.Sprintf(accounts+clusterMemberConfig, "TWO", fmt.Sprintf("routes: [\"nats://%s\"]", one.ClusterAddr())))
 	user := nats.UserInfo("a", "pw")
 	here, there := harness.Connect(t, one, user), harness.Connect(t, two, user)
 	traces, got := harness.Subscribe(t, here, "traces"), harness.Subscribe(t, there, "news")

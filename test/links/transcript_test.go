@@ -133,7 +133,7 @@ func TestTranscripts(t *testing.T) {
 				LeafNode: conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1},
 			})
 			ports := portsOf(srv)
-			all := make(map[string]*speaker)
+			all := make(map[string]*rawPeer)
 			for who, g := range greetings {
 				if strings.Contains(text, "\t"+who+">") || strings.Contains(text, "\t"+who+"<") {
 					all[who] = greet(t, ports[g.port], g.says)
@@ -159,14 +159,14 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-// speaker is one end of a conversation.
-type speaker struct {
+// rawPeer is one end of a conversation.
+type rawPeer struct {
 	net.Conn
 	r     *bufio.Reader
 	heard []byte
 }
 
-func greet(t *testing.T, addr, says string) *speaker {
+func greet(t *testing.T, addr, says string) *rawPeer {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -176,7 +176,7 @@ func greet(t *testing.T, addr, says string) *speaker {
 	if err := nc.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	s := &speaker{Conn: nc, r: bufio.NewReader(nc)}
+	s := &rawPeer{Conn: nc, r: bufio.NewReader(nc)}
 	s.say(t, says)
 	return s
 }
@@ -184,7 +184,7 @@ func greet(t *testing.T, addr, says string) *speaker {
 var crlf = strings.NewReplacer(" | ", " | ", "|", "\r\n")
 
 // say speaks and waits until the server has dealt with it.
-func (s *speaker) say(t *testing.T, text string) {
+func (s *rawPeer) say(t *testing.T, text string) {
 	t.Helper()
 	if _, err := fmt.Fprint(s, crlf.Replace(text)+"PING\r\n"); err != nil {
 		t.Fatal(err)
@@ -208,7 +208,7 @@ func (s *speaker) say(t *testing.T, text string) {
 }
 
 // listen returns what was heard since the last time.
-func (s *speaker) listen(t *testing.T) string {
+func (s *rawPeer) listen(t *testing.T) string {
 	t.Helper()
 	s.say(t, "")
 	heard := string(s.heard)

@@ -17,8 +17,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// trusting returns a tls block with a new certificate of the issuer and a ca_file of the authorities.
-func trusting(t *testing.T, issuer *harness.Authority, more string, authorities ...*harness.Authority) string {
+// tlsBlockTrusting returns a tls block with a new certificate of the issuer and a ca_file of the authorities.
+func tlsBlockTrusting(t *testing.T, issuer *harness.Authority, more string, authorities ...*harness.Authority) string {
 	t.Helper()
 	var bundle []byte
 	for _, ca := range authorities {
@@ -60,10 +60,10 @@ func TestDistrustedServerGetsNoNewPassword(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer l.Close()
-				a := harness.StartEmbedded(t, fmt.Sprintf(config, "old", l.Addr(), trusting(t, own, "", own, theirs)))
+				a := harness.StartEmbedded(t, fmt.Sprintf(config, "old", l.Addr(), tlsBlockTrusting(t, own, "", own, theirs)))
 				distrustAt := func(now string) {
 					if now == when {
-						reload(t, a, fmt.Sprintf(config, "changed", l.Addr(), trusting(t, own, "", own)))
+						reload(t, a, fmt.Sprintf(config, "changed", l.Addr(), tlsBlockTrusting(t, own, "", own)))
 					}
 				}
 				nc, err := l.Accept()
@@ -106,12 +106,12 @@ func TestTrustedDialedLinksStay(t *testing.T) {
 			if kind == "route" {
 				block = "cluster { name: C"
 			}
-			harness.StartEmbedded(t, fmt.Sprintf("%s, listen: %q, %s }", block, addr, trusting(t, theirs, "", own, theirs)))
-			first := trusting(t, own, "", own, theirs)
+			harness.StartEmbedded(t, fmt.Sprintf("%s, listen: %q, %s }", block, addr, tlsBlockTrusting(t, theirs, "", own, theirs)))
+			first := tlsBlockTrusting(t, own, "", own, theirs)
 			a := harness.StartEmbedded(t, fmt.Sprintf(config, "x", addr, first))
 			harness.Until(t, "the link", func() bool { return len(linkIDs(t, a)) > 0 })
 			dialed := linkIDs(t, a)[0]
-			for _, block := range []string{first, trusting(t, own, "", theirs), trusting(t, own, "insecure: true", own), first} {
+			for _, block := range []string{first, tlsBlockTrusting(t, own, "", theirs), tlsBlockTrusting(t, own, "insecure: true", own), first} {
 				reload(t, a, fmt.Sprintf(config, "x", addr, block))
 				if !slices.Contains(linkIDs(t, a), dialed) {
 					t.Fatalf("the link is closed by %s\n%s", block, a.Log())
@@ -125,14 +125,14 @@ func TestTrustedDialedLinksStay(t *testing.T) {
 // made return too.
 func TestReplaceClusterAuthority(t *testing.T) {
 	old, next := harness.NewAuthority(t), harness.NewAuthority(t)
-	servers := startSeeded(t, trusting(t, old, "", old), 4)
+	servers := startSeeded(t, tlsBlockTrusting(t, old, "", old), 4)
 	before := linkIDs(t, servers[2])
-	for _, block := range []string{trusting(t, old, "", old, next), trusting(t, next, "", old, next), trusting(t, next, "", next)} {
+	for _, block := range []string{tlsBlockTrusting(t, old, "", old, next), tlsBlockTrusting(t, next, "", old, next), tlsBlockTrusting(t, next, "", next)} {
 		if now := linkIDs(t, servers[2]); !slices.Equal(now, before) {
 			t.Fatalf("the routes were %v and are %v", before, now)
 		}
 		for i, srv := range servers {
-			reload(t, srv, seeded(names[i], servers[0], block, rotation[0].accepted, "old"))
+			reload(t, srv, seededClusterConfig(names[i], servers[0], block, rotation[0].accepted, "old"))
 		}
 	}
 	awaitClosed(t, servers[2], before)
@@ -150,17 +150,17 @@ func TestDistrustedLeafnodeIsClosed(t *testing.T) {
 			t.Run(scheme+" "+side, func(t *testing.T) {
 				addr := fmt.Sprint("127.0.0.1:", harness.FreePort(t))
 				hubConfig := func(cas ...*harness.Authority) string {
-					return fmt.Sprintf(listen, addr, trusting(t, hubCA, "verify: true", cas...))
+					return fmt.Sprintf(listen, addr, tlsBlockTrusting(t, hubCA, "verify: true", cas...))
 				}
 				spokeConfig := func(cas ...*harness.Authority) string {
-					return fmt.Sprintf(spoke, fmt.Sprintf(`{ url: "%s://%s", %s }`, scheme, addr, trusting(t, spokeCA, "", cas...)))
+					return fmt.Sprintf(spoke, fmt.Sprintf(`{ url: "%s://%s", %s }`, scheme, addr, tlsBlockTrusting(t, spokeCA, "", cas...)))
 				}
 				hub := harness.StartEmbedded(t, hubConfig(hubCA, spokeCA))
 				s := harness.StartEmbedded(t, spokeConfig(hubCA, spokeCA))
-				reaches(t, hub, s, "before")
+				awaitDeliveryBetween(t, hub, s, "before")
 				reload(t, hub, hubConfig(spokeCA))
 				reload(t, s, spokeConfig(hubCA))
-				reaches(t, hub, s, "trusted")
+				awaitDeliveryBetween(t, hub, s, "trusted")
 				if log := hub.Log() + s.Log(); strings.Contains(log, "Closing the connection") {
 					t.Fatalf("a trusted leafnode is closed:\n%s", log)
 				}
@@ -179,14 +179,14 @@ func TestDistrustedLeafnodeIsClosed(t *testing.T) {
 // before certificates were required. [C-18]
 func TestDistrustedClientIsClosed(t *testing.T) {
 	own, other := harness.NewAuthority(t), harness.NewAuthority(t)
-	srv := harness.StartEmbedded(t, trusting(t, own, "", own))
+	srv := harness.StartEmbedded(t, tlsBlockTrusting(t, own, "", own))
 	without := harness.Connect(t, srv, nats.Secure(own.Client()), nats.NoReconnect())
-	reload(t, srv, trusting(t, own, "verify: true", own, other))
+	reload(t, srv, tlsBlockTrusting(t, own, "verify: true", own, other))
 	connect := func(ca *harness.Authority) *nats.Conn {
 		return harness.Connect(t, srv, nats.Secure(own.Client()), nats.ClientCert(ca.Issue(t, "client", "")), nats.NoReconnect())
 	}
 	stays, goes := connect(own), connect(other)
-	reload(t, srv, trusting(t, own, "verify: true", own))
+	reload(t, srv, tlsBlockTrusting(t, own, "verify: true", own))
 	harness.Until(t, "the client is closed", goes.IsClosed)
 	harness.Flush(t, stays)
 	harness.Flush(t, without)

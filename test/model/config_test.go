@@ -7,23 +7,23 @@ import (
 	"strings"
 )
 
-// maker generates random configurations. Its subjects have so few different tokens that rules often overlap.
-type maker struct{ *rand.Rand }
+// generator generates random configurations. Its subjects have so few different tokens that rules often overlap.
+type generator struct{ *rand.Rand }
 
-func (m maker) one(words ...string) string { return words[m.IntN(len(words))] }
+func (m generator) one(words ...string) string { return words[m.IntN(len(words))] }
 
-// often returns true with the given probability in percent.
-func (m maker) often(percent int) bool { return m.IntN(100) < percent }
+// chance returns true with the given probability in percent.
+func (m generator) chance(percent int) bool { return m.IntN(100) < percent }
 
 // base draws a subject without prefix.
-func (m maker) base(wildcards bool) string {
+func (m generator) base(wildcards bool) string {
 	tokens := []string{"a", "b"}
 	if wildcards {
 		tokens = append(tokens, "*")
 	}
 	s := m.one(tokens...)
-	if m.often(60) {
-		if wildcards && m.often(30) {
+	if m.chance(60) {
+		if wildcards && m.chance(30) {
 			return s + ".>"
 		}
 		s += "." + m.one(tokens...)
@@ -32,22 +32,22 @@ func (m maker) base(wildcards bool) string {
 }
 
 // subject returns a random subject. In the importing account, it often has the prefix of an import.
-func (m maker) subject(account string, wildcards bool) string {
+func (m generator) subject(account string, wildcards bool) string {
 	switch {
-	case wildcards && m.often(10):
+	case wildcards && m.chance(10):
 		return ">"
-	case m.often(15):
+	case m.chance(15):
 		return "r." + m.one("a", "b")
-	case account == "Q" && m.often(40):
+	case account == "Q" && m.chance(40):
 		return streamPrefix + m.base(wildcards)
-	case account == "Q" && m.often(40):
+	case account == "Q" && m.chance(40):
 		return servicePrefix + m.base(wildcards)
 	}
 	return m.base(wildcards)
 }
 
 // list draws up to n different subjects.
-func (m maker) list(n int, draw func() string) (list []string) {
+func (m generator) list(n int, draw func() string) (list []string) {
 	for range m.IntN(n + 1) {
 		if s := draw(); !slices.Contains(list, s) {
 			list = append(list, s)
@@ -56,42 +56,42 @@ func (m maker) list(n int, draw func() string) (list []string) {
 	return list
 }
 
-func (m maker) rules(account string) (r rules) {
+func (m generator) rules(account string) (r rules) {
 	draw := func() string { return m.subject(account, true) }
 	entries := func() (list []entry) {
 		for _, s := range m.list(3, draw) {
 			e := entry{subject: s}
-			if m.often(30) {
+			if m.chance(30) {
 				e.queue = m.one("q", "v.1", "v.*", "*")
 			}
 			list = append(list, e)
 		}
 		return list
 	}
-	if m.often(40) {
+	if m.chance(40) {
 		r.pubAllow = m.list(4, draw)
 	}
-	if m.often(40) {
+	if m.chance(40) {
 		r.pubDeny = m.list(2, draw)
 	}
-	if m.often(30) {
+	if m.chance(30) {
 		r.subAllow = entries()
 	}
-	if m.often(50) {
+	if m.chance(50) {
 		r.subDeny = entries()
 	}
-	if m.often(25) {
+	if m.chance(25) {
 		r.responses = 1 + m.IntN(2)
 	}
 	return r
 }
 
 // world draws a configuration.
-func (m maker) world() *world {
+func (m generator) world() *world {
 	w := &world{mappings: make(map[string][]mapping)}
 	for _, account := range []string{"P", "Q"} {
 		for _, from := range m.list(2, func() string { return m.subject(account, false) }) {
-			if i := strings.LastIndex(from, "."); i >= 0 && m.often(50) {
+			if i := strings.LastIndex(from, "."); i >= 0 && m.chance(50) {
 				from = from[:i] + ".*"
 			}
 			to := m.subject(account, false) + m.one("", ".m")
@@ -110,11 +110,11 @@ func (m maker) world() *world {
 	w.mappings["Q"] = distinct(w.mappings["Q"])
 	for _, service := range []bool{false, true} {
 		for _, s := range m.list(3, func() string { return m.base(true) }) {
-			w.exports = append(w.exports, importing{s, service})
+			w.exports = append(w.exports, importRule{s, service})
 		}
 		for _, s := range m.list(3, func() string { return m.base(true) }) {
-			if slices.ContainsFunc(w.exports, func(e importing) bool { return e.service == service && covers(e.subject, s) }) {
-				w.imports = append(w.imports, importing{s, service})
+			if slices.ContainsFunc(w.exports, func(e importRule) bool { return e.service == service && covers(e.subject, s) }) {
+				w.imports = append(w.imports, importRule{s, service})
 			}
 		}
 	}
@@ -168,7 +168,7 @@ func (w *world) config() string {
 	return b.String()
 }
 
-func (i importing) kind() string {
+func (i importRule) kind() string {
 	if i.service {
 		return "service"
 	}

@@ -56,7 +56,7 @@ func TestAgainstOracle(t *testing.T) {
 	}
 	t.Logf("MIDGE_SEED=%d", seed)
 	for i := range n {
-		trial := &trial{T: t, maker: maker{rand.New(rand.NewPCG(seed, i))}}
+		trial := &trial{T: t, generator: generator{rand.New(rand.NewPCG(seed, i))}}
 		if !trial.run() {
 			t.Fatalf("seed %d, configuration %d:\n%s\n%s", seed, i, trial.config(), strings.Join(trial.story, "\n"))
 		}
@@ -66,32 +66,34 @@ func TestAgainstOracle(t *testing.T) {
 // trial is the test of one configuration. Its story is the log of the operations so far.
 type trial struct {
 	*testing.T
-	maker
+	generator
 	*world
 	explained *explain.Model // what midge explain says
 	story     []string
 }
 
-func (r *trial) tell(format string, v ...any) { r.story = append(r.story, fmt.Sprintf(format, v...)) }
+func (r *trial) recordStep(format string, v ...any) {
+	r.story = append(r.story, fmt.Sprintf(format, v...))
+}
 
 func (r *trial) run() bool {
-	r.world = r.maker.world()
+	r.world = r.generator.world()
 	opts, _, err := conf.Parse(r.config(), "model.conf")
 	if err != nil {
-		r.tell("configuration: %v", err)
+		r.recordStep("configuration: %v", err)
 		return false
 	}
 	r.explained = explain.New(opts, nil, nil)
 	opts.DontListen, opts.NoLog, opts.NoSigs = true, true, true
 	srv, err := server.NewServer(opts)
 	if err != nil {
-		r.tell("server: %v", err)
+		r.recordStep("server: %v", err)
 		return false
 	}
 	srv.Start()
 	defer srv.Shutdown()
 	if !srv.ReadyForConnections(waitTimeout) {
-		r.tell("start: %v", srv.StartError())
+		r.recordStep("start: %v", srv.StartError())
 		return false
 	}
 	for _, u := range r.users {
@@ -113,9 +115,9 @@ func (r *trial) run() bool {
 
 func (r *trial) subscribe(sid string) bool {
 	u := r.users[r.IntN(len(r.users))]
-	s := &subscription{user: u, sid: sid, pattern: r.maker.subject(u.account, true)}
+	s := &subscription{user: u, sid: sid, pattern: r.generator.subject(u.account, true)}
 	want := fmt.Sprintf("-ERR 'Permissions Violation for Subscription to %q'", s.pattern)
-	if r.often(50) {
+	if r.chance(50) {
 		s.queue = r.one("q", "v.1", "v.2")
 		want = strings.TrimSuffix(want, "'") + fmt.Sprintf(" using queue %q'", s.queue)
 	}
@@ -123,7 +125,7 @@ func (r *trial) subscribe(sid string) bool {
 	u.client.flush(r.T)
 	_, errs := u.client.take()
 	allowed := u.rules.maySubscribe(s.pattern, s.queue)
-	r.tell("%s: SUB %s %s %s: %q", u.name, s.pattern, s.queue, s.sid, errs)
+	r.recordStep("%s: SUB %s %s %s: %q", u.name, s.pattern, s.queue, s.sid, errs)
 	if allowed {
 		r.subs = append(r.subs, s)
 		return len(errs) == 0
@@ -133,8 +135,8 @@ func (r *trial) subscribe(sid string) bool {
 
 func (r *trial) publish() bool {
 	u := r.users[r.IntN(len(r.users))]
-	subj, reply := r.maker.subject(u.account, false), ""
-	if r.often(30) {
+	subj, reply := r.generator.subject(u.account, false), ""
+	if r.chance(30) {
 		reply = "r." + r.one("a", "b")
 	}
 	u.client.send(r.T, fmt.Sprintf("PUB %s %s 0\r\n\r\n", subj, reply))
@@ -143,11 +145,11 @@ func (r *trial) publish() bool {
 	allowed := u.rules.mayPublish(to)
 	explanation, err := r.explained.Ask(explain.Question{Subject: subj, User: u.name})
 	if err != nil {
-		r.tell("%s: explain %s: %v", u.name, subj, err)
+		r.recordStep("%s: explain %s: %v", u.name, subj, err)
 		return false
 	}
 	if (explanation.Rule == explain.ByPermission) == allowed {
-		r.tell("%s: explain %s, permitted %v: %+v", u.name, subj, allowed, explanation)
+		r.recordStep("%s: explain %s, permitted %v: %+v", u.name, subj, allowed, explanation)
 		return false
 	}
 	if !allowed && u.replies[to] > 0 {
@@ -155,13 +157,13 @@ func (r *trial) publish() bool {
 		allowed = true
 	}
 	got, errs := r.collect(reply)
-	r.tell("%s: PUB %s %s, mapped to %s: %q, %v", u.name, subj, reply, to, errs, got)
+	r.recordStep("%s: PUB %s %s, mapped to %s: %q, %v", u.name, subj, reply, to, errs, got)
 	if !allowed {
 		return len(got) == 0 && slices.Equal(errs, []string{fmt.Sprintf("-ERR 'Permissions Violation for Publish to %q'", to)})
 	}
 	var want outcome
 	r.deliver(&want, u.account, to, false)
-	r.tell("  wanted %+v, explained %+v", want, explanation)
+	r.recordStep("  wanted %+v, explained %+v", want, explanation)
 	if len(got) > 0 && explanation.Verdict == explain.NotDelivered && explanation.Rule != explain.ByPermission { // a response may be permitted
 		return false
 	}
@@ -177,7 +179,7 @@ func (r *trial) collect(reply string) (got []delivery, errs []string) {
 		for _, m := range msgs {
 			got = append(got, delivery{u.name, m.sid, m.subject})
 			if m.reply != reply && !strings.HasPrefix(m.reply, "_R_.") {
-				r.tell("%s: reply %q instead of %q", u.name, m.reply, reply)
+				r.recordStep("%s: reply %q instead of %q", u.name, m.reply, reply)
 				got = append(got, delivery{"nobody", "", m.reply})
 			}
 			if m.reply != "" && u.rules.responses > 0 && !u.rules.mayPublish(m.reply) {

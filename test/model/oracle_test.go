@@ -57,14 +57,14 @@ func (r *rules) mayPublish(subj string) bool {
 	return !slices.ContainsFunc(r.pubDeny, is)
 }
 
-// about reports whether a denial applies to a member of a queue group, or to a plain subscription.
-func (e entry) about(queue string) bool {
+// appliesToQueue reports whether a denial applies to a member of a queue group, or to a plain subscription.
+func (e entry) appliesToQueue(queue string) bool {
 	return e.queue == "" || queue != "" && matches(queue, e.queue)
 }
 
 func (r *rules) maySubscribe(pattern, queue string) bool {
 	for _, d := range r.subDeny {
-		if d.about(queue) && matches(pattern, d.subject) { // the pattern's wildcards count as literal tokens [P-19]
+		if d.appliesToQueue(queue) && matches(pattern, d.subject) { // the pattern's wildcards count as literal tokens [P-19]
 			return false
 		}
 	}
@@ -89,7 +89,7 @@ func (r *rules) maySubscribe(pattern, queue string) bool {
 // mayReceive reports whether a message that matches a subscription may be delivered, that is, whether no deny rule
 // matches its subject.
 func (r *rules) mayReceive(subj, queue string) bool {
-	return !slices.ContainsFunc(r.subDeny, func(d entry) bool { return d.about(queue) && matches(subj, d.subject) })
+	return !slices.ContainsFunc(r.subDeny, func(d entry) bool { return d.appliesToQueue(queue) && matches(subj, d.subject) })
 }
 
 // mapping moves messages to another subject, token by token.
@@ -107,9 +107,9 @@ func (m mapping) apply(subj string) (string, bool) {
 	return to, true
 }
 
-// importing is an import of one account from the other: local subjects are the
+// importRule is an import of one account from the other: local subjects are the
 // exporter's with a prefix.
-type importing struct {
+type importRule struct {
 	subject string // of the exporter
 	service bool
 }
@@ -146,8 +146,8 @@ type outcome struct {
 // world is a configuration with its subscriptions.
 type world struct {
 	mappings map[string][]mapping // by account
-	exports  []importing
-	imports  []importing // of account Q from P
+	exports  []importRule
+	imports  []importRule // of account Q from P
 	users    []*user
 	subs     []*subscription
 }
@@ -206,16 +206,16 @@ func (o *outcome) fits(got []delivery) bool {
 		}
 		rest = slices.Delete(rest, i, i+1)
 	}
-	return choose(o.groups, rest)
+	return isOneOfEachGroup(o.groups, rest)
 }
 
-// choose reports whether rest consists of exactly one delivery from each queue group.
-func choose(groups [][]delivery, rest []delivery) bool {
+// isOneOfEachGroup reports whether rest consists of exactly one delivery from each queue group.
+func isOneOfEachGroup(groups [][]delivery, rest []delivery) bool {
 	if len(groups) == 0 {
 		return len(rest) == 0
 	}
 	return slices.ContainsFunc(groups[0], func(d delivery) bool {
 		i := slices.Index(rest, d)
-		return i >= 0 && choose(groups[1:], slices.Delete(slices.Clone(rest), i, i+1))
+		return i >= 0 && isOneOfEachGroup(groups[1:], slices.Delete(slices.Clone(rest), i, i+1))
 	})
 }

@@ -166,7 +166,7 @@ func (w *world) drawAddAccount() step {
 		w.distribute(acc)
 		w.create(s)
 		if w.reloadsAccounts() {
-			s.fewest = 2 // the replica of the server that learned of the account last may have no vote yet
+			s.minReplicas = 2 // the replica of the server that learned of the account last may have no vote yet
 		}
 	}}
 }

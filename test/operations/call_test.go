@@ -123,8 +123,8 @@ type attempt struct {
 	repeated bool // an earlier attempt may have taken effect
 }
 
-// unlessDone returns nil for the codes that say that an earlier attempt has taken effect.
-func (a attempt) unlessDone(err error, codes ...int) error {
+// ignoreIfAlreadyDone returns nil for the codes that say that an earlier attempt has taken effect.
+func (a attempt) ignoreIfAlreadyDone(err error, codes ...int) error {
 	if a.repeated && slices.Contains(codes, code(err)) {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (w *world) retryRequest(acc *account, s *stream, what string, try func(atte
 		case w.trouble != nil && w.trouble.excuses(r, s):
 			w.endTrouble()
 			begin = time.Now()
-		case r.needsCause && time.Since(w.disturbed) > retryTimeout && (s == nil || s.peers != nil):
+		case r.needsCause && time.Since(w.lastDisturbance) > retryTimeout && (s == nil || s.peers != nil):
 			w.fail("%s is refused although nothing has happened: %v", what, err)
 		case late:
 			w.fail("%s fails for %v while a majority is up: %v", what, retryTimeout, err)
@@ -169,14 +169,16 @@ func (w *world) retryRequest(acc *account, s *stream, what string, try func(atte
 	}
 }
 
-// requestAPI repeats, until it succeeds, a single request about a stream. done are the codes for attempt.unlessDone.
+// requestAPI repeats, until it succeeds, a single request about a stream. done are the codes for attempt.ignoreIfAlreadyDone.
 func (w *world) requestAPI(s *stream, subject string, body, response any, done ...int) {
 	w.t.Helper()
-	w.retryRequest(s.account, s, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, response), done...) })
+	w.retryRequest(s.account, s, subject, func(a attempt) error {
+		return a.ignoreIfAlreadyDone(a.request(a.ctx, subject, body, response), done...)
+	})
 }
 
 // requestSystem repeats, until it succeeds, a single request of the system account.
 func (w *world) requestSystem(d *domain, subject string, body any, done ...int) {
 	w.t.Helper()
-	w.retryRequest(d.system, nil, subject, func(a attempt) error { return a.unlessDone(a.request(a.ctx, subject, body, nil), done...) })
+	w.retryRequest(d.system, nil, subject, func(a attempt) error { return a.ignoreIfAlreadyDone(a.request(a.ctx, subject, body, nil), done...) })
 }

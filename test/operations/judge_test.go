@@ -30,7 +30,7 @@ func (w *world) settle() {
 	w.await(deadline, fmt.Sprintf("not settled %v after the trouble", settleTime), w.checkSettled)
 	w.note("  settled")
 	for _, s := range w.streams {
-		s.fewest, s.exposed = s.replicas, false
+		s.minReplicas, s.mayLoseQuorum = s.replicas, false
 	}
 }
 

@@ -66,16 +66,16 @@ type stream struct {
 	consumers []string
 
 	// Seen while running.
-	config  jetstream.StreamConfig // the last one that the servers accepted
-	peers   []*server              // at the last judgment; nil if they may have changed since
-	fewest  int                    // lowest number of replicas since the last check against the model
-	exposed bool                   // the present trouble may cost it its majority
-	wiped   bool                   // it may have been only in the memory of a server that ended
+	config        jetstream.StreamConfig // the last one that the servers accepted
+	peers         []*server              // at the last judgment; nil if they may have changed since
+	minReplicas   int                    // lowest number of replicas since the last check against the model
+	mayLoseQuorum bool                   // the present trouble may cost it its majority
+	wiped         bool                   // it may have been only in the memory of a server that ended
 
 	// Guarded by world.mu.
-	ledger     *ledger
-	loaded     bool
-	publishing sync.WaitGroup
+	ledger      *ledger
+	isUnderLoad bool
+	publishing  sync.WaitGroup
 }
 
 // ledger is what the servers have acknowledged about the contents of a stream.
@@ -177,7 +177,7 @@ func anyStream(*stream) bool { return true }
 
 func isPlain(s *stream) bool { return s.kind == plain }
 
-func (w *world) isNoOrigin(s *stream) bool {
+func (w *world) hasNoMirror(s *stream) bool {
 	return !slices.ContainsFunc(w.streams, func(o *stream) bool { return o.origin == s })
 }
 

@@ -47,7 +47,7 @@ func (w *world) startServer(srv *server) {
 func (w *world) admitClients(srv *server) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	srv.url, srv.clients, w.disturbed = srv.process.URL(), map[*account]*client{}, time.Now()
+	srv.url, srv.clients, w.lastDisturbance = srv.process.URL(), map[*account]*client{}, time.Now()
 }
 
 // disconnect closes the clients of a server, and keeps new ones away.
@@ -57,14 +57,14 @@ func (w *world) disconnect(srv *server) {
 	for _, c := range srv.clients {
 		c.Conn().Close()
 	}
-	srv.url, srv.clients, w.disturbed = "", nil, time.Now()
+	srv.url, srv.clients, w.lastDisturbance = "", nil, time.Now()
 }
 
 // stopServer kills a server, or stops it gracefully.
 func (w *world) stopServer(srv *server, kill bool) {
 	w.checkProcesses()
 	for _, s := range w.streams {
-		if s.memory && s.fewest == 1 && s.mayBeOn(srv) {
+		if s.memory && s.minReplicas == 1 && s.mayBeOn(srv) {
 			s.wiped = true
 			w.setLoad(s, false)
 		}

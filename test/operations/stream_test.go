@@ -91,15 +91,15 @@ func (w *world) requestStream(ctx context.Context, c *client, s *stream) (err er
 // notePlacement records that the servers are about to choose replicas for a stream. If it has fewer than three
 // replicas, it may lack a majority: they may choose a server that is away but not yet known to be offline.
 func (w *world) notePlacement(s *stream) {
-	s.peers, s.fewest = nil, min(s.fewest, s.replicas)
+	s.peers, s.minReplicas = nil, min(s.minReplicas, s.replicas)
 	if tr := w.trouble; tr != nil && s.replicas <= 2 && s.mayBeOn(tr.server) {
-		s.exposed = true
+		s.mayLoseQuorum = true
 	}
 }
 
 // create creates a stream with its consumers and first contents.
 func (w *world) create(s *stream) {
-	s.fewest, s.exposed, s.wiped = s.replicas, false, false
+	s.minReplicas, s.mayLoseQuorum, s.wiped = s.replicas, false, false
 	w.notePlacement(s)
 	w.mu.Lock()
 	s.ledger = newLedger()
@@ -125,7 +125,7 @@ func (w *world) create(s *stream) {
 // prepare makes a stream ready for an operation. One that may have been lost with its server's memory is recreated,
 // and one that has lost half of its replicas gets them back.
 func (w *world) prepare(s *stream) {
-	if w.trouble != nil && s.exposed && (w.trouble.lost || s.wiped) {
+	if w.trouble != nil && s.mayLoseQuorum && (w.trouble.lost || s.wiped) {
 		w.endTrouble()
 	}
 	if s.wiped {
@@ -228,7 +228,7 @@ func (w *world) drawStepDown() step {
 }
 
 func (w *world) drawDelete() step {
-	s := w.pickStream(w.isNoOrigin)
+	s := w.pickStream(w.hasNoMirror)
 	if s == nil || len(w.streams) < 3 {
 		return step{}
 	}
@@ -240,7 +240,7 @@ func (w *world) delete(s *stream) {
 	w.setLoad(s, false)
 	w.retryRequest(s.account, s, "delete "+s.name, func(a attempt) error {
 		a.repeated = a.repeated || s.wiped // losing its memory deletes an interest stream
-		return a.unlessDone(a.request(a.ctx, "STREAM.DELETE."+s.name, nil, nil), 10059)
+		return a.ignoreIfAlreadyDone(a.request(a.ctx, "STREAM.DELETE."+s.name, nil, nil), 10059)
 	})
 }
 
@@ -253,7 +253,7 @@ type backup struct {
 
 // drawRestore backs a stream up, deletes it and restores it. The ledger holds as before.
 func (w *world) drawRestore() step {
-	s := w.pickStream(w.isNoOrigin)
+	s := w.pickStream(w.hasNoMirror)
 	if s == nil {
 		return step{}
 	}
@@ -262,7 +262,7 @@ func (w *world) drawRestore() step {
 		var b backup
 		w.retryRequest(s.account, s, "back up "+s.name, func(a attempt) error { return b.take(a, s.name) })
 		w.delete(s)
-		s.exposed, s.fewest = false, 1 // it begins with one replica
+		s.mayLoseQuorum, s.minReplicas = false, 1 // it begins with one replica
 		w.notePlacement(s)
 		w.retryRequest(s.account, s, "restore "+s.name, func(a attempt) error {
 			err := b.restore(a, s.name)
@@ -312,7 +312,7 @@ func (b *backup) take(a attempt, stream string) error {
 
 func (b *backup) restore(a attempt, stream string) error {
 	if a.repeated { // the earlier attempt may have restored all or part of the stream
-		if err := a.unlessDone(a.request(a.ctx, "STREAM.DELETE."+stream, nil, nil), 10059); err != nil {
+		if err := a.ignoreIfAlreadyDone(a.request(a.ctx, "STREAM.DELETE."+stream, nil, nil), 10059); err != nil {
 			return err
 		}
 	}

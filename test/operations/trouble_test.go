@@ -25,7 +25,7 @@ func (tr *trouble) excuses(r *refusal, s *stream) bool {
 		return false
 	}
 	tooFew := tr.removed && len(filter(s.account.domain.candidates(s.placement), func(srv *server) bool { return srv != tr.server })) < s.replicas
-	return s.exposed || r.changing || r.placement && (tooFew || r.code == 10075)
+	return s.mayLoseQuorum || r.changing || r.placement && (tooFew || r.code == 10075)
 }
 
 // drawVictim returns a server without which its meta group has a majority.
@@ -56,16 +56,16 @@ func (w *world) drawTrouble() step {
 	case 7:
 		return step{fmt.Sprintf("trouble: %s is removed while it runs (restarted %t), and admitted later", srv.slot, flag), func() { w.removeRunning(srv, flag) }}
 	case 8:
-		return step{fmt.Sprintf("trouble: %s is lost, and replaced under its name (removed %t)", srv.slot, flag), func() { w.lose(srv, flag, srv.name) }}
+		return step{fmt.Sprintf("trouble: %s is lost, and replaced under its name (removed %t)", srv.slot, flag), func() { w.destroyServer(srv, flag, srv.name) }}
 	}
 	name := w.newName(srv.slot + "-")
-	return step{fmt.Sprintf("trouble: %s is lost, removed, and replaced by %s", srv.slot, name), func() { w.lose(srv, true, name) }}
+	return step{fmt.Sprintf("trouble: %s is lost, removed, and replaced by %s", srv.slot, name), func() { w.destroyServer(srv, true, name) }}
 }
 
 func (w *world) beginTrouble(tr *trouble) {
 	w.trouble = tr
 	for _, s := range w.streams {
-		s.exposed = s.fewest <= 2 && s.mayBeOn(tr.server)
+		s.mayLoseQuorum = s.minReplicas <= 2 && s.mayBeOn(tr.server)
 	}
 }
 
@@ -143,10 +143,10 @@ func (w *world) forgetPeers(srv *server) {
 	}
 }
 
-// lose destroys a server and its disk, after moving away the streams that only it has. An empty server takes its place
+// destroyServer destroys a server and its disk, after moving away the streams that only it has. An empty server takes its place
 // under the given name. A stream that had one of two replicas there is recovered as documented: it is scaled down to
 // one replica, and then back up to two.
-func (w *world) lose(srv *server, remove bool, name string) {
+func (w *world) destroyServer(srv *server, remove bool, name string) {
 	w.settle()
 	for _, s := range w.streams {
 		if s.replicas == 1 && s.mayBeOn(srv) {
@@ -179,7 +179,7 @@ func (w *world) lose(srv *server, remove bool, name string) {
 
 func (w *world) setReplicas(s *stream, n int) {
 	w.note("  %s gets %d replicas", s.name, n)
-	s.config.Replicas, s.fewest = n, 1
+	s.config.Replicas, s.minReplicas = n, 1
 	w.sendUpdate(s, s.config)
 }
 

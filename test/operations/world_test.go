@@ -26,16 +26,16 @@ type world struct {
 	accounts  []*account
 	names     int // how many streams, accounts and the like were named
 
-	authority *harness.Authority // nil without TLS
-	operator  *operator          // nil with configured accounts
-	trouble   *trouble           // nil while all servers are up
-	disturbed time.Time          // when a server last stopped or started
+	authority       *harness.Authority // nil without TLS
+	operator        *operator          // nil with configured accounts
+	trouble         *trouble           // nil while all servers are up
+	lastDisturbance time.Time          // when a server last stopped or started
 
-	stopLoad   func()
-	begin      time.Time
-	history    []string
-	operations int
-	troubled   int // operations that began while a server was away, or within a second of its return
+	stopLoad               func()
+	begin                  time.Time
+	history                []string
+	operations             int
+	numOperationsInTrouble int // operations that began while a server was away, or within a second of its return
 
 	// mu guards what the load shares with the operator: streams, their ledgers, and the servers' clients.
 	mu      sync.Mutex
@@ -94,7 +94,7 @@ func (w *world) startLoad() {
 		publishers.Go(func() {
 			for pace := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-pace {
 				w.mu.Lock()
-				s := pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), filter(w.streams, func(s *stream) bool { return s.loaded })...)
+				s := pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), filter(w.streams, func(s *stream) bool { return s.isUnderLoad })...)
 				w.mu.Unlock()
 				if s != nil {
 					w.publishLoad(ctx, s)
@@ -106,7 +106,7 @@ func (w *world) startLoad() {
 
 func (w *world) publishLoad(ctx context.Context, s *stream) {
 	w.mu.Lock()
-	ledger, loaded := s.ledger, s.loaded
+	ledger, loaded := s.ledger, s.isUnderLoad
 	if loaded {
 		s.publishing.Add(1)
 		defer s.publishing.Done()
@@ -122,7 +122,7 @@ func (w *world) publishLoad(ctx context.Context, s *stream) {
 // setLoad includes a stream in the load, or takes it out and waits for the publishes that are under way.
 func (w *world) setLoad(s *stream, on bool) {
 	w.mu.Lock()
-	s.loaded = on && s.kind == plain
+	s.isUnderLoad = on && s.kind == plain
 	w.mu.Unlock()
 	if !on {
 		s.publishing.Wait()
@@ -146,7 +146,7 @@ func (w *world) finish(command string) {
 			w.t.Errorf("verdict: %s has panicked: %s", srv.name, text)
 		}
 	}
-	w.t.Logf("%d operations on %v; %d with trouble", w.operations, w.setup, w.troubled)
+	w.t.Logf("%d operations on %v; %d with trouble", w.operations, w.setup, w.numOperationsInTrouble)
 	if !w.t.Failed() {
 		os.RemoveAll(w.dir)
 		return

@@ -20,13 +20,13 @@ type service struct {
 	curve  *key
 	judge  func(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string)
 	// signer signs users; the issuer if it is not set.
-	signer *key
-	asked  chan *jwt.AuthorizationRequestClaims
+	signer   *key
+	requests chan *jwt.AuthorizationRequestClaims
 }
 
 func (s *service) run(t testing.TB, nc *nats.Conn) {
 	t.Helper()
-	s.asked = make(chan *jwt.AuthorizationRequestClaims, 64)
+	s.requests = make(chan *jwt.AuthorizationRequestClaims, 64)
 	_, err := nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
 		response, err := s.buildResponse(m)
 		if err != nil {
@@ -55,7 +55,7 @@ func (s *service) buildResponse(m *nats.Msg) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.asked <- req
+	s.requests <- req
 	resp := jwt.NewAuthorizationResponseClaims(req.UserNkey)
 	resp.Audience = req.Server.ID
 	u, problem := s.judge(req)
@@ -108,22 +108,22 @@ func TestStaticCallout(t *testing.T) {
 				  timeout: 1
 				  auth_callout { issuer: %s, auth_users: [ auth ], account: AUTH, allowed_accounts: [ APP ], %s }
 				}`, s.issuer.public, xkey))
-			refused(t, srv, nats.UserInfo("u", "APP")) // nobody responds yet
-			options, errs := ended()
+			expectRefused(t, srv, nats.UserInfo("u", "APP")) // nobody responds yet
+			options, errs := reportFirstError()
 			nc := harness.Connect(t, srv, append(options, nats.UserInfo("auth", "auth"))...)
 			s.run(t, nc)
 			harness.Publish(t, nc, "$SYS.REQ.USER.AUTH", "forged")
-			hears(t, errs, "permissions violation")
+			expectError(t, errs, "permissions violation")
 
-			options, errs = ended()
+			options, errs = reportFirstError()
 			app := harness.Connect(t, srv, append(options, nats.UserInfo("u", "APP"), nats.Name("the name"))...)
-			req := harness.Receive(t, "a request", s.asked)
+			req := harness.Receive(t, "a request", s.requests)
 			if req.Audience != "nats-authorization-request" || req.Subject != s.issuer.public || req.ConnectOptions.Username != "u" ||
 				req.ClientInformation.Name != "the name" || req.ClientInformation.Nonce == "" || req.Server.XKey == "" || req.Server.ID != req.Issuer {
 				t.Errorf("request %+v", req)
 			}
 			harness.Publish(t, app, "no", "x")
-			hears(t, errs, "permissions violation")
+			expectError(t, errs, "permissions violation")
 			var info struct {
 				Data struct{ User, Account string }
 			}
@@ -133,7 +133,7 @@ func TestStaticCallout(t *testing.T) {
 			}
 			events := harness.Subscribe(t, nc, "$SYS.ACCOUNT.CLIENT.AUTH.ERR")
 			for _, account := range []string{"bad", "OTHER", "NONE", ""} {
-				refused(t, srv, nats.UserInfo("u", account))
+				expectRefused(t, srv, nats.UserInfo("u", account))
 			}
 			var event struct {
 				Reason string
@@ -142,7 +142,7 @@ func TestStaticCallout(t *testing.T) {
 			if err := json.Unmarshal(harness.Next(t, events).Data, &event); err != nil || event.Reason != "Authentication Failure" || event.Client.User != "u" {
 				t.Errorf("the service's account hears %+v, %v", event, err)
 			}
-			refused(t, srv, nats.UserInfo("auth", "wrong"))
+			expectRefused(t, srv, nats.UserInfo("auth", "wrong"))
 		})
 	}
 }
@@ -163,19 +163,19 @@ func TestCalloutTrustsOnlyItsService(t *testing.T) {
 		u.Subject = newKey(t, nkeys.CreateUser).public
 		return u, ""
 	}
-	refused(t, srv, nats.UserInfo("u", "APP"))
+	expectRefused(t, srv, nats.UserInfo("u", "APP"))
 	s.judge = func(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string) {
 		u, _ := genuine(r)
 		u.Expires = 1
 		return u, ""
 	}
-	refused(t, srv, nats.UserInfo("u", "APP"))
+	expectRefused(t, srv, nats.UserInfo("u", "APP"))
 	s.judge = genuine
 	stranger := newKey(t, nkeys.CreateAccount)
 	s.signer = &stranger
-	refused(t, srv, nats.UserInfo("u", "APP"))
+	expectRefused(t, srv, nats.UserInfo("u", "APP"))
 	s.issuer, s.signer = stranger, nil
-	refused(t, srv, nats.UserInfo("u", "APP"))
+	expectRefused(t, srv, nats.UserInfo("u", "APP"))
 
 	srv.Reload(t, strings.Replace(config, "APP {}", "APP {}, MORE {}", 1))
 	harness.Flush(t, nc) // the reload does not disconnect the client
@@ -198,19 +198,19 @@ func TestCalloutAuthorizesLeafnodes(t *testing.T) {
 		authorization { auth_callout { issuer: %s, auth_users: [ auth ], account: AUTH } }
 		leafnodes { listen: "127.0.0.1:-1" }`, s.issuer.public))
 	s.run(t, harness.Connect(t, srv, nats.UserInfo("auth", "auth")))
-	refused(t, srv, nats.UserInfo("u", "APP")) // it is no leafnode
+	expectRefused(t, srv, nats.UserInfo("u", "APP")) // it is no leafnode
 	good, bad := harness.OpenLeaf(t, srv), harness.OpenLeaf(t, srv)
 	bad.Send(t, `CONNECT {"user":"u","pass":"bad","name":"x"}|`)
-	ends(t, bad, "Authorization Violation")
+	expectLeafnodeClose(t, bad, "Authorization Violation")
 	good.Send(t, `CONNECT {"user":"u","pass":"APP","name":"x"}|`)
 	good.ExpectAlive(t)
-	for len(s.asked) > 1 {
-		<-s.asked
+	for len(s.requests) > 1 {
+		<-s.requests
 	}
-	if r := harness.Receive(t, "a request", s.asked); r.ClientInformation.Kind != "Leafnode" || r.ClientInformation.Nonce == "" {
+	if r := harness.Receive(t, "a request", s.requests); r.ClientInformation.Kind != "Leafnode" || r.ClientInformation.Nonce == "" {
 		t.Errorf("the service is asked about %+v", r.ClientInformation)
 	}
-	ends(t, good, "User Authentication Expired")
+	expectLeafnodeClose(t, good, "User Authentication Expired")
 }
 
 // A callout may come with a reload: the server makes a key to sign with, and
@@ -219,7 +219,7 @@ func TestCalloutComesWithReload(t *testing.T) {
 	s := &service{issuer: newKey(t, nkeys.CreateAccount), judge: byPassword}
 	const accounts = "accounts { AUTH { users: [ { user: auth, password: auth } ] }, APP {} }\n"
 	srv := harness.StartEmbedded(t, accounts)
-	refused(t, srv, nats.UserInfo("u", "APP"))
+	expectRefused(t, srv, nats.UserInfo("u", "APP"))
 	srv.Reload(t, accounts+fmt.Sprintf("authorization { auth_callout { issuer: %s, auth_users: [ auth ], account: AUTH } }", s.issuer.public))
 	s.run(t, harness.Connect(t, srv, nats.UserInfo("auth", "auth")))
 	harness.Flush(t, harness.Connect(t, srv, nats.UserInfo("u", "APP")))
@@ -239,7 +239,7 @@ func TestOperatorCallout(t *testing.T) {
 	other := newKey(t, nkeys.CreateAccount)
 	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", auth.public, authToken, r.app.public, r.account(t, r.app, "APP", nil),
 		other.public, r.account(t, other, "OTHER", nil)))
-	options, errs := ended()
+	options, errs := reportFirstError()
 	nc := harness.Connect(t, srv, append(options, asService)...)
 	s := &service{issuer: auth, curve: &curve, signer: &r.app, judge: func(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string) {
 		u := jwt.NewUserClaims(r.UserNkey)
@@ -248,14 +248,14 @@ func TestOperatorCallout(t *testing.T) {
 	}}
 	s.run(t, nc)
 	harness.Publish(t, nc, "$SYS.REQ.USER.AUTH", "forged")
-	hears(t, errs, "permissions violation")
+	expectError(t, errs, "permissions violation")
 
 	sentinel, _ := user(t, auth, func(c *jwt.UserClaims) {
 		c.BearerToken, c.Name = true, "sentinel"
 		c.Tags.Add("door:front")
 	})
 	placed := harness.Connect(t, srv, sentinel)
-	if r := harness.Receive(t, "a request", s.asked).ClientInformation; r.NameTag != "sentinel" || !r.Tags.Contains("door:front") {
+	if r := harness.Receive(t, "a request", s.requests).ClientInformation; r.NameTag != "sentinel" || !r.Tags.Contains("door:front") {
 		t.Errorf("the service is asked about %+v", r)
 	}
 	var info struct {
@@ -269,5 +269,5 @@ func TestOperatorCallout(t *testing.T) {
 		t.Errorf("info %+v", info)
 	}
 	s.signer = &other
-	refused(t, srv, sentinel)
+	expectRefused(t, srv, sentinel)
 }

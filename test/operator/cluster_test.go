@@ -19,7 +19,7 @@ func TestInterestComesBeforeTheAccount(t *testing.T) {
 		}
 		app := r.account(t, r.app, "APP", nil)
 		member := func(name string, join ...harness.Server) harness.Server {
-			return harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+
+			return harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+
 				"server_name: "+name+harness.Cluster{Options: more}.Join(join...).String())
 		}
 		one := member("one")
@@ -43,7 +43,7 @@ func TestLeafnodeBringsItsAccount(t *testing.T) {
 	r := newRealm(t)
 	hub := harness.StartEmbedded(t, "leafnodes { listen: \"127.0.0.1:-1\" }")
 	app := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.AddMapping("here", jwt.WeightedMapping{Subject: "there"}) })
-	spoke := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+
+	spoke := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+
 		fmt.Sprintf("leafnodes { remotes: [{url: \"nats://%s\", account: %s}] }\n", hub.LeafAddr(), r.app.public))
 	harness.Until(t, "the hub hears of the mapping", func() bool { return harness.HasInterest(t, hub, "here") })
 	asApp, _ := user(t, r.app, nil)
@@ -58,11 +58,11 @@ func TestInterestOfAnAccountBehindAGateway(t *testing.T) {
 	r := newRealm(t)
 	app := r.account(t, r.app, "APP", nil)
 	member := func(name, gateways string) harness.Server {
-		return harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+
+		return harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+
 			fmt.Sprintf("server_name: %s\ngateway { name: %s, listen: \"127.0.0.1:-1\", gateways: [%s] }\n", name, name, gateways))
 	}
 	port := harness.FreePort(t)
-	east := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+
+	east := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+
 		fmt.Sprintf("server_name: EAST\ngateway { name: EAST, listen: \"127.0.0.1:%d\" }\n", port))
 	to := fmt.Sprintf("{name: EAST, url: \"nats://127.0.0.1:%d\"}", port)
 	west := member("WEST", to)

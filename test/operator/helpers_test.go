@@ -109,8 +109,8 @@ func credentials(token string, u key) nats.Option {
 	return nats.UserJWT(func() (string, error) { return token, nil }, u.Sign)
 }
 
-// refused expects that a connection is not let in, and returns the error.
-func refused(t testing.TB, srv harness.Server, options ...nats.Option) error {
+// expectRefused expects that a connection is not let in, and returns the error.
+func expectRefused(t testing.TB, srv harness.Server, options ...nats.Option) error {
 	t.Helper()
 	nc, err := harness.Dial(srv, options...)
 	if err == nil {
@@ -152,8 +152,8 @@ func request(t testing.TB, nc *nats.Conn, subject, payload string) (a claimsResp
 	return a
 }
 
-// ended makes a connection report its first error or close, and disables reconnects.
-func ended() (options []nats.Option, ch chan error) {
+// reportFirstError makes a connection report its first error or close, and disables reconnects.
+func reportFirstError() (options []nats.Option, ch chan error) {
 	ch = make(chan error, 16)
 	return []nats.Option{
 		nats.NoReconnect(),
@@ -162,8 +162,8 @@ func ended() (options []nats.Option, ch chan error) {
 	}, ch
 }
 
-// hears expects ch to deliver a server error that contains text.
-func hears(t testing.TB, ch <-chan error, text string) {
+// expectError expects ch to deliver a server error that contains text.
+func expectError(t testing.TB, ch <-chan error, text string) {
 	t.Helper()
 	if err := harness.Receive(t, text, ch); err == nil || !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(text)) {
 		t.Errorf("heard %v, want %q", err, text)

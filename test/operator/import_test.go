@@ -34,7 +34,7 @@ func TestActivationTokens(t *testing.T) {
 		c.SigningKeys.Add(signer.public)
 		c.Exports.Add(&jwt.Export{Name: "e", Subject: "ev.>", Type: jwt.Stream, TokenReq: true})
 	})
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, exporter, importer.public, r.account(t, importer, "IMP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, exporter, importer.public, r.account(t, importer, "IMP", nil)))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	asExporter, _ := user(t, r.app, nil)
@@ -61,7 +61,7 @@ func TestActivationTokens(t *testing.T) {
 		{"none", "", false},
 		{"the exporter's again", activation(t, r.app, importer, nil), true},
 	} {
-		r.offer(t, sys, importer, &jwt.Import{Name: "e", Subject: "ev.>", Account: r.app.public, Type: jwt.Stream, Token: c.token})
+		r.pushWithImport(t, sys, importer, &jwt.Import{Name: "e", Subject: "ev.>", Account: r.app.public, Type: jwt.Stream, Token: c.token})
 		harness.Publish(t, out, "ev.a", c.name)
 		harness.Publish(t, nc, "ev.own", c.name) // the importer's own message comes either way
 		if c.allowed {
@@ -71,9 +71,9 @@ func TestActivationTokens(t *testing.T) {
 	}
 }
 
-// offer pushes an account's claims with one import. Claims that are refused count as an import without effect: claims
+// pushWithImport pushes an account's claims with one import. Claims that are refused count as an import without effect: claims
 // without it are pushed instead.
-func (r *realm) offer(t testing.TB, sys *nats.Conn, acc key, im *jwt.Import) {
+func (r *realm) pushWithImport(t testing.TB, sys *nats.Conn, acc key, im *jwt.Import) {
 	t.Helper()
 	claims := jwt.NewAccountClaims(acc.public)
 	claims.Imports.Add(im)
@@ -91,7 +91,7 @@ func TestActivationExpires(t *testing.T) {
 		c.Exports.Add(&jwt.Export{Name: "e", Subject: "ev.>", Type: jwt.Stream, TokenReq: true})
 	})
 	token := activation(t, r.app, importer, func(c *jwt.ActivationClaims) { c.Expires = soon() })
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, exporter, importer.public, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, exporter, importer.public, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {
 		c.Imports.Add(&jwt.Import{Name: "e", Subject: "ev.>", Account: r.app.public, Type: jwt.Stream, Token: token})
 	})))
 	asExporter, _ := user(t, r.app, nil)
@@ -121,7 +121,7 @@ func TestTokenPosition(t *testing.T) {
 	exporter := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.Exports.Add(&jwt.Export{Name: "e", Subject: "ev.*.>", Type: jwt.Stream, AccountTokenPosition: 2})
 	})
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, exporter, importer.public, r.account(t, importer, "IMP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, exporter, importer.public, r.account(t, importer, "IMP", nil)))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	asExporter, _ := user(t, r.app, nil)
@@ -134,7 +134,7 @@ func TestTokenPosition(t *testing.T) {
 	for subject, want := range map[string]bool{
 		"ev." + importer.public + ".>": true, own: true, "ev.*.>": false, "ev." + r.app.public + ".>": false, foreign: false, "ev.*." + importer.public: false,
 	} {
-		r.offer(t, sys, importer, &jwt.Import{Name: "e", Subject: jwt.Subject(subject), Account: r.app.public, Type: jwt.Stream})
+		r.pushWithImport(t, sys, importer, &jwt.Import{Name: "e", Subject: jwt.Subject(subject), Account: r.app.public, Type: jwt.Stream})
 		for _, s := range []string{own, foreign, "ev.x." + importer.public} {
 			harness.Publish(t, out, s, subject)
 		}
@@ -149,7 +149,7 @@ func TestTokenPosition(t *testing.T) {
 // An account may import its own service and stream under another name.
 func TestOwnExportUnderAnotherName(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.Exports.Add(&jwt.Export{Name: "svc", Subject: "svc", Type: jwt.Service}, &jwt.Export{Name: "ev", Subject: "ev.*", Type: jwt.Stream})
 		c.Imports.Add(&jwt.Import{Name: "svc", Subject: "svc", LocalSubject: "other", Account: r.app.public, Type: jwt.Service},
 			&jwt.Import{Name: "ev", Subject: "ev.*", LocalSubject: "news.$1", Account: r.app.public, Type: jwt.Stream})

@@ -32,8 +32,8 @@ func leafnode(t *testing.T, srv harness.Server, by key, with func(c *jwt.UserCla
 	return w, u
 }
 
-// ends expects that a leafnode's connection ends with these words, or with none.
-func ends(t *testing.T, w *harness.Wire, why string) {
+// expectLeafnodeClose expects that a leafnode's connection ends with these words, or with none.
+func expectLeafnodeClose(t *testing.T, w *harness.Wire, why string) {
 	t.Helper()
 	lines := slices.DeleteFunc(w.ReadUntilClosed(t), func(l string) bool { return l[0] == 'L' }) // interest
 	if why == "" && len(lines) > 0 || why != "" && !slices.Equal(lines, []string{"-ERR '" + why + "'"}) {
@@ -48,34 +48,34 @@ func TestClaimsReachLeafnodes(t *testing.T) {
 	r := newRealm(t)
 	signer := newKey(t, nkeys.CreateAccount)
 	app := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.SigningKeys.Add(signer.public) })
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+"leafnodes { listen: \"127.0.0.1:-1\" }\n")
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+"leafnodes { listen: \"127.0.0.1:-1\" }\n")
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 
 	short, _ := leafnode(t, srv, r.app, func(c *jwt.UserClaims) { c.Expires = soon() })
-	ends(t, short, "User Authentication Expired")
+	expectLeafnodeClose(t, short, "User Authentication Expired")
 
 	revoked, who := leafnode(t, srv, r.app, nil)
 	signed, _ := leafnode(t, srv, signer, func(c *jwt.UserClaims) { c.IssuerAccount = r.app.public })
 	stays, _ := leafnode(t, srv, r.app, nil)
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(who.public) }))
-	ends(t, revoked, "User Authentication Revoked")
-	ends(t, signed, "")
+	expectLeafnodeClose(t, revoked, "User Authentication Revoked")
+	expectLeafnodeClose(t, signed, "")
 	stays.ExpectAlive(t)
 
 	// Its permissions are negotiated when it connects, so it has to connect again.
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.DefaultPermissions.Pub.Deny.Add("no") }))
-	ends(t, stays, "")
+	expectLeafnodeClose(t, stays, "")
 
 	push(t, sys, r.account(t, r.app, "APP", nil))
 	last, _ := leafnode(t, srv, r.app, nil)
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Expires = time.Now().Unix() + 1 }))
-	ends(t, last, "Account Authentication Expired")
+	expectLeafnodeClose(t, last, "Account Authentication Expired")
 
 	push(t, sys, r.account(t, r.app, "APP", nil))
 	deleted, _ := leafnode(t, srv, r.app, nil)
 	list := jwt.NewGenericClaims(r.operator.public)
 	list.Data["accounts"] = []string{r.app.public}
 	request(t, sys, "$SYS.REQ.CLAIMS.DELETE", encode(t, list, r.operator))
-	ends(t, deleted, "Account Authentication Expired")
+	expectLeafnodeClose(t, deleted, "Account Authentication Expired")
 }

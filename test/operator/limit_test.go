@@ -19,27 +19,27 @@ func soon() int64 { return time.Now().Add(3 * time.Second).Unix() }
 // A user's connection ends with its token, and does not come back.
 func TestUserExpires(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
 	as, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Expires = soon() })
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, as, nats.Name("short"))...)
-	hears(t, gone, "authentication expired")
+	expectError(t, gone, "authentication expired")
 	if reason := harness.AwaitCloseReason(t, srv, "short", 0); reason != "Authentication Expired" {
 		t.Errorf("reason %q", reason)
 	}
-	refused(t, srv, as)
+	expectRefused(t, srv, as)
 }
 
 // All connections of an account end when its token expires.
 func TestAccountExpires(t *testing.T) {
 	r := newRealm(t)
 	app := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Expires = soon() })
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app))
 	as, _ := user(t, r.app, nil)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, as)...)
-	hears(t, gone, "account authentication expired")
-	refused(t, srv, as)
+	expectError(t, gone, "account authentication expired")
+	expectRefused(t, srv, as)
 	asSystem, _ := user(t, r.system, nil)
 	push(t, harness.Connect(t, srv, asSystem), r.account(t, r.app, "APP", nil))
 	harness.Connect(t, srv, as)
@@ -49,27 +49,27 @@ func TestAccountExpires(t *testing.T) {
 //
 func TestBearer(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
 	u := newKey(t, nkeys.CreateUser)
 	token := func(bearer bool) nats.Option {
 		c := jwt.NewUserClaims(u.public)
 		c.BearerToken = bearer
 		return credentials(encode(t, c, r.app), key{newKey(t, nkeys.CreateUser), u.public}) // signs with the wrong key
 	}
-	refused(t, srv, token(false))
-	options, gone := ended()
+	expectRefused(t, srv, token(false))
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, token(true))...)
 	asSystem, _ := user(t, r.system, nil)
 	push(t, harness.Connect(t, srv, asSystem), r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Limits.DisallowBearer = true }))
-	hears(t, gone, "authorization violation")
-	refused(t, srv, token(true))
+	expectError(t, gone, "authorization violation")
+	expectRefused(t, srv, token(true))
 }
 
 // The account's claims limit connections, and each connection's subscriptions
 // and payload; a user's own limits count where they are lower.
 func TestLimitsOfClaims(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.Limits.Conn, c.Limits.Subs, c.Limits.Payload = 2, 3, 100
 	})))
 	wide, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Subs, c.Limits.Payload = 50, 1000 })
@@ -79,7 +79,7 @@ func TestLimitsOfClaims(t *testing.T) {
 		subs    int
 		payload int64
 	}{{wide, 3, 100}, {narrow, 1, 10}} {
-		options, errs := ended()
+		options, errs := reportFirstError()
 		nc := harness.Connect(t, srv, append(options, c.as)...)
 		for range c.subs {
 			harness.Subscribe(t, nc, "a")
@@ -93,18 +93,18 @@ func TestLimitsOfClaims(t *testing.T) {
 		if _, err := nc.SubscribeSync("a"); err != nil {
 			t.Fatal(err)
 		}
-		hears(t, errs, "maximum subscriptions exceeded")
+		expectError(t, errs, "maximum subscriptions exceeded")
 		harness.Flush(t, nc)
 	}
-	refused(t, srv, wide) // the third
+	expectRefused(t, srv, wide) // the third
 }
 
 // A connection is closed if the subscription limit is lowered below its number of subscriptions.
 func TestLoweredLimitOfSubscriptions(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
 	as, _ := user(t, r.app, nil)
-	options, errs := ended()
+	options, errs := reportFirstError()
 	nc := harness.Connect(t, srv, append(options, as)...)
 	harness.Subscribe(t, nc, "a")
 	harness.Subscribe(t, nc, "b")
@@ -119,7 +119,7 @@ func TestLoweredLimitOfSubscriptions(t *testing.T) {
 		t.Errorf("within the limit: %v", <-errs)
 	}
 	limit(1)
-	hears(t, errs, "maximum subscriptions exceeded")
+	expectError(t, errs, "maximum subscriptions exceeded")
 	harness.Until(t, "the end of the connection", nc.IsClosed)
 }
 
@@ -127,23 +127,23 @@ func TestLoweredLimitOfSubscriptions(t *testing.T) {
 // client that fits.
 func TestRevokedDoNotCount(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
 	asOld, old := user(t, r.app, nil)
 	asNew, _ := user(t, r.app, nil)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asOld)...)
-	options, stays := ended()
+	options, stays := reportFirstError()
 	stayed := harness.Connect(t, srv, append(options, asNew)...)
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(old.public); c.Limits.Conn = 1 }))
-	hears(t, gone, "authentication revoked")
+	expectError(t, gone, "authentication revoked")
 	harness.Flush(t, stayed)
 	if len(stays) > 0 {
 		t.Errorf("who fits heard %v", <-stays)
 	}
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Limits.Conn = 0 }))
-	hears(t, stays, "maximum account active connections exceeded")
+	expectError(t, stays, "maximum account active connections exceeded")
 }
 
 // An account's claims say where its sampled messages are traced to, and that
@@ -156,7 +156,7 @@ func TestTraceOfClaims(t *testing.T) {
 			c.Exports.Add(&jwt.Export{Name: "s", Subject: "svc", Type: jwt.Service, AllowTrace: allow})
 		})
 	}
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, exporter(true), importer.public, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, exporter(true), importer.public, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {
 		c.Trace = &jwt.MsgTrace{Destination: "traces", Sampling: 100}
 		c.Imports.Add(&jwt.Import{Name: "s", Subject: "svc", Account: r.app.public, Type: jwt.Service})
 	})))

@@ -42,14 +42,14 @@ func TestMigrationFromNATSServer(t *testing.T) {
 			_, err := js.Publish(t.Context(), fmt.Sprintf("orders.%d", n), nil)
 			check(t, err)
 		}
-		pack(t, js, "orders.0")
+		consumeNextOrder(t, js, "orders.0")
 		js.Conn().Close()
 		old.Stop(t)
 		left := filesIn(t, dir)
 
 		srv := harness.StartBinary(t, config)
 		js = streams(t, srv, client)
-		pack(t, js, "orders.1")
+		consumeNextOrder(t, js, "orders.1")
 		info, err := js.AccountInfo(t.Context())
 		check(t, err)
 		if info.Streams != 2 || info.Limits.MaxStreams != 3 || info.Limits.MaxStore != 1<<20 {
@@ -68,7 +68,7 @@ func TestMigrationFromNATSServer(t *testing.T) {
 			}
 		}
 
-		pack(t, streams(t, start(t, config), client), "orders.1") // nats-server does not know that midge consumed this order
+		consumeNextOrder(t, streams(t, start(t, config), client), "orders.1") // nats-server does not know that midge consumed this order
 	})
 }
 
@@ -80,8 +80,8 @@ func streams(t *testing.T, srv harness.Server, as nats.Option) jetstream.JetStre
 	return js
 }
 
-// pack consumes and acknowledges the next message of the stream ORDERS, and checks its subject.
-func pack(t *testing.T, js jetstream.JetStream, subject string) {
+// consumeNextOrder consumes and acknowledges the next message of the stream ORDERS, and checks its subject.
+func consumeNextOrder(t *testing.T, js jetstream.JetStream, subject string) {
 	t.Helper()
 	c, err := js.Consumer(t.Context(), "ORDERS", "packer")
 	check(t, err)

@@ -20,7 +20,7 @@ func TestOwnWritesInOperatorMode(t *testing.T) {
 	})
 	as, _ := user(t, r.app, nil)
 	servers := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
-		return r.config(t, full(t.TempDir()), r.app.public, app) +
+		return r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app) +
 			fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3, sync_interval: 1m }", i, t.TempDir())
 	})
 	for _, srv := range servers {

@@ -21,7 +21,7 @@ func TestPreloadedAccountOfAnotherOperator(t *testing.T) {
 	))
 	for _, acc := range []key{old, swapped} {
 		as, _ := user(t, acc, nil)
-		refused(t, srv, as)
+		expectRefused(t, srv, as)
 	}
 	as, _ := user(t, r.app, nil)
 	harness.Connect(t, srv, as)
@@ -44,7 +44,7 @@ func TestReloadWithoutAccount(t *testing.T) {
 	if err := harness.Receive(t, "the end of the other account's user", told); !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("the other account's user was told %v", err)
 	}
-	refused(t, srv, asOther)
+	expectRefused(t, srv, asOther)
 	harness.Flush(t, app)
 
 	srv.Reload(t, r.config(t, "MEMORY", r.app.public, appJWT, other.public, otherJWT))
@@ -63,9 +63,9 @@ func TestReloadPinsAccounts(t *testing.T) {
 	asOther, _ := user(t, other, nil)
 	asSystem, _ := user(t, r.system, nil)
 	app, system := harness.Connect(t, srv, asApp), harness.Connect(t, srv, asSystem)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asOther)...)
-	options, webGone := ended()
+	options, webGone := reportFirstError()
 	web, err := nats.Connect(srv.WebURL(), append(options, asOther)...)
 	if err != nil {
 		t.Fatal(err)
@@ -74,10 +74,10 @@ func TestReloadPinsAccounts(t *testing.T) {
 	leaf, _ := leafnode(t, srv, other, nil)
 
 	srv.Reload(t, "resolver_pinned_accounts: ["+r.app.public+"]\n"+config)
-	hears(t, gone, "authorization violation")
-	hears(t, webGone, "authorization violation")
-	ends(t, leaf, "Authorization Violation")
-	refused(t, srv, asOther)
+	expectError(t, gone, "authorization violation")
+	expectError(t, webGone, "authorization violation")
+	expectLeafnodeClose(t, leaf, "Authorization Violation")
+	expectRefused(t, srv, asOther)
 	harness.Flush(t, app)
 	harness.Flush(t, system)
 

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// full returns a resolver that keeps everything in a new directory.
-func full(dir string) string {
+// fullResolverConfig returns a resolver that keeps everything in a new directory.
+func fullResolverConfig(dir string) string {
 	return fmt.Sprintf(`{ type: full, dir: %q, allow_delete: true, interval: "100ms", timeout: "300ms" }`, dir)
 }
 
@@ -29,29 +29,29 @@ func TestPushSurvivesRestart(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "jwt")
 		other := newKey(t, nkeys.CreateAccount)
 		old := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Description = "old" })
-		config := r.config(t, full(dir), r.app.public, old)
+		config := r.config(t, fullResolverConfig(dir), r.app.public, old)
 		srv := start(t, config)
 		asSystem, _ := user(t, r.system, nil)
 		asOther, _ := user(t, other, nil)
-		refused(t, srv, asOther)
+		expectRefused(t, srv, asOther)
 		sys := harness.Connect(t, srv, asSystem)
 		push(t, sys, r.account(t, other, "OTHER", nil))
 		asApp, u := user(t, r.app, nil)
 		push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(u.public); c.Description = "new" }))
 		harness.Connect(t, srv, asOther)
-		refused(t, srv, asApp)
+		expectRefused(t, srv, asApp)
 		srv.Stop(t)
 
 		srv = start(t, config)
 		harness.Connect(t, srv, asOther)
-		refused(t, srv, asApp)
+		expectRefused(t, srv, asApp)
 	})
 }
 
 // A refused push gets the reason, and nothing of it is stored. [A-23]
 func TestPushRefused(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir())))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir())))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	good := r.account(t, r.app, "APP", nil)
@@ -100,15 +100,15 @@ func TestPushToMemoryResolverIsRefused(t *testing.T) {
 // A push of expired claims is accepted like any other, and makes the account expire. [A-22]
 func TestPushOfExpiredAccount(t *testing.T) {
 	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	asApp, _ := user(t, r.app, nil)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asApp)...)
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Expires = time.Now().Unix() - 10 }))
-	hears(t, gone, "authentication expired")
-	refused(t, srv, asApp)
+	expectError(t, gone, "authentication expired")
+	expectRefused(t, srv, asApp)
 	push(t, sys, r.account(t, r.app, "APP", nil))
 	harness.Connect(t, srv, asApp)
 }
@@ -117,11 +117,11 @@ func TestPushOfExpiredAccount(t *testing.T) {
 func TestDelete(t *testing.T) {
 	r := newRealm(t)
 	dir := t.TempDir()
-	srv := harness.StartEmbedded(t, r.config(t, full(dir), r.app.public, r.account(t, r.app, "APP", nil)))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(dir), r.app.public, r.account(t, r.app, "APP", nil)))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	asApp, _ := user(t, r.app, nil)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asApp)...)
 
 	list := func(by key, accounts ...string) string {
@@ -142,8 +142,8 @@ func TestDelete(t *testing.T) {
 	if a := request(t, sys, "$SYS.REQ.CLAIMS.DELETE", list(r.operator, r.app.public)); a.Data.Message != "deleted 1 accounts" {
 		t.Errorf("%+v", a)
 	}
-	hears(t, gone, "authentication expired")
-	refused(t, srv, asApp)
+	expectError(t, gone, "authentication expired")
+	expectRefused(t, srv, asApp)
 	if _, err := os.Stat(filepath.Join(dir, r.app.public+".jwt.deleted")); err != nil {
 		t.Error(err)
 	}
@@ -152,13 +152,13 @@ func TestDelete(t *testing.T) {
 // The servers of a cluster share pushed tokens, on demand and by periodic comparison. [A-23]
 func TestResolversShareTokens(t *testing.T) {
 	r := newRealm(t)
-	a := harness.StartEmbedded(t, r.config(t, full(t.TempDir()))+harness.Cluster{}.String())
+	a := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()))+harness.Cluster{}.String())
 	asSystem, _ := user(t, r.system, nil)
 	push(t, harness.Connect(t, a, asSystem), r.account(t, r.app, "APP", nil))
 
 	joinA := harness.Cluster{}.Join(a).String()
 	dir := t.TempDir()
-	b := harness.StartEmbedded(t, r.config(t, full(dir))+joinA)
+	b := harness.StartEmbedded(t, r.config(t, fullResolverConfig(dir))+joinA)
 	c := harness.StartEmbedded(t, r.config(t, fmt.Sprintf(`{ type: cache, dir: %q, timeout: "5s" }`, t.TempDir()))+joinA)
 	asApp, _ := user(t, r.app, nil)
 	harness.Until(t, "replication", func() bool {

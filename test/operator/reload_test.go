@@ -36,7 +36,7 @@ func TestResolverTLSReload(t *testing.T) {
 	srv := harness.StartEmbedded(t, config(right))
 	u, _ := user(t, second, nil)
 	srv.Reload(t, config(harness.NewAuthority(t).File))
-	refused(t, srv, u)
+	expectRefused(t, srv, u)
 	srv.Reload(t, config(right))
 	harness.Connect(t, srv, u)
 }

@@ -19,7 +19,7 @@ func TestRestoreInTheOnlyTier(t *testing.T) {
 		c.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R3": {DiskStorage: 100_000, Streams: -1, Consumer: -1}}
 	})
 	srv := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
-		return r.config(t, full(t.TempDir()), r.app.public, claims) +
+		return r.config(t, fullResolverConfig(t.TempDir()), r.app.public, claims) +
 			fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3 }", i, t.TempDir())
 	})[2]
 	asApp, _ := user(t, r.app, nil)

@@ -17,7 +17,7 @@ import (
 // [J-123]
 func TestClaimsLimitStreams(t *testing.T) {
 	r := newRealm(t)
-	config := r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
+	config := r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
 	srv := harness.StartEmbedded(t, config+fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir()))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
@@ -78,7 +78,7 @@ func TestClaimsLimitStreams(t *testing.T) {
 // which there is none is refused. [J-123] [J-124]
 func TestClaimedTiers(t *testing.T) {
 	r := newRealm(t)
-	config := r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
+	config := r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
 	srv := harness.StartEmbedded(t, config+fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir()))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
@@ -130,7 +130,7 @@ func TestClaimedStreamsFromElsewhere(t *testing.T) {
 	})
 	start := func(name, more string, join ...harness.Server) harness.Server {
 		cluster := harness.Cluster{}.Join(join...).String()
-		return harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, claims)+cluster+"server_name: "+name+"\n"+more)
+		return harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, claims)+cluster+"server_name: "+name+"\n"+more)
 	}
 	streams := start("STREAMS", fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
 	member := start("MEMBER", "", streams)
@@ -152,7 +152,7 @@ func TestClaimedStreamsAfterRestart(t *testing.T) {
 	claims := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
 	})
-	config := r.config(t, full(t.TempDir()), r.app.public, claims) + fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir())
+	config := r.config(t, fullResolverConfig(t.TempDir()), r.app.public, claims) + fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir())
 	srv := harness.StartEmbedded(t, config)
 	asApp, _ := user(t, r.app, nil)
 	js, err := harness.Connect(t, srv, asApp).JetStream()

@@ -33,7 +33,7 @@ func TestStrictSigningKeys(t *testing.T) {
 	harness.Connect(t, srv, signed)
 	for _, with := range []func(*jwt.UserClaims){nil, inApp} {
 		byIdentity, _ := user(t, r.app, with)
-		refused(t, srv, byIdentity)
+		expectRefused(t, srv, byIdentity)
 	}
 }
 
@@ -58,10 +58,10 @@ func TestSentinelReload(t *testing.T) {
 	u, _ := user(t, r.app, nil)
 	known := harness.Connect(t, srv, u, nats.NoReconnect())
 	srv.Reload(t, config+"\ndefault_sentinel: "+encode(t, c, r.app))
-	options, errs := ended()
+	options, errs := reportFirstError()
 	harness.Connect(t, srv, options...)
 	srv.Reload(t, config)
-	hears(t, errs, "authorization violation")
-	refused(t, srv)
+	expectError(t, errs, "authorization violation")
+	expectRefused(t, srv)
 	harness.Flush(t, known)
 }

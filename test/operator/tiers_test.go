@@ -25,7 +25,7 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 		}
 	})
 	srv := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
-		return r.config(t, full(t.TempDir()), r.app.public, claims) +
+		return r.config(t, fullResolverConfig(t.TempDir()), r.app.public, claims) +
 			fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3 }", i, t.TempDir())
 	})[2]
 	asApp, _ := user(t, r.app, nil)

@@ -30,7 +30,7 @@ func TestRollingUpgrade(t *testing.T) {
 		})
 		as, _ := user(t, r.app, nil)
 		tokens := [3]string{t.TempDir(), t.TempDir(), t.TempDir()}
-		upgradeUnderLoad(t, as, func(i int) string { return r.config(t, full(tokens[i]), r.app.public, app) })
+		upgradeUnderLoad(t, as, func(i int) string { return r.config(t, fullResolverConfig(tokens[i]), r.app.public, app) })
 	})
 }
 

@@ -43,12 +43,12 @@ func TestURLResolver(t *testing.T) {
 	asApp, _ := user(t, r.app, nil)
 	harness.Connect(t, srv, asApp)
 	asNobody, _ := user(t, newKey(t, nkeys.CreateAccount), nil)
-	refused(t, srv, asNobody)
+	expectRefused(t, srv, asNobody)
 	asSystem, _ := user(t, r.system, nil)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asApp)...)
 	push(t, harness.Connect(t, srv, asSystem), r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke("*") }))
-	hears(t, gone, "revoked")
+	expectError(t, gone, "revoked")
 }
 
 // A server does not start if its resolver is unreachable.
@@ -82,10 +82,10 @@ func TestRenewedAtURL(t *testing.T) {
 	}
 	srv := harness.StartEmbedded(t, fmt.Sprintf("operator: %s\nresolver: URL(\"%s/jwt/v1/accounts/\")\nresolver_tls { ca_file: %q }\n", r.operatorJWT(t), web.URL, ca))
 	asApp, _ := user(t, r.app, nil)
-	options, gone := ended()
+	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asApp)...)
-	hears(t, gone, "account authentication expired")
-	refused(t, srv, asApp)
+	expectError(t, gone, "account authentication expired")
+	expectRefused(t, srv, asApp)
 	all.Store(r.app.public, r.account(t, r.app, "APP", nil))
 	harness.Connect(t, srv, asApp)
 }

@@ -26,13 +26,13 @@ func TestScopedUsers(t *testing.T) {
 		c.SigningKeys.AddScopedSigner(scope)
 		c.SigningKeys.Add(plain.public)
 	})
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app))
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app))
 	as, u := user(t, signer, func(c *jwt.UserClaims) {
 		c.SetScoped(true)
 		c.Name, c.IssuerAccount = "usr", r.app.public
 		c.Tags.Add("dept:x", "dept:y")
 	})
-	options, errs := ended()
+	options, errs := reportFirstError()
 	nc := harness.Connect(t, srv, append(options, as)...)
 	for subject, want := range map[string]string{
 		"u.usr.1": "", "t.x": "", "t.y": "",
@@ -41,7 +41,7 @@ func TestScopedUsers(t *testing.T) {
 		harness.Publish(t, nc, subject, "x")
 		harness.Flush(t, nc)
 		if want != "" {
-			hears(t, errs, want)
+			expectError(t, errs, want)
 		} else if len(errs) > 0 {
 			t.Errorf("%s: %v", subject, <-errs)
 		}
@@ -53,29 +53,29 @@ func TestScopedUsers(t *testing.T) {
 		t.Error(<-errs)
 	}
 	more, _ := user(t, signer, func(c *jwt.UserClaims) { c.IssuerAccount = r.app.public })
-	refused(t, srv, more)
+	expectRefused(t, srv, more)
 	unfit, _ := user(t, signer, func(c *jwt.UserClaims) { c.SetScoped(true); c.Name, c.IssuerAccount = "*", r.app.public })
-	refused(t, srv, unfit)
+	expectRefused(t, srv, unfit)
 	unscoped, _ := user(t, plain, func(c *jwt.UserClaims) { c.IssuerAccount = r.app.public })
 	harness.Connect(t, srv, unscoped)
 	nameless, _ := user(t, plain, nil)
-	refused(t, srv, nameless)
+	expectRefused(t, srv, nameless)
 }
 
 // New claims of an account also apply to connected clients: permissions, signing keys, limits.
 func TestClaimsReachLiveConnections(t *testing.T) {
 	r := newRealm(t)
 	signer := newKey(t, nkeys.CreateAccount)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.SigningKeys.Add(signer.public)
 	})))
 	asSystem, _ := user(t, r.system, nil)
 	sys := harness.Connect(t, srv, asSystem)
 	asOne, _ := user(t, r.app, nil)
 	asSigned, _ := user(t, signer, func(c *jwt.UserClaims) { c.IssuerAccount = r.app.public })
-	options, one := ended()
+	options, one := reportFirstError()
 	nc := harness.Connect(t, srv, append(options, asOne)...)
-	options, signed := ended()
+	options, signed := reportFirstError()
 	harness.Connect(t, srv, append(options, asSigned)...)
 
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
@@ -83,19 +83,19 @@ func TestClaimsReachLiveConnections(t *testing.T) {
 		c.Mappings["from"] = []jwt.WeightedMapping{{Subject: "to"}}
 		c.Limits.Payload = 10
 	}))
-	hears(t, signed, "EOF")
+	expectError(t, signed, "EOF")
 	sub := harness.Subscribe(t, nc, "to")
 	harness.Publish(t, nc, "from", "mapped")
 	harness.Expect(t, sub, "to", "mapped")
 	harness.Publish(t, nc, "no", "x")
-	hears(t, one, "permissions violation")
+	expectError(t, one, "permissions violation")
 	if n := nc.MaxPayload(); n <= 10 {
 		t.Errorf("the client knows a limit of %d already", n)
 	}
 	if err := nc.Publish("big", []byte("12345678901")); err != nil { // which ends the connection
 		t.Fatal(err)
 	}
-	hears(t, one, "maximum payload")
+	expectError(t, one, "maximum payload")
 }
 
 // A private export needs a token, which the exporter may take back; services
@@ -115,7 +115,7 @@ func TestImportsFollowClaims(t *testing.T) {
 	act := jwt.NewActivationClaims(importer.public)
 	act.ImportSubject, act.ImportType = "ev.>", jwt.Stream
 	token := encode(t, act, r.app)
-	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), importer.public, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), importer.public, r.account(t, importer, "IMP", func(c *jwt.AccountClaims) {
 		c.Imports.Add(&jwt.Import{Name: "e", Subject: "ev.>", Account: r.app.public, LocalSubject: "in.>", Type: jwt.Stream, Token: token})
 	})))
 	asSystem, _ := user(t, r.system, nil)
@@ -142,14 +142,14 @@ func TestDefaultSentinel(t *testing.T) {
 	c := jwt.NewUserClaims(u.public)
 	c.BearerToken = true
 	c.Pub.Deny.Add(">")
-	config := r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
+	config := r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
 	srv := harness.StartEmbedded(t, config+"default_sentinel: "+encode(t, c, r.app)+"\n")
-	options, errs := ended()
+	options, errs := reportFirstError()
 	nc := harness.Connect(t, srv, options...)
 	harness.Publish(t, nc, "a", "x")
-	hears(t, errs, "permissions violation")
+	expectError(t, errs, "permissions violation")
 	without := harness.StartEmbedded(t, config)
-	refused(t, without)
+	expectRefused(t, without)
 }
 
 // A default sentinel that no client could connect with keeps the server from starting.

@@ -57,7 +57,7 @@ func (s *system) waitForTree(trace, publisher string, copies int) {
 	harness.Until(s.t, "all spans of a trace in one tree", func() bool {
 		list := s.collector.trace(trace)
 		wrong = checkTree(list, publisher)
-		for _, name := range always {
+		for _, name := range serversOnEveryPath {
 			if n := count(list, "route "+name); n < copies {
 				wrong += fmt.Sprintf("%d spans of %s, want %d\n", n, name, copies)
 			}
@@ -91,7 +91,7 @@ func TestStoredMessageInSystem(t *testing.T) {
 		}
 		trace, span := publishOrders(t, nc, 1)
 		traces = append(traces, trace)
-		settle(ctx, t, consumer, "00-"+trace+"-"+span+"-01")
+		nakTimeOutAndAck(ctx, t, consumer, "00-"+trace+"-"+span+"-01")
 		harness.Until(t, "the spans of three deliveries", func() bool { return count(s.collector.trace(trace), "deliver billing") == 3 })
 		s.waitForTree(trace, span, 1)
 		checkSettled(t, s.collector.trace(trace), "INVOICES")
@@ -109,9 +109,9 @@ func TestStoredMessageInSystem(t *testing.T) {
 	}
 }
 
-// settle has a message delivered three times. The first delivery gets a nak, the second times out, and the third is
+// nakTimeOutAndAck has a message delivered three times. The first delivery gets a nak, the second times out, and the third is
 // acknowledged.
-func settle(ctx context.Context, t *testing.T, consumer jetstream.Consumer, traceparent string) {
+func nakTimeOutAndAck(ctx context.Context, t *testing.T, consumer jetstream.Consumer, traceparent string) {
 	t.Helper()
 	for _, respond := range []func(m jetstream.Msg) error{
 		func(m jetstream.Msg) error { return m.Nak() },

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// shared is the configuration of both servers: traces of the account go to a subject.
-const shared = `
+// sharedConfig is the configuration of both servers: traces of the account go to a subject.
+const sharedConfig = `
 	listen: "127.0.0.1:-1"
 	accounts {
 		SYS { users: [ { user: admin, password: x } ] }
@@ -62,8 +62,8 @@ func startExport(t *testing.T, url string, c *collector, args ...string) (stop f
 // tree, from whichever side it comes.
 func TestNATSServerAmongThem(t *testing.T) {
 	c := newCollector(t)
-	peer := harness.StartPeer(t, harness.CurrentNATS, shared+"server_name: REAL"+harness.Cluster{}.String())
-	midge := harness.StartBinary(t, shared+harness.Cluster{}.Join(peer).String()+fmt.Sprintf(`server_name: MIDGE
+	peer := harness.StartPeer(t, harness.CurrentNATS, sharedConfig+"server_name: REAL"+harness.Cluster{}.String())
+	midge := harness.StartBinary(t, sharedConfig+harness.Cluster{}.Join(peer).String()+fmt.Sprintf(`server_name: MIDGE
 		trace { otlp { url: %q, interval: "20ms", collector: true } }`, c.URL))
 	startExport(t, peer.URL(), c, "trace.shop")
 
@@ -93,7 +93,7 @@ func TestNATSServerAmongThem(t *testing.T) {
 // Trace messages in a stream are exported when an exporter runs, and only once.
 func TestExportReadsStream(t *testing.T) {
 	c := newCollector(t)
-	peer := harness.StartPeer(t, harness.CurrentNATS, shared+fmt.Sprintf("server_name: REAL, jetstream { store_dir: %q }", t.TempDir()))
+	peer := harness.StartPeer(t, harness.CurrentNATS, sharedConfig+fmt.Sprintf("server_name: REAL, jetstream { store_dir: %q }", t.TempDir()))
 	nc := harness.Connect(t, peer, nats.UserInfo("shop", "x"))
 	js, err := jetstream.New(nc)
 	if err != nil {

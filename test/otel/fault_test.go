@@ -69,7 +69,7 @@ func hang(w http.ResponseWriter) {
 
 // Whatever the collector does, messages are delivered, and the server ends in time.
 // [O-32] [O-33]
-func TestCollectorsFaultsAreItsOwn(t *testing.T) {
+func TestCollectorFaultsDoNotAffectServer(t *testing.T) {
 	for name, respond := range faults {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -41,7 +41,7 @@ func TestStoredMessage(t *testing.T) {
 	if _, err := js.PublishMsg(ctx, sampled("orders.new", header)); err != nil {
 		t.Fatal(err)
 	}
-	settle(ctx, t, consumer, header)
+	nakTimeOutAndAck(ctx, t, consumer, header)
 	if err := stream.DeleteMsg(ctx, 1); err != nil {
 		t.Fatal(err)
 	}

@@ -45,13 +45,13 @@ var names = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-1", "WEST-2", "WEST-3",
 // system is two clusters and a leafnode that export to a collector. One server may be a nats-server, with midge trace
 // export beside it.
 type system struct {
-	t         *testing.T
-	collector *collector
-	servers   map[string]*server.Server // all except the nats-server
-	options   map[string]*server.Options
-	urls      map[string]string // of all servers, for clients
-	real      string            // the server that is no midge, or ""
-	keeper    string            // the server with streams
+	t                *testing.T
+	collector        *collector
+	servers          map[string]*server.Server // all except the nats-server
+	options          map[string]*server.Options
+	urls             map[string]string // of all servers, for clients
+	natsServerName   string            // the server that is no midge, or ""
+	streamServerName string            // the server with streams
 
 	plain, group []*nats.Subscription // each plain one gets every order, and so does one of the queue group
 
@@ -64,11 +64,11 @@ type system struct {
 func startSystem(t *testing.T, real string) *system {
 	s := &system{
 		t: t, collector: newCollector(t), servers: make(map[string]*server.Server), options: make(map[string]*server.Options),
-		urls: make(map[string]string), real: real, keeper: "EAST-1", clusters: make(map[string]string),
+		urls: make(map[string]string), natsServerName: real, streamServerName: "EAST-1", clusters: make(map[string]string),
 		gateway: harness.FreePort(t), leaf: harness.FreePort(t), storeDir: t.TempDir(),
 	}
-	if real == s.keeper {
-		s.keeper = "EAST-3"
+	if real == s.streamServerName {
+		s.streamServerName = "EAST-3"
 	}
 	for _, name := range names {
 		s.start(name)
@@ -81,7 +81,7 @@ func startSystem(t *testing.T, real string) *system {
 // config returns what a server has to know, midge or not.
 func (s *system) config(name string) string {
 	traces := ""
-	if s.real != "" {
+	if s.natsServerName != "" {
 		traces = `msg_trace: { dest: "trace.shop" }` // a nats-server traces only for somebody
 	}
 	text := fmt.Sprintf(accounts, traces) + fmt.Sprintf("server_name: %s\n", name)
@@ -99,7 +99,7 @@ func (s *system) config(name string) string {
 		text += block.String() + fmt.Sprintf("gateway { name: %s, listen: \"127.0.0.1:%d\"%s }\n", cluster, port, gateways)
 	}
 	switch name {
-	case s.keeper:
+	case s.streamServerName:
 		text += fmt.Sprintf("jetstream { store_dir: %q }\n", s.storeDir)
 	case "EAST-2":
 		text += fmt.Sprintf("leafnodes { listen: \"127.0.0.1:%d\" }\n", s.leaf)
@@ -111,7 +111,7 @@ func (s *system) config(name string) string {
 
 func (s *system) start(name string) {
 	cluster, number, _ := strings.Cut(name, "-")
-	if name == s.real {
+	if name == s.natsServerName {
 		srv := harness.StartPeer(s.t, harness.CurrentNATS, s.config(name))
 		s.urls[name] = srv.URL()
 		if number == "1" {
@@ -119,7 +119,7 @@ func (s *system) start(name string) {
 		}
 		return
 	}
-	export := fmt.Sprintf("trace { otlp { url: %q, interval: \"20ms\", limit: 0, collector: %v }, jetstream: lifecycle }\n", s.collector.URL, s.real != "")
+	export := fmt.Sprintf("trace { otlp { url: %q, interval: \"20ms\", limit: 0, collector: %v }, jetstream: lifecycle }\n", s.collector.URL, s.natsServerName != "")
 	opts, _, err := conf.Parse(s.config(name)+export, name)
 	if err != nil {
 		s.t.Fatal(err)
@@ -164,7 +164,7 @@ func (s *system) connect(name, user string) *nats.Conn {
 
 // subscribe has orders wanted on all servers.
 func (s *system) subscribe() {
-	js, err := jetstream.New(s.connect(s.keeper, "billing"))
+	js, err := jetstream.New(s.connect(s.streamServerName, "billing"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -240,9 +240,9 @@ func publishOrders(t *testing.T, nc *nats.Conn, copies int) (trace, span string)
 	return trace, span
 }
 
-// always lists the servers that every order passes through. It is random which queue group member gets an order, and
+// serversOnEveryPath lists the servers that every order passes through. It is random which queue group member gets an order, and
 // through which server the order enters the other cluster.
-var always = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-3", "EDGE"}
+var serversOnEveryPath = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-3", "EDGE"}
 
 // Whichever subset of the servers exports spans, each message becomes one tree below its publisher's span, even if
 // several messages are identical. The system is that of midge demo: a mapping, a service import, a stream, a queue
@@ -264,7 +264,7 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 		publishers[trace] = span
 		harness.Until(t, fmt.Sprintf("the spans of %v", which), func() bool {
 			list := s.collector.trace(trace)
-			for _, name := range always {
+			for _, name := range serversOnEveryPath {
 				if slices.Contains(which, name) && count(list, "route "+name) < copies {
 					return false
 				}

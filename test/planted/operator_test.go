@@ -15,11 +15,11 @@ import (
 
 // fault is a bug that midge once had, with a seed for which the first round of test/operations finds it.
 type fault struct {
-	what  string // in words, as docs/design/replication.md has it
-	edits []edit // revert the fix
-	seed  int
-	draws string // a regular expression for the steps of the seed that matter
-	says  string // a regular expression for the verdict
+	what           string // in words, as docs/design/replication.md has it
+	edits          []edit // revert the fix
+	seed           int
+	stepsPattern   string // a regular expression for the steps of the seed that matter
+	failurePattern string // a regular expression for the verdict
 }
 
 // edit replaces code that occurs once in a file.
@@ -34,42 +34,42 @@ var faults = []fault{
 			{"server/server.go", "s.loadStoredAccounts()", "s.loadStoredAccounts(); time.Sleep(time.Second); if err := s.startOperators(); err != nil { return err }"},
 			{"internal/auth/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
 		},
-		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `panic: `,
+		seed: 31928, stepsPattern: `full resolver(.|\n)*R3 file(.|\n)*restart east`, failurePattern: `panic: `,
 	},
 	{
 		what:  "a new stream waits for a server that is away",
 		edits: []edit{{"jetstream/internal/raft/change.go", "if absent {", "if absent { return }; if false {"}},
-		seed:  32709, draws: `is away.*\n.*create stream.*R3`, says: `create S\d+ (fails|is refused)`,
+		seed:  32709, stepsPattern: `is away.*\n.*create stream.*R3`, failurePattern: `create S\d+ (fails|is refused)`,
 	},
 	{
 		what:  "purging a deleted account leaves its files",
 		edits: []edit{{"jetstream/cluster_reconcile.go", "if files := p.findDeletedStreamDir(k, want); files != nil {", "if files := p.findDeletedStreamDir(k, want); false {"}},
-		seed:  1113, draws: `delete account.*purged first false`, says: `files are left`,
+		seed:  1113, stepsPattern: `delete account.*purged first false`, failurePattern: `files are left`,
 	},
 	{
 		what:  "a renamed server does not take the place of its former name",
 		edits: []edit{{"jetstream/internal/cluster/rename.go", "r.Disk == now.Disk && r.RenamedTo != server {", "false {"}},
-		seed:  4339, draws: `rename east`, says: `not settled`,
+		seed:  4339, stepsPattern: `rename east`, failurePattern: `not settled`,
 	},
 	{
 		what:  "the usage of a removed server counts forever",
 		edits: []edit{{"jetstream/internal/rpc/usage.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"}},
-		seed:  18901, draws: `is lost, removed(.|\n)*probe the limit`, says: `within the limit is stored`,
+		seed:  18901, stepsPattern: `is lost, removed(.|\n)*probe the limit`, failurePattern: `within the limit is stored`,
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
 		edits: []edit{{"jetstream/cluster_responder.go", "&& r.shrinksToSurvivor(rep, a)", "&& false"}},
-		seed:  11645, draws: `R2 file.*upper(.|\n)*east[23] is lost`, says: `STREAM.UPDATE.* fails .*10008`,
+		seed:  11645, stepsPattern: `R2 file.*upper(.|\n)*east[23] is lost`, failurePattern: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{
 		what:  "`/jsz` leaves out the consumers of followers",
 		edits: []edit{{"jetstream/report.go", "info.State.Consumers += acc.replica(s).NumFollowerConsumers()", ""}},
-		seed:  20332, draws: `create stream.*R3`, says: `its replica of .*Consumers:0`,
+		seed:  20332, stepsPattern: `create stream.*R3`, failurePattern: `its replica of .*Consumers:0`,
 	},
 	{
 		what:  "the restore of a replicated stream is checked against the R1 limits",
 		edits: []edit{{"jetstream/api_restore.go", "if !r.engine.clustered() {", "if true {"}},
-		seed:  3712, draws: `tiers \[3\](.|\n)*back up`, says: `restore S\d+ is refused.*10120`,
+		seed:  3712, stepsPattern: `tiers \[3\](.|\n)*back up`, failurePattern: `restore S\d+ is refused.*10120`,
 	},
 }
 
@@ -98,16 +98,16 @@ func TestOperatorFindsFaults(t *testing.T) {
 	for _, f := range faults {
 		t.Run(fmt.Sprint(f.seed, " ", f.what), func(t *testing.T) {
 			t.Parallel() // most of a run is waiting
-			if plan, _ := f.play(t, test, "MIDGE_PLAN=1"); !regexp.MustCompile(f.draws).MatchString(plan) {
-				t.Fatalf("the seed no longer draws %q; MIDGE_PLAN helps to find another:\n%s", f.draws, plan)
+			if plan, _ := f.play(t, test, "MIDGE_PLAN=1"); !regexp.MustCompile(f.stepsPattern).MatchString(plan) {
+				t.Fatalf("the seed no longer draws %q; MIDGE_PLAN helps to find another:\n%s", f.stepsPattern, plan)
 			}
 			if out, err := f.play(t, test, "MIDGE_TEST_BIN="+sound); err != nil {
 				t.Fatalf("the seed does not pass without the fault: %v\n%s", err, shorten(out))
 			}
 			out, err := f.play(t, test, "MIDGE_TEST_BIN="+build(t, "build", "-ldflags=-s -w", "-overlay", f.writeOverlay(t), "./cmd/midge"))
-			line := regexp.MustCompile(`.*(` + f.says + `).*`).FindString(out)
+			line := regexp.MustCompile(`.*(` + f.failurePattern + `).*`).FindString(out)
 			if err == nil || line == "" {
-				t.Fatalf("the seed does not fail with %q:\n%s", f.says, shorten(out))
+				t.Fatalf("the seed does not fail with %q:\n%s", f.failurePattern, shorten(out))
 			}
 			t.Logf("%.400s", strings.TrimSpace(line))
 		})

@@ -15,18 +15,18 @@ import (
 	"testing"
 )
 
-// invariants is the number of invariants in docs/design/replication.md.
-const invariants = 14
+// numInvariants is the number of invariants in docs/design/replication.md.
+const numInvariants = 14
 
 // defect is a change of the code that breaks an invariant, and the test that has to notice.
 type defect struct {
-	invariant int
-	what      string // in words, as docs/design/replication.md has it
-	file      string // from the root of the repository
-	old, new  string // code; old occurs once in the file
-	pkg, test string // the test runs the code in its own process: a binary that it builds has no defect
-	seeds     int    // how many a random test gets, 0 for its usual ones
-	says      string // a regular expression for how the test fails
+	invariant      int
+	what           string // in words, as docs/design/replication.md has it
+	file           string // from the root of the repository
+	old, new       string // code; old occurs once in the file
+	pkg, test      string // the test runs the code in its own process: a binary that it builds has no defect
+	seeds          int    // how many a random test gets, 0 for its usual ones
+	failurePattern string // a regular expression for how the test fails
 }
 
 // root is the path of the repository's root directory.
@@ -44,7 +44,7 @@ func read(t *testing.T, file string) string {
 // The table still fits the code, the tests and the documentation. Whoever changes a line that it names changes the
 // table too, and runs make planted.
 func TestTableFitsTheCode(t *testing.T) {
-	for n := 1; n <= invariants; n++ {
+	for n := 1; n <= numInvariants; n++ {
 		if !slices.ContainsFunc(defects, func(d defect) bool { return d.invariant == n }) {
 			t.Errorf("invariant %d has no defect", n)
 		}
@@ -85,9 +85,9 @@ func TestDefectsAreFound(t *testing.T) {
 			if err == nil {
 				t.Fatalf("%s passes with the defect", d.test)
 			}
-			line := regexp.MustCompile(`.*(` + d.says + `).*`).FindString(out)
+			line := regexp.MustCompile(`.*(` + d.failurePattern + `).*`).FindString(out)
 			if line == "" || !strings.Contains(out, "--- FAIL: "+d.test+" ") {
-				t.Fatalf("%s does not fail with %q:\n%s", d.test, d.says, shorten(out))
+				t.Fatalf("%s does not fail with %q:\n%s", d.test, d.failurePattern, shorten(out))
 			}
 			t.Logf("%s: %.200s", d.test, strings.TrimSpace(line))
 		})

@@ -123,7 +123,7 @@ func (a *authority) create(parent *certificate, name string, changes ...func(*x5
 	c.certFile = writePEM(filepath.Join(a.dir, fmt.Sprint(serial, ".pem")), "CERTIFICATE", c.chain...)
 	c.keyFile = writePEM(filepath.Join(a.dir, fmt.Sprint(serial, ".key")), "EC PRIVATE KEY", must(x509.MarshalECPrivateKey(c.key)))
 	a.issued.Store(serial, c)
-	return c.set(good)
+	return c.setResponse(good)
 }
 
 func writePEM(file, kind string, blocks ...[]byte) string {
@@ -134,8 +134,8 @@ func writePEM(file, kind string, blocks ...[]byte) string {
 	return must(file, os.WriteFile(file, text, 0o600))
 }
 
-// set changes what the responder sends for the certificate.
-func (c *certificate) set(a responseFunc) *certificate {
+// setResponse changes what the responder sends for the certificate.
+func (c *certificate) setResponse(a responseFunc) *certificate {
 	c.respond.Store(&a)
 	return c
 }
@@ -169,8 +169,8 @@ func (c *certificate) response(changes ...func(*draft)) []byte {
 	return must(ocsp.CreateResponse(d.issuer.cert, d.signer.cert, d.Response, d.signer.key))
 }
 
-// says returns a responseFunc that sends a good OCSP response, modified by changes.
-func says(changes ...func(*draft)) responseFunc {
+// respondWith returns a responseFunc that sends a good OCSP response, modified by changes.
+func respondWith(changes ...func(*draft)) responseFunc {
 	return func(c *certificate, w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(c.response(changes...)) }
 }
 
@@ -188,9 +188,9 @@ var justExpired = validFor(-time.Minute, -time.Second)
 
 // Common responses.
 var (
-	good    = says()
-	revoked = says(isRevoked)
-	unknown = says(func(d *draft) { d.Status = ocsp.Unknown })
+	good    = respondWith()
+	revoked = respondWith(isRevoked)
+	unknown = respondWith(func(d *draft) { d.Status = ocsp.Unknown })
 )
 
 func down(_ *certificate, w http.ResponseWriter, _ *http.Request) {

@@ -19,7 +19,7 @@ func TestCacheOutlastsRestart(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
 	dir, own := filepath.Join(t.TempDir(), "new"), a.issue("server")
-	valid, lost := a.issue("valid"), a.issue("lost").set(says(isRevoked, validFor(-48*time.Hour, -24*time.Hour)))
+	valid, lost := a.issue("valid"), a.issue("lost").setResponse(respondWith(isRevoked, validFor(-48*time.Hour, -24*time.Hour)))
 	config := cacheIn(dir) + own.block(peersWith("allow_when_ca_unreachable: true"))
 	srv, neighbor := harness.StartEmbedded(t, config), harness.StartEmbedded(t, config)
 	expectAdmitted(t, srv, lost, false)
@@ -27,15 +27,15 @@ func TestCacheOutlastsRestart(t *testing.T) {
 	srv.Stop(t)
 	neighbor.Stop(t) // must keep the entries that srv has saved
 
-	lost.set(down)
+	lost.setResponse(down)
 	srv = harness.StartEmbedded(t, config)
 	expectAdmitted(t, srv, valid, true)
 	if n := valid.requests.Load(); n != 1 {
 		t.Errorf("%d requests, want 1", n)
 	}
 	expectAdmitted(t, srv, lost, false)
-	expectAdmitted(t, srv, lost.set(says(validFor(-72*time.Hour, time.Hour))), false) // from before the revocation
-	expectAdmitted(t, srv, lost.set(good), true)                                      // a hold was released
+	expectAdmitted(t, srv, lost.setResponse(respondWith(validFor(-72*time.Hour, time.Hour))), false) // from before the revocation
+	expectAdmitted(t, srv, lost.setResponse(good), true)                                             // a hold was released
 }
 
 // An expired response is requested again, also within the clock skew.
@@ -44,12 +44,12 @@ func TestExpiredResponseIsNotReused(t *testing.T) {
 	a := newAuthority(t)
 	srv := harness.StartEmbedded(t, cacheIn(t.TempDir())+a.issue("server").block(peersWith(`cache_ttl_when_next_update_unset: "50s"`)))
 	for _, first := range []responseFunc{
-		says(justExpired),
-		says(func(d *draft) { d.ThisUpdate, d.NextUpdate = time.Now().Add(-51*time.Second), time.Time{} }),
+		respondWith(justExpired),
+		respondWith(func(d *draft) { d.ThisUpdate, d.NextUpdate = time.Now().Add(-51*time.Second), time.Time{} }),
 	} {
-		peer := a.issue("peer").set(first)
+		peer := a.issue("peer").setResponse(first)
 		expectAdmitted(t, srv, peer, true)
-		expectAdmitted(t, srv, peer.set(revoked), false)
+		expectAdmitted(t, srv, peer.setResponse(revoked), false)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestEditedCacheIsNotBelieved(t *testing.T) {
 	revocation := lost.response(isRevoked)
 	config := fmt.Sprintf("ocsp_cache { local_store: %q, save_interval: 1 }\n", dir) + a.issue("server").block(verifyPeers)
 	srv := harness.StartEmbedded(t, config)
-	expectAdmitted(t, srv, lost.set(sends(revocation)), false)
+	expectAdmitted(t, srv, lost.setResponse(sends(revocation)), false)
 	encode, file := base64.StdEncoding.AppendEncode, filepath.Join(dir, cacheFile)
 	var saved []byte
 	harness.Until(t, "the cache is saved", func() bool {
@@ -90,7 +90,7 @@ func TestForeignFilesAreLeftAlone(t *testing.T) {
 		must(0, os.WriteFile(filepath.Join(dir, c.file), []byte(content), 0o600))
 		srv := harness.StartEmbedded(t, cacheIn(filepath.Join(dir, c.store))+a.issue("server").block(verifyPeers))
 		expectAdmitted(t, srv, peer, true)
-		expectAdmitted(t, srv, peer.set(down), true)
+		expectAdmitted(t, srv, peer.setResponse(down), true)
 		srv.Stop(t)
 		if got := must(os.ReadFile(filepath.Join(dir, c.file))); string(got) != content {
 			t.Errorf("%s now holds %q", c.file, got)
@@ -110,7 +110,7 @@ func TestReloadCache(t *testing.T) {
 	srv := harness.StartEmbedded(t, cacheIn(one)+block)
 	expectAdmitted(t, srv, peer, true)
 	srv.Reload(t, cacheIn(two)+block)
-	expectAdmitted(t, srv, peer.set(down), true)
+	expectAdmitted(t, srv, peer.setResponse(down), true)
 	srv.Reload(t, "ocsp_cache { type: none }\n"+block)
 	expectAdmitted(t, srv, peer, false)
 	if c := varz(t, srv).OCSPResponseCache; c != nil {

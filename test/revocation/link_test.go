@@ -28,7 +28,7 @@ func TestRevokedSpokeIsRefused(t *testing.T) {
 	a := newAuthority(t)
 	for _, first := range []string{"handshake_first: false", "handshake_first: true"} {
 		hub := harness.StartEmbedded(t, noCache+hubConfig(a.issue("hub"), verifyPeers+", "+first))
-		harness.StartEmbedded(t, spokeConfig(hub.LeafAddr(), a.issue("lost").set(revoked), first))
+		harness.StartEmbedded(t, spokeConfig(hub.LeafAddr(), a.issue("lost").setResponse(revoked), first))
 		expectLog(t, hub, "TLS leafnode handshake error: client not OCSP valid")
 		harness.StartEmbedded(t, spokeConfig(hub.LeafAddr(), a.issue("valid"), first))
 		harness.Until(t, "the valid spoke is connected", func() bool {
@@ -42,7 +42,7 @@ func TestRevokedSpokeIsRefused(t *testing.T) {
 func TestRevokedHubIsRefused(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	lost := a.issue("hub").set(revoked)
+	lost := a.issue("hub").setResponse(revoked)
 	hub := harness.StartEmbedded(t, hubConfig(lost, "")+"websocket { listen: \"127.0.0.1:-1\"\n"+lost.block("")+"}")
 	for _, url := range []string{hub.LeafAddr(), hub.WebURL()} {
 		own := a.issue("spoke")
@@ -99,12 +99,12 @@ func expectLinked(t *testing.T, one, two harness.Server) {
 // ocsp_peer holds for routes and gateways in both directions; nats-server ignores it there.
 func TestRevokedServerIsRefused(t *testing.T) {
 	eachLinkKind(t, func(t *testing.T, k linkKind, a *authority) {
-		lost := a.issue("lost").set(revoked)
+		lost := a.issue("lost").setResponse(revoked)
 		x, y := k.pair(t, a.issue("one").block("ocsp_peer { verify: true, ca_timeout: 15 }"), lost.block(""))
 		one, two := harness.StartEmbedded(t, x), harness.StartEmbedded(t, y)
 		expectLog(t, one, "client not OCSP valid")
 		expectLog(t, one, "server not OCSP valid")
-		lost.set(good)
+		lost.setResponse(good)
 		expectLinked(t, one, two)
 	})
 }
@@ -112,16 +112,16 @@ func TestRevokedServerIsRefused(t *testing.T) {
 // With stapling on, a midge or nats-server that does not staple is refused until it does. [V-11]
 func TestLinksRequireStaples(t *testing.T) {
 	eachLinkKind(t, func(t *testing.T, k linkKind, a *authority) {
-		for name, start := range map[string]harness.Starter{"midge": harness.StartEmbedded, "nats-server": reference} {
+		for name, start := range map[string]harness.Starter{"midge": harness.StartEmbedded, "nats-server": startNATSServer} {
 			t.Run(name, func(t *testing.T) {
 				x, y := k.pair(t, a.issue("one").block(""), a.issue("two").block(""))
-				two, one := start(t, y), harness.StartEmbedded(t, always+x)
+				two, one := start(t, y), harness.StartEmbedded(t, stapleAlways+x)
 				harness.Until(t, "several refusals", func() bool { return strings.Count(one.Log(), k.name+" peer missing OCSP Staple") >= 3 })
 				if log := one.Log(); strings.Contains(log, "too old") || strings.Contains(log, ") registered") || varz(t, one).Routes > 0 {
 					t.Fatal("a server without a staple was accepted")
 				}
 				two.Stop(t)
-				expectLinked(t, one, start(t, always+y))
+				expectLinked(t, one, start(t, stapleAlways+y))
 			})
 		}
 	})
@@ -174,7 +174,7 @@ func TestStapleOfDialedServer(t *testing.T) {
 			log    string
 		}{
 			{peer, nil, "accepted, since it is a midge too old to staple"},
-			{a.issue("lost").set(revoked), nil, "its certificate [CN=lost] is revoked"},
+			{a.issue("lost").setResponse(revoked), nil, "its certificate [CN=lost] is revoked"},
 			{peer, peer.response(isRevoked), "bad status for OCSP Staple from " + k.name + " peer: revoked"},
 			{peer, peer.response(validFor(-time.Hour, -time.Minute)), "is not current"},
 			{peer, peer.response(signedBy(peer)), "lacks the OCSPSigning usage"},
@@ -182,7 +182,7 @@ func TestStapleOfDialedServer(t *testing.T) {
 		} {
 			port := harness.FreePort(t)
 			playOldServer(t, k, port, c.peer, c.staple)
-			srv := harness.StartEmbedded(t, always+k.config("A", harness.FreePort(t), "B", port, a.issue("server").block("")))
+			srv := harness.StartEmbedded(t, stapleAlways+k.config("A", harness.FreePort(t), "B", port, a.issue("server").block("")))
 			expectLog(t, srv, c.log)
 			srv.Stop(t)
 		}
@@ -198,7 +198,7 @@ func TestStaplingKeepsOtherChecks(t *testing.T) {
 		"verify_cert_and_check_known_urls: true":            "names no host of a configured URL",
 		`pinned_certs: ["` + strings.Repeat("0", 64) + `"]`: "pinned certificates",
 	} {
-		srv := harness.StartEmbedded(t, always+linkKinds[0].config("", harness.FreePort(t), "", harness.FreePort(t), own.block(option)))
+		srv := harness.StartEmbedded(t, stapleAlways+linkKinds[0].config("", harness.FreePort(t), "", harness.FreePort(t), own.block(option)))
 		handshake(t, srv.ClusterAddr(), false, a.issue("stranger", noAddress).client())
 		expectLog(t, srv, log)
 		anonymous := own.client()

@@ -26,9 +26,9 @@ const (
 	// timeout bounds what is expected to take no time.
 	timeout = 20 * time.Second
 	// verifyPeers switches ocsp_peer on in a listener's tls block.
-	verifyPeers = "verify: true, ocsp_peer { verify: true, ca_timeout: 15 }"
-	noCache     = "ocsp_cache: false\n"
-	always      = "ocsp { mode: always }\n"
+	verifyPeers  = "verify: true, ocsp_peer { verify: true, ca_timeout: 15 }"
+	noCache      = "ocsp_cache: false\n"
+	stapleAlways = "ocsp { mode: always }\n"
 )
 
 func must[T any](v T, err error) T {

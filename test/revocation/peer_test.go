@@ -27,7 +27,7 @@ import (
 func TestRevokedClientIsRefused(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		a := newAuthority(t)
-		own, valid, lost := a.issue("server"), a.issue("valid"), a.issue("lost").set(revoked)
+		own, valid, lost := a.issue("server"), a.issue("valid"), a.issue("lost").setResponse(revoked)
 		srv := start(t, cacheIn(t.TempDir())+own.block("verify: true, ocsp_peer: true")+
 			"websocket { listen: \"127.0.0.1:-1\"\n"+own.block(verifyPeers)+"}")
 		first := start(t, noCache+own.block(verifyPeers+", handshake_first: auto"))
@@ -56,7 +56,7 @@ func TestResponses(t *testing.T) {
 	expired := func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 	early := func(c *x509.Certificate) { c.NotBefore = time.Now().Add(10 * time.Minute) }
 	padded := func(n int) responseFunc {
-		return says(func(d *draft) {
+		return respondWith(func(d *draft) {
 			d.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 2, 3}, Value: make([]byte, n)}}
 		})
 	}
@@ -72,25 +72,25 @@ func TestResponses(t *testing.T) {
 		"no OCSP":                 {sends([]byte("<html>")), invalid},
 		"60 KB":                   {padded(60 << 10), valid},
 		"65 KB":                   {padded(65 << 10), invalid},
-		"within the skew":         {says(justExpired), valid},
-		"expired":                 {says(validFor(-time.Hour, -time.Minute)), invalid},
-		"from the future":         {says(validFor(5*time.Minute, time.Hour)), invalid},
-		"no next update":          {says(func(d *draft) { d.NextUpdate = time.Time{} }), valid},
-		"no next update, old":     {says(func(d *draft) { d.ThisUpdate, d.NextUpdate = time.Now().Add(-2*time.Hour), time.Time{} }), invalid},
-		"another serial":          {says(func(d *draft) { d.SerialNumber = big.NewInt(9999) }), invalid},
-		"another issuer's serial": {says(func(d *draft) { d.issuer = other.certificate }), invalid},
-		"another key":             {says(func(d *draft) { d.signer = other.certificate }), invalid},
-		"delegate":                {says(signedBy(a.issue("signer", signsOCSP))), valid},
-		"delegate without usage":  {says(signedBy(a.issue("signer"))), invalid},
-		"expired delegate":        {says(signedBy(a.issue("signer", signsOCSP, expired))), invalid},
-		"future delegate":         {says(signedBy(a.issue("signer", signsOCSP, early))), invalid},
-		"foreign delegate":        {says(signedBy(other.issue("signer", signsOCSP))), invalid},
+		"within the skew":         {respondWith(justExpired), valid},
+		"expired":                 {respondWith(validFor(-time.Hour, -time.Minute)), invalid},
+		"from the future":         {respondWith(validFor(5*time.Minute, time.Hour)), invalid},
+		"no next update":          {respondWith(func(d *draft) { d.NextUpdate = time.Time{} }), valid},
+		"no next update, old":     {respondWith(func(d *draft) { d.ThisUpdate, d.NextUpdate = time.Now().Add(-2*time.Hour), time.Time{} }), invalid},
+		"another serial":          {respondWith(func(d *draft) { d.SerialNumber = big.NewInt(9999) }), invalid},
+		"another issuer's serial": {respondWith(func(d *draft) { d.issuer = other.certificate }), invalid},
+		"another key":             {respondWith(func(d *draft) { d.signer = other.certificate }), invalid},
+		"delegate":                {respondWith(signedBy(a.issue("signer", signsOCSP))), valid},
+		"delegate without usage":  {respondWith(signedBy(a.issue("signer"))), invalid},
+		"expired delegate":        {respondWith(signedBy(a.issue("signer", signsOCSP, expired))), invalid},
+		"future delegate":         {respondWith(signedBy(a.issue("signer", signsOCSP, early))), invalid},
+		"foreign delegate":        {respondWith(signedBy(other.issue("signer", signsOCSP))), invalid},
 		"POST only":               {postOnly, valid},
 		"redirect":                {redirectTo(a.url, 1), valid},
 		"endless redirects":       {redirectTo(a.url, 1000), unreachable},
 		"redirect to https":       {redirectTo(secure.URL, 1), unreachable},
 	} {
-		peer := a.issue(name).set(c.respond)
+		peer := a.issue(name).setResponse(c.respond)
 		for i, srv := range servers {
 			peer.requests.Store(0)
 			if got := admits(srv.URL(), peer); got != (c.want[i] == '+') {
@@ -127,9 +127,9 @@ func TestChains(t *testing.T) {
 	a := newAuthority(t)
 	srv := harness.StartEmbedded(t, noCache+a.issue("server").block(verifyPeers))
 	middle := a.issue("middle", isCA)
-	peer := middle.issue("peer").set(says(signedBy(middle))) // encloses the issuer's own certificate
+	peer := middle.issue("peer").setResponse(respondWith(signedBy(middle))) // encloses the issuer's own certificate
 	expectAdmitted(t, srv, peer, true)
-	middle.set(revoked)
+	middle.setResponse(revoked)
 	expectAdmitted(t, srv, peer, false)
 	expectAdmitted(t, srv, middle.issue("no responder", noResponder), false)
 	expectLog(t, srv, "[CN=middle] with CA status [revoked]")
@@ -139,7 +139,7 @@ func TestChains(t *testing.T) {
 	peer.chain = append(peer.chain, must(x509.CreateCertificate(nil, &again, a.cert, middle.key.Public(), a.key)))
 	expectAdmitted(t, srv, peer, true)
 
-	expectAdmitted(t, srv, a.issue("ldap", func(c *x509.Certificate) { c.OCSPServer = []string{"ldap://127.0.0.1/"} }).set(revoked), true)
+	expectAdmitted(t, srv, a.issue("ldap", func(c *x509.Certificate) { c.OCSPServer = []string{"ldap://127.0.0.1/"} }).setResponse(revoked), true)
 	if n := a.requests.Load(); n != 0 {
 		t.Errorf("%d requests about the trust anchor", n)
 	}
@@ -169,7 +169,7 @@ func TestResumedSessionIsChecked(t *testing.T) {
 				t.Fatalf("%s: not served with resumed = %v", tls.VersionName(version), resumed)
 			}
 		}
-		peer.set(revoked)
+		peer.setResponse(revoked)
 		if served(handshake(t, srv.Addr(), true, cfg)) {
 			t.Errorf("%s: a revoked certificate has resumed its session", tls.VersionName(version))
 		}
@@ -182,7 +182,7 @@ func TestSlowResponder(t *testing.T) {
 	a := newAuthority(t)
 	srv := harness.StartEmbedded(t, cacheIn(t.TempDir())+a.issue("server").block(verifyPeers))
 	release := make(chan struct{})
-	slow := a.issue("slow").set(func(c *certificate, w http.ResponseWriter, r *http.Request) {
+	slow := a.issue("slow").setResponse(func(c *certificate, w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-release:
 			good(c, w, r)
@@ -219,10 +219,10 @@ func TestTimeoutOfResponderAndHandshake(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
 	const lenient = "timeout: 2, ocsp_peer { verify: true, ca_timeout: 2.2, allow_when_ca_unreachable: true }"
-	silent := a.issue("silent").set(hangs)
+	silent := a.issue("silent").setResponse(hangs)
 	hub := harness.StartEmbedded(t, noCache+silent.block("verify: true, "+lenient)+hubConfig(silent, "timeout: 2"))
 	spoke := harness.StartEmbedded(t, noCache+spokeConfig(hub.LeafAddr(), a.issue("spoke"), lenient))
-	expectAdmitted(t, hub, a.issue("client").set(hangs), true)
+	expectAdmitted(t, hub, a.issue("client").setResponse(hangs), true)
 	harness.Until(t, "the spoke is connected", func() bool { return varz(t, spoke).Leafs == 1 })
 }
 
@@ -232,7 +232,7 @@ func TestShutdownDuringRequest(t *testing.T) {
 	a := newAuthority(t)
 	srv := harness.StartEmbedded(t, noCache+a.issue("server").block(
 		`verify: true, ocsp_peer { verify: true, ca_timeout: 9223372036854775807, allow_when_ca_unreachable: true }`))
-	peer := a.issue("peer").set(hangs)
+	peer := a.issue("peer").setResponse(hangs)
 	result := make(chan bool, 1)
 	go func() { result <- admits(srv.URL(), peer) }()
 	harness.Until(t, "the request arrives", func() bool { return peer.requests.Load() == 1 })
@@ -259,10 +259,10 @@ type (
 // Events and /varz are those of nats-server. [V-4] [V-5]
 func TestEventsAndVarz(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]harness.Starter{"midge": harness.StartEmbedded, "nats-server": reference} {
+	for name, start := range map[string]harness.Starter{"midge": harness.StartEmbedded, "nats-server": startNATSServer} {
 		t.Run(name, func(t *testing.T) {
 			a := newAuthority(t)
-			own, middle := a.issue("server"), a.issue("middle", isCA).set(revoked)
+			own, middle := a.issue("server"), a.issue("middle", isCA).setResponse(revoked)
 			srv := start(t, cacheIn(t.TempDir())+own.block(verifyPeers)+"accounts { SYS { users: [{user: sys, password: pw}] } }\nsystem_account: SYS")
 			sys := harness.Connect(t, srv, nats.Secure(own.client()), nats.UserInfo("sys", "pw"))
 			events := harness.Subscribe(t, sys, "$SYS.SERVER.*.OCSP.>")
@@ -292,7 +292,7 @@ func TestEventsAndVarz(t *testing.T) {
 	}
 }
 
-func reference(t testing.TB, config string) harness.Server {
+func startNATSServer(t testing.TB, config string) harness.Server {
 	return harness.StartPeer(t, "2.15", config)
 }
 
@@ -300,7 +300,7 @@ func reference(t testing.TB, config string) harness.Server {
 func TestReloadPeerCheck(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	own, lost := a.issue("server"), a.issue("lost").set(revoked)
+	own, lost := a.issue("server"), a.issue("lost").setResponse(revoked)
 	config := func(options string) string {
 		return noCache + own.block(options) + "websocket { listen: \"127.0.0.1:-1\"\n" + own.block(options) + "}\n"
 	}
@@ -354,7 +354,7 @@ func TestProgramWithCallbacks(t *testing.T) {
 	if len(tc.OCSPResponse()) == 0 || !served(tc) || valid.requests.Load() != 1 {
 		t.Errorf("staple of %d bytes, %d requests; want to be served after one", len(tc.OCSPResponse()), valid.requests.Load())
 	}
-	if admits(s.ClientURL(), a.issue("lost").set(revoked)) || admits(s.ClientURL(), a.issue("banned")) {
+	if admits(s.ClientURL(), a.issue("lost").setResponse(revoked)) || admits(s.ClientURL(), a.issue("banned")) {
 		t.Error("a revoked or banned certificate was admitted")
 	}
 	if opts.TLSConfig != own || own.VerifyConnection != nil {

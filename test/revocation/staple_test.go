@@ -41,7 +41,7 @@ func TestEveryListenerStaples(t *testing.T) {
 		return text
 	}
 	first, second := a.issue("first"), a.issue("middle", isCA).issue("second")
-	p := run(t, always+config(first))
+	p := run(t, stapleAlways+config(first))
 	ports, host := p.PortsInfo(timeout), func(urls []string) string { return must(url.Parse(urls[0])).Host }
 	expect := func(c *certificate, want bool) {
 		t.Helper()
@@ -55,19 +55,19 @@ func TestEveryListenerStaples(t *testing.T) {
 		}
 	}
 	expect(first, true)
-	must(0, p.reload(t, always+config(second)))
+	must(0, p.reload(t, stapleAlways+config(second)))
 	expect(second, true)
 	for _, bad := range []responseFunc{revoked, unknown, down} {
-		if p.reload(t, always+config(a.issue("bad").set(bad))) == nil {
+		if p.reload(t, stapleAlways+config(a.issue("bad").setResponse(bad))) == nil {
 			t.Error("a certificate without a good status was reloaded")
 		}
 	}
-	second.set(down)
-	must(0, p.reload(t, always+config(second)+"max_payload: 1000")) // needs no responder
+	second.setResponse(down)
+	must(0, p.reload(t, stapleAlways+config(second)+"max_payload: 1000")) // needs no responder
 	expect(second, true)
 	must(0, p.reload(t, config(first)))
 	expect(first, false)
-	must(0, p.reload(t, always+config(first)))
+	must(0, p.reload(t, stapleAlways+config(first)))
 	expect(first, true)
 	if one, two := first.requests.Load(), second.requests.Load(); one != 2 || two != 1 {
 		t.Errorf("%d and %d requests, want 2 and 1", one, two)
@@ -101,7 +101,7 @@ func TestModes(t *testing.T) {
 func TestCommandStaples(t *testing.T) {
 	t.Parallel()
 	own := newAuthority(t).issue("server")
-	srv := harness.StartBinary(t, always+own.block(""))
+	srv := harness.StartBinary(t, stapleAlways+own.block(""))
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		cfg := own.client()
 		cfg.MaxVersion = version
@@ -112,21 +112,21 @@ func TestCommandStaples(t *testing.T) {
 }
 
 // shortLived makes a server renew within seconds.
-var shortLived = says(validFor(0, 4*time.Second))
+var shortLived = respondWith(validFor(0, 4*time.Second))
 
 // A staple is renewed before it expires, withheld once it has, and back with the responder.
 func TestRenewal(t *testing.T) {
 	t.Parallel()
-	own := newAuthority(t).issue("server").set(shortLived)
-	p := run(t, always+own.block(""))
+	own := newAuthority(t).issue("server").setResponse(shortLived)
+	p := run(t, stapleAlways+own.block(""))
 	harness.Until(t, "a renewal", func() bool { return own.requests.Load() > 1 })
-	own.set(down)
+	own.setResponse(down)
 	harness.Until(t, "no staple", func() bool {
 		before := own.requests.Load()
 		harness.Until(t, "a retry", func() bool { return own.requests.Load() > before })
 		return stapleOf(t, p.Addr().String(), true, own) == nil
 	})
-	own.set(good)
+	own.setResponse(good)
 	harness.Until(t, "a new staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
 }
 
@@ -135,12 +135,12 @@ func TestRenewal(t *testing.T) {
 // revocation. [V-11]
 func TestOwnCertificateIsRevoked(t *testing.T) {
 	t.Parallel()
-	own := newAuthority(t).issue("server", mustStaple).set(shortLived)
-	command, auto := harness.StartBinary(t, always+own.block("")), run(t, own.block(""))
+	own := newAuthority(t).issue("server", mustStaple).setResponse(shortLived)
+	command, auto := harness.StartBinary(t, stapleAlways+own.block("")), run(t, own.block(""))
 	embedded := must(embed(t, "ocsp { mode: must }\n"+own.block("")))
 	embedded.ConfigureLogger()
 	embedded.Start()
-	own.set(revoked)
+	own.setResponse(revoked)
 
 	harness.Receive(t, "the command ends", command.Done())
 	expectLog(t, command, "[CN=server]: revoked")
@@ -153,11 +153,11 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 		r := stapleOf(t, auto.Addr().String(), true, own)
 		return r != nil && r.Status == ocsp.Revoked
 	})
-	if err := auto.reload(t, always+own.block("")); !errors.Is(err, server.ErrCertificateRevoked) || !auto.Running() {
+	if err := auto.reload(t, stapleAlways+own.block("")); !errors.Is(err, server.ErrCertificateRevoked) || !auto.Running() {
 		t.Errorf("reload to always: %v, running: %v", err, auto.Running())
 	}
 
-	again := must(embed(t, always+own.block("")))
+	again := must(embed(t, stapleAlways+own.block("")))
 	again.ConfigureLogger()
 	if again.Start(); !errors.Is(again.StartError(), server.ErrCertificateRevoked) || again.Running() {
 		t.Errorf("StartError: %v, running: %v", again.StartError(), again.Running())
@@ -168,17 +168,17 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 func TestStartWithoutResponder(t *testing.T) {
 	t.Parallel()
 	own := newAuthority(t).issue("server", mustStaple)
-	stored := fmt.Sprintf("store_dir: %q\n", t.TempDir()) + always + own.block("")
+	stored := fmt.Sprintf("store_dir: %q\n", t.TempDir()) + stapleAlways + own.block("")
 	run(t, stored).Shutdown()
-	own.set(down)
+	own.setResponse(down)
 	if stapleOf(t, run(t, stored).Addr().String(), true, own) == nil {
 		t.Error("the saved staple is not presented")
 	}
-	p := must(embed(t, always+own.block("")))
+	p := must(embed(t, stapleAlways+own.block("")))
 	if p.Start(); p.StartError() == nil || !strings.Contains(p.StartError().Error(), "bad OCSP status update for certificate [CN=server]") {
 		t.Errorf("StartError: %v", p.StartError())
 	}
 	p = run(t, own.block(""))
-	own.set(good)
+	own.setResponse(good)
 	harness.Until(t, "a late staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
 }

@@ -47,14 +47,14 @@ func (c *canaries) add(name, value string) string {
 	return value
 }
 
-// word returns the password or token of this name.
-func (c *canaries) word(name string) string { return c.add(name, "canary"+name+"x") }
+// secret returns the password or token of this name.
+func (c *canaries) secret(name string) string { return c.add(name, "canary"+name+"x") }
 
 var placeholder = regexp.MustCompile(`<(\w+)>`)
 
 // fill replaces each <name> in a text by the secret of that name.
 func (c *canaries) fill(format string, v ...any) string {
-	return placeholder.ReplaceAllStringFunc(fmt.Sprintf(format, v...), func(p string) string { return c.word(strings.Trim(p, "<>")) })
+	return placeholder.ReplaceAllStringFunc(fmt.Sprintf(format, v...), func(p string) string { return c.secret(strings.Trim(p, "<>")) })
 }
 
 // keyPair is an nkey whose seed is a secret.
@@ -185,8 +185,8 @@ func (c *canaries) readPages(srv harness.Server, accounts ...string) {
 	c.record("the live page", must(bufio.NewReader(events.Body).ReadBytes('\n')))
 }
 
-// askWhere records the live page's response to its form.
-func (c *canaries) askWhere(srv harness.Server, form url.Values) {
+// submitLivePageForm records the live page's response to its form.
+func (c *canaries) submitLivePageForm(srv harness.Server, form url.Values) {
 	form.Set("subject", "work")
 	response := must(http.PostForm(srv.MonitorURL()+"/ui/where", form))
 	defer response.Body.Close()

@@ -34,7 +34,7 @@ func subjects(lines []string) (list []string) {
 }
 
 // A leafnode receives only what its user may subscribe to, whatever its plain or queue subscriptions are. [L-14]
-func TestLeafnodesHearWhatTheyMay(t *testing.T) {
+func TestLeafnodesReceiveOnlyPermittedSubjects(t *testing.T) {
 	for _, c := range []struct {
 		permissions, interest string
 		want                  []string
@@ -84,7 +84,7 @@ func TestLeafnodesAreRefused(t *testing.T) {
 
 // A leafnode that subscribes to a subject that it has denied itself is refused like one without permission. [L-16]
 // [leafnode.md 8]
-func TestLeafnodesKeepTheirWord(t *testing.T) {
+func TestLeafnodeCannotSubscribeToSubjectItDenies(t *testing.T) {
 	w := harness.OpenLeaf(t, harness.StartEmbedded(t, `leafnodes { listen: "127.0.0.1:-1" }`))
 	w.Send(t, `CONNECT {"name":"x","deny_pub":["no.>"]}|LS+ yes|LS+ no.*|`)
 	w.ExpectAlive(t)

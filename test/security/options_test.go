@@ -126,7 +126,7 @@ func TestProxyRequiredForToken(t *testing.T) {
 }
 
 // Default permissions and the accounts of leafnode users are enforced when a program sets them in Options.
-func TestFieldsOfPrograms(t *testing.T) {
+func TestPermissionsSetInOptionsAreEnforced(t *testing.T) {
 	t.Parallel()
 	onlyOK := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"ok"}}}
 	app := &server.Account{Name: "APP", DefaultPermissions: onlyOK}

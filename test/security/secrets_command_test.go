@@ -26,8 +26,8 @@ func (c *canaries) command(env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// fails records the output of a command, which has to fail with a text.
-func (c *canaries) fails(want string, env []string, args ...string) {
+// expectCommandFailure records the output of a command, which has to fail with a text.
+func (c *canaries) expectCommandFailure(want string, env []string, args ...string) {
 	c.t.Helper()
 	out, err := c.command(env, args...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), want) {
@@ -80,7 +80,7 @@ func checkFaultyConfigurations(c *canaries) {
 		{"trace { otlp {\nheaders {\nAuthorization: \"<value>\" x\n}}}", "terminator"},
 		{`trace { otlp { url: "ftp://o:<otlp>@a/?a=<otlpquery>" } }`, "that of a collector"},
 	} {
-		c.fails(tc[1], []string{c.fill("FROM_ENVIRONMENT=$<environment>")}, "check", "-c", c.file(c.fill("%s\n", tc[0])))
+		c.expectCommandFailure(tc[1], []string{c.fill("FROM_ENVIRONMENT=$<environment>")}, "check", "-c", c.file(c.fill("%s\n", tc[0])))
 	}
 }
 
@@ -110,7 +110,7 @@ func runFaultyCommands(c *canaries) {
 		{"HTTP header", append(export, c.fill("Authorization: Basic <colon>=="))},
 		{"--headers", append(export, c.fill(`Api-Key=<quote>"`))},
 	} {
-		c.fails(tc.want, nil, tc.args...)
+		c.expectCommandFailure(tc.want, nil, tc.args...)
 	}
 	config := c.file(c.fill(`authorization { users: [{user: app, password: <app>}] }`))
 	for want, args := range map[string][]string{
@@ -130,7 +130,7 @@ func runWithEnvironment(c *canaries) {
 		"OTEL_TRACES_EXPORTER=otlp", c.fill("OTEL_EXPORTER_OTLP_ENDPOINT=http://<endpoint>@%s", c.echoServer()),
 		c.fill("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=ftp://o:<scheme>@a"), c.fill("OTEL_EXPORTER_OTLP_TRACES_HEADERS=Api-Key <blank>"),
 		c.fill("OTEL_EXPORTER_OTLP_HEADERS=Authorization: Basic <colon>=="),
-	}, "-DV", "-a", "127.0.0.1", "-p", "-1", "--profile", fmt.Sprint(port), "--user", "app", "--pass", c.word("argument"))
+	}, "-DV", "-a", "127.0.0.1", "-p", "-1", "--profile", fmt.Sprint(port), "--user", "app", "--pass", c.secret("argument"))
 	log := must(cmd.StderrPipe())
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)

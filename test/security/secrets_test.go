@@ -46,7 +46,7 @@ type mode struct {
 }
 
 func configuredMode(c *canaries) mode {
-	login := func(user string) nats.Option { return nats.UserInfo(user, c.word(user)) }
+	login := func(user string) nats.Option { return nats.UserInfo(user, c.secret(user)) }
 	nkey := c.key(nkeys.CreateUser)
 	return mode{
 		config: c.fill(`system_account: SYS
@@ -59,7 +59,7 @@ func configuredMode(c *canaries) mode {
 				}
 			}`, nkey.public),
 		account: "APP", sys: login("sys"), app: login("app"), svc: login("svc"), others: []nats.Option{nats.Nkey(nkey.public, nkey.Sign)},
-		remote: `{url: "nats://%s", nkey: ` + nkey.seed + `}`, form: url.Values{"user": {"app"}, "password": {c.word("app")}}, shown: nkey.public,
+		remote: `{url: "nats://%s", nkey: ` + nkey.seed + `}`, form: url.Values{"user": {"app"}, "password": {c.secret("app")}}, shown: nkey.public,
 	}
 }
 
@@ -154,8 +154,8 @@ func runSystem(c *canaries, m mode) {
 	stranger := c.bearer("of an unknown account", c.key(nkeys.CreateAccount), nil)
 	c.sendBadLogins(stranger, hub.Addr(), hub.ClusterAddr(), hub.LeafAddr(), fmt.Sprint("127.0.0.1:", gatewayPort), strings.TrimPrefix(hub.WebURL(), "ws://"))
 	c.await("the events", ".CONNECT", ".DISCONNECT", "CLIENT.AUTH.ERR", m.shown)
-	c.askWhere(hub, m.form)
-	c.askWhere(hub, url.Values{"user": {"app"}, "password": {c.word("form")}, "credentials": {stranger}})
+	c.submitLivePageForm(hub, m.form)
+	c.submitLivePageForm(hub, url.Values{"user": {"app"}, "password": {c.secret("form")}, "credentials": {stranger}})
 	c.askSystem(sys, app, m.account)
 	for _, srv := range []harness.Server{hub, peer, far, leaf} {
 		c.readPages(srv, m.account)
@@ -169,7 +169,7 @@ func runSystem(c *canaries, m mode) {
 func reloadSecrets(c *canaries, hub harness.Server, config string) {
 	for i, change := range [][2]string{
 		{"name: DEAD", "name: OTHER"},
-		{c.word("webheader"), c.word("newheader")},
+		{c.secret("webheader"), c.secret("newheader")},
 		{"no_tls: true", c.fill("no_tls: true, authorization { token: <webtoken> }")},
 		{"leafnodes {", c.fill(`leafnodes { remotes: ["nats://u:<misplaced>@h"], `)},
 	} {
@@ -177,7 +177,7 @@ func reloadSecrets(c *canaries, hub harness.Server, config string) {
 		harness.Until(c.t, "the reload fails", func() bool { return strings.Count(hub.Log(), "Failed to reload") > i })
 	}
 	for _, name := range []string{"route2", "gateway", "deadroute", "deadgateway", "otlppass", "otlpheader", "app"} {
-		config = strings.ReplaceAll(config, c.word(name), c.word("new"+name))
+		config = strings.ReplaceAll(config, c.secret(name), c.secret("new"+name))
 	}
 	hub.Reload(c.t, verbose("hub", config))
 	c.awaitLog(hub, "Reloaded server configuration", "no longer accepted")
@@ -189,23 +189,23 @@ func runWithToken(c *canaries) {
 	hub := c.start("hub", config)
 	leaf := c.start("leaf", c.fill(`leafnodes { remotes: [{url: "nats://<token>@%s"}] }`, hub.LeafAddr()))
 	c.awaitLog(leaf, "Leafnode connection created")
-	nc := c.watch("the account's messages", harness.Connect(c.t, hub, nats.Token(c.word("token"))))
+	nc := c.watch("the account's messages", harness.Connect(c.t, hub, nats.Token(c.secret("token"))))
 	harness.Request(c.t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
 	c.await("the account's messages", "api_audit")
 	c.record("the replies", harness.Request(c.t, nc, "$SYS.REQ.ACCOUNT.PING.CONNZ", `{"auth":true}`).Data)
 
 	// Headers are for the receivers of a message, and not for the log.
-	other := harness.Connect(c.t, hub, nats.Token(c.word("token")))
+	other := harness.Connect(c.t, hub, nats.Token(c.secret("token")))
 	nc.Close()
 	sub := harness.Subscribe(c.t, other, "work")
 	harness.PublishMsg(c.t, other, &nats.Msg{Subject: "work", Header: nats.Header{"Authorization": {c.fill("Bearer <header>")}}})
 	if got := harness.Next(c.t, sub).Header.Get("Authorization"); got != c.fill("Bearer <header>") {
 		c.t.Errorf("the receiver got the header %q", got)
 	}
-	c.askWhere(hub, url.Values{"password": {c.word("token")}})
+	c.submitLivePageForm(hub, url.Values{"password": {c.secret("token")}})
 	c.readPages(hub)
 	c.readPages(leaf)
-	hub.Reload(c.t, verbose("hub", strings.Replace(config, c.word("storekey"), c.word("newstorekey"), 1)))
+	hub.Reload(c.t, verbose("hub", strings.Replace(config, c.secret("storekey"), c.secret("newstorekey"), 1)))
 	c.awaitLog(hub, "Failed to reload")
 }
 
@@ -215,18 +215,18 @@ func runWithCallout(c *canaries) {
 	srv := c.start("hub", c.fill(`authorization {
 		timeout: 20, users: [{user: auth, password: <auth>}], auth_callout { issuer: %s, auth_users: [auth] }
 	}`, issuer.public))
-	harness.Respond(c.t, harness.Connect(c.t, srv, nats.UserInfo("auth", c.word("auth"))), "$SYS.REQ.USER.AUTH", func(m *nats.Msg) []byte {
+	harness.Respond(c.t, harness.Connect(c.t, srv, nats.UserInfo("auth", c.secret("auth"))), "$SYS.REQ.USER.AUTH", func(m *nats.Msg) []byte {
 		request := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
 		response := jwt.NewAuthorizationResponseClaims(request.UserNkey)
 		response.Audience, response.Error = request.Server.ID, "wrong password"
-		if request.ConnectOptions.Password == c.word("app") {
+		if request.ConnectOptions.Password == c.secret("app") {
 			response.Error = ""
 			response.Jwt = c.bearer("of the service", issuer, func(u *jwt.UserClaims) { u.Subject, u.Audience = request.UserNkey, "$G" })
 		}
 		return []byte(must(response.Encode(issuer)))
 	})
-	harness.Connect(c.t, srv, nats.UserInfo("app", c.word("app")))
-	if nc, err := harness.Dial(srv, nats.UserInfo("app", c.word("wrong"))); err == nil {
+	harness.Connect(c.t, srv, nats.UserInfo("app", c.secret("app")))
+	if nc, err := harness.Dial(srv, nats.UserInfo("app", c.secret("wrong"))); err == nil {
 		nc.Close()
 		c.t.Error("a wrong password is accepted")
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// two connects a user without restrictions and one with these permissions.
-func two(t *testing.T, permissions, more string) (all, u *nats.Conn, srv harness.Server) {
+// connectTwoUsers connects a user without restrictions and one with these permissions.
+func connectTwoUsers(t *testing.T, permissions, more string) (all, u *nats.Conn, srv harness.Server) {
 	t.Helper()
 	srv = harness.StartEmbedded(t, fmt.Sprintf("authorization { users: [{user: all, password: pw}, {user: u, password: pw, permissions: {%s}}] }\n%s", permissions, more))
 	return harness.Connect(t, srv, nats.UserInfo("all", "pw")), harness.Connect(t, srv, nats.UserInfo("u", "pw")), srv
@@ -21,7 +21,7 @@ func two(t *testing.T, permissions, more string) (all, u *nats.Conn, srv harness
 // Denied subjects are not delivered by any wildcard subscription, alone or in a queue
 // group. [P-19]
 func TestDeniedSubjectsDoNotComeByWildcards(t *testing.T) {
-	all, u, _ := two(t, `subscribe: {allow: [">"], deny: ["a.no.>", "b.*.no", "c"]}`, "")
+	all, u, _ := connectTwoUsers(t, `subscribe: {allow: [">"], deny: ["a.no.>", "b.*.no", "c"]}`, "")
 	subjects := []string{"a.no.1", "a.no.1.2", "b.x.no", "b.no.no", "c", "a.yes.1", "a.no", "b.no.yes", "b.x.no.y", "c.d"}
 	const firstAllowed = 5
 	for _, queue := range []string{"", "q"} {
@@ -55,7 +55,7 @@ func TestDeniedSubjectsDoNotComeByWildcards(t *testing.T) {
 // Subjects that are denied to a queue group are denied to it by wildcards as well, and
 // another member gets the message. [P-19]
 func TestDeniedQueueGroups(t *testing.T) {
-	all, u, _ := two(t, `subscribe: {deny: ["jobs.secret bad", "vault q*", "one.* v.*"]}`, "")
+	all, u, _ := connectTwoUsers(t, `subscribe: {deny: ["jobs.secret bad", "vault q*", "one.* v.*"]}`, "")
 	for _, c := range []struct{ pattern, queue, subject string }{
 		{"jobs.*", "bad", "jobs.secret"}, {">", "bad", "jobs.secret"}, {"one.>", "v.1", "one.x"}, {"*.x", "v.2", "one.x"},
 	} {
@@ -79,7 +79,7 @@ func TestDeniedQueueGroups(t *testing.T) {
 
 // A subject that reads like a wildcard is no way around what is denied. [P-19]
 func TestPublishToPatterns(t *testing.T) {
-	all, u, _ := two(t, `publish: {allow: ["a.*"], deny: ["a.no", "a.>"]}, subscribe: ">"`, "")
+	all, u, _ := connectTwoUsers(t, `publish: {allow: ["a.*"], deny: ["a.no", "a.>"]}, subscribe: ">"`, "")
 	got := harness.Subscribe(t, all, ">")
 	for _, s := range []string{"a.no", "a.*", "a.>", "*.no", ">"} {
 		harness.Publish(t, u, s, "")
@@ -90,7 +90,7 @@ func TestPublishToPatterns(t *testing.T) {
 // A mapping cannot be used to bypass publish or subscribe permissions, because they are checked against the mapped
 // subject. [A-18] [P-19]
 func TestMappedSubjectsAreChecked(t *testing.T) {
-	all, u, _ := two(t, `publish: {deny: "to.no"}, subscribe: {deny: ["to.no", "to.q g"]}`, `mappings { "from.*": "to.$1" }`)
+	all, u, _ := connectTwoUsers(t, `publish: {deny: "to.no"}, subscribe: {deny: ["to.no", "to.q g"]}`, `mappings { "from.*": "to.$1" }`)
 	got := harness.Subscribe(t, all, "to.>")
 	harness.Publish(t, u, "from.no", "")
 	harness.ExpectNothing(t, all, got)

@@ -22,11 +22,11 @@ const (
 // reach models which servers a message would reach if all of them had interest, and from which server each would get
 // it. It accounts for the forwarding rules of the protocols and for network partitions, but not for interest.
 type reach struct {
-	world    *world
-	account  string
-	outbound map[*node]map[string]*node // by server and cluster: whom the gateway is connected to
-	from     map[*node]*node
-	twice    []*node // a message would come to them again
+	world        *world
+	account      string
+	outbound     map[*node]map[string]*node // by server and cluster: whom the gateway is connected to
+	from         map[*node]*node
+	reachedTwice []*node // a message would come to them again
 }
 
 func (w *world) reach(start *node, account string, outbound map[*node]map[string]*node) *reach {
@@ -37,7 +37,7 @@ func (w *world) reach(start *node, account string, outbound map[*node]map[string
 
 func (r *reach) visit(n, from *node, how via, origin string) {
 	if _, again := r.from[n]; again {
-		r.twice = append(r.twice, n)
+		r.reachedTwice = append(r.reachedTwice, n)
 		return
 	}
 	r.from[n] = from

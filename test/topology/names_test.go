@@ -52,7 +52,7 @@ func TestServersBehindOneName(t *testing.T) {
 			n.srv = s
 			<-time.After(5 * time.Second) // the first of them is alone for a while
 		}
-		<-time.After(settle)
+		<-time.After(settleDuration)
 		synctest.Wait()
 		for _, n := range w.nodes {
 			var routes struct {
@@ -88,7 +88,7 @@ func TestServersBehindOneName(t *testing.T) {
 
 // Some servers behind a host name accept connections but never send anything, as frozen servers do. They only briefly
 // delay another cluster or a new server in reaching the other servers behind that name. [G-7]
-func TestMuteServersAreLeft(t *testing.T) {
+func TestSilentServersAreSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{net: newNetwork()}
 		first, second, far := w.add("C1", "C"), w.add("C2", "C"), w.add("D1", "D")
@@ -231,7 +231,7 @@ func TestServersThatSwapAddresses(t *testing.T) {
 		}
 		whole := []string{"", "", "", "SYS"}
 		check := func(when string) {
-			<-time.After(settle)
+			<-time.After(settleDuration)
 			synctest.Wait()
 			for _, n := range w.nodes {
 				if got := routes(n); !slices.Equal(got, whole) {

@@ -32,9 +32,9 @@ const (
 	// pingInterval is the ping interval of gateways, used here for all links. With the default of two minutes, most of
 	// the test's work would be the statistics that servers exchange while they wait to detect a dead peer. [G-37]
 	pingInterval = 15 * time.Second
-	// settle is longer than the pings take to detect a dead peer, plus the longest pause before a server dials again.
+	// settleDuration is longer than the pings take to detect a dead peer, plus the longest pause before a server dials again.
 	// [R-50] [L-22]
-	settle = 3 * time.Minute
+	settleDuration = 3 * time.Minute
 )
 
 // TestRandomTopologies runs the seeds that MIDGE_SEED and MIDGE_SEEDS select.
@@ -45,7 +45,7 @@ func TestRandomTopologies(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(rand.New(rand.NewPCG(seed, 0)))
-				err := w.live()
+				err := w.runRounds()
 				if err != nil {
 					t.Errorf("seed %d: %v\n\nThe system:\n%s\nWhat happened:\n%s", seed, err, w.describe(), strings.Join(w.story, "\n"))
 					for _, n := range w.nodes {
@@ -60,8 +60,8 @@ func TestRandomTopologies(t *testing.T) {
 	}
 }
 
-// live runs the rounds.
-func (w *world) live() error {
+// runRounds runs the rounds.
+func (w *world) runRounds() error {
 	for _, i := range w.rand.Perm(len(w.nodes)) {
 		if err := w.start(w.nodes[i]); err != nil {
 			return err
@@ -115,7 +115,7 @@ func (w *world) step() error {
 	case k < 13:
 		w.unsubscribe()
 	case k < 14:
-		w.leave()
+		w.disconnectClient()
 	case k < 16: // unchecked: it may be on its way when things change
 		if c := w.anyClient(); c != nil {
 			c.publish(pick(w.rand, subjects), "", "unchecked")
@@ -197,8 +197,8 @@ func (w *world) unsubscribe() {
 	c.unsubscribe(sid)
 }
 
-// leave closes a client's connection.
-func (w *world) leave() {
+// disconnectClient closes a client's connection.
+func (w *world) disconnectClient() {
 	c := w.anyClient()
 	if c == nil {
 		return
@@ -210,7 +210,7 @@ func (w *world) leave() {
 
 // verify waits until the system is idle, and publishes.
 func (w *world) verify() error {
-	<-time.After(settle)
+	<-time.After(settleDuration)
 	synctest.Wait()
 	outbound, err := w.gatewaysOut()
 	if err != nil {
@@ -240,8 +240,8 @@ func (w *world) verify() error {
 
 // deliver publishes a message and checks who gets it, and its trace.
 func (w *world) deliver(c *client, subj, payload string, r *reach) error {
-	if len(r.twice) > 0 {
-		return fmt.Errorf("the model says that it comes to %s twice", r.twice[0].name)
+	if len(r.reachedTwice) > 0 {
+		return fmt.Errorf("the model says that it comes to %s twice", r.reachedTwice[0].name)
 	}
 	dest := ""
 	if len(w.net.cuts) == 0 { // trace messages are sure to return only if there is no partition

@@ -21,14 +21,14 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // The tutorial works as written, with nats.go making the requests of the nats commands.
 func TestClusterTutorial(t *testing.T) {
 	t.Parallel()
-	follow(t, "cluster.md", request)
+	runTutorial(t, "cluster.md", request)
 }
 
 // The tutorial works as written, with the NATS CLI itself.
 func TestClusterTutorialWithCLI(t *testing.T) {
 	t.Parallel()
 	cli, home := harness.Tool(t, "nats"), t.TempDir()
-	follow(t, "cluster.md", func(t *testing.T, args []string) (string, error) {
+	runTutorial(t, "cluster.md", func(t *testing.T, args []string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), cli, args...)
 		cmd.Env = []string{"HOME=" + home} // without the user's contexts
 		out, err := cmd.CombinedOutput()
@@ -44,8 +44,8 @@ var (
 	pagePort = regexp.MustCompile(`\b[468]22[123]\b`)
 )
 
-// follow runs a page's commands in order, on free ports, and compares their output with the page's.
-func follow(t *testing.T, page string, nats natsCommand) {
+// runTutorial runs a page's commands in order, on free ports, and compares their output with the page's.
+func runTutorial(t *testing.T, page string, nats natsCommand) {
 	data, err := os.ReadFile(filepath.Join("../../docs/tutorial", page))
 	if err != nil {
 		t.Fatal(err)

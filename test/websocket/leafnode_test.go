@@ -18,8 +18,8 @@ func remote(url, more string) string {
 	return fmt.Sprintf("server_name: SPOKE\nleafnodes { reconnect: 1, remotes: [ { url: %q, %s } ] }\n", url, more)
 }
 
-// asks repeats a request until the interest has propagated and it gets a response.
-func asks(t *testing.T, nc *nats.Conn, subject, want string) {
+// awaitResponse repeats a request until the interest has propagated and it gets a response.
+func awaitResponse(t *testing.T, nc *nats.Conn, subject, want string) {
 	t.Helper()
 	harness.Until(t, subject+" gets a response", func() bool {
 		m, err := nc.Request(subject, nil, 300*time.Millisecond)
@@ -31,16 +31,16 @@ func respondWith(text string) func(*nats.Msg) []byte {
 	return func(*nats.Msg) []byte { return []byte(text) }
 }
 
-// crosses has requests cross between two servers in both directions.
-func crosses(t *testing.T, one, two *nats.Conn) {
+// checkRequestsBothWays has requests cross between two servers in both directions.
+func checkRequestsBothWays(t *testing.T, one, two *nats.Conn) {
 	t.Helper()
 	harness.Respond(t, one, "at.one", respondWith("one"))
 	harness.Respond(t, two, "at.two", respondWith("two"))
-	asks(t, two, "at.one", "one")
-	asks(t, one, "at.two", "two")
+	awaitResponse(t, two, "at.one", "one")
+	awaitResponse(t, one, "at.two", "two")
 	large := strings.Repeat("large ", 100_000)
 	sub := harness.Subscribe(t, one, "large")
-	asks(t, two, "at.one", "one") // so that the interest has come
+	awaitResponse(t, two, "at.one", "one") // so that the interest has come
 	harness.Until(t, "a large message crosses", func() bool {
 		harness.Publish(t, two, "large", large)
 		m, err := sub.NextMsg(300 * time.Millisecond)
@@ -64,7 +64,7 @@ func TestLeafnodes(t *testing.T) {
 			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, "server_name: HUB\n"+leafs+setup.hub)
 				spoke := start(t, remote(hub.WebURL(), setup.remote))
-				crosses(t, harness.Connect(t, hub), harness.Connect(t, spoke))
+				checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
 				if !strings.Contains(hub.Log(), "lid_ws:") {
 					t.Error("the hub's log does not say that the leafnode came by WebSocket")
 				}
@@ -78,7 +78,7 @@ func TestLeafnodeBehindAPath(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, "server_name: HUB\n"+leafs+plain)
 		spoke := start(t, remote(hub.WebURL()+"/some/path", ""))
-		crosses(t, harness.Connect(t, hub), harness.Connect(t, spoke))
+		checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
 	})
 }
 
@@ -94,7 +94,7 @@ func TestLeafnodeConnectionType(t *testing.T) {
 		bad := start(t, remote("ws://leaf:pw@"+at, ""))
 		harness.Until(t, "the wrong user is refused", func() bool { return strings.Contains(bad.Log(), "Authorization Violation") })
 		good := start(t, remote("ws://web:pw@"+at, ""))
-		crosses(t, harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, good))
+		checkRequestsBothWays(t, harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, good))
 	})
 }
 
@@ -134,8 +134,8 @@ func TestOtherServers(t *testing.T) {
 				below := peer(t, remote(hub.WebURL(), more))
 				above := peer(t, "server_name: ABOVE\n"+leafs+plain)
 				spoke := harness.StartEmbedded(t, remote(above.WebURL(), more))
-				crosses(t, harness.Connect(t, hub), harness.Connect(t, below))
-				crosses(t, harness.Connect(t, above), harness.Connect(t, spoke))
+				checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, below))
+				checkRequestsBothWays(t, harness.Connect(t, above), harness.Connect(t, spoke))
 			})
 		}
 	})

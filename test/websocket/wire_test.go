@@ -23,18 +23,18 @@ type wire struct {
 	r *bufio.Reader
 }
 
-// shake opens a connection and reads the first INFO.
-func shake(t *testing.T, srv harness.Server) *wire {
+// openWire opens a connection and reads the first INFO.
+func openWire(t *testing.T, srv harness.Server) *wire {
 	t.Helper()
-	w := ask(t, srv, "/")
+	w := dialPath(t, srv, "/")
 	if info := w.next(t); !strings.HasPrefix(info, "INFO {") {
 		t.Fatalf("first frame %q", info)
 	}
 	return w
 }
 
-// ask opens a connection for a path.
-func ask(t *testing.T, srv harness.Server, path string) *wire {
+// dialPath opens a connection for a path.
+func dialPath(t *testing.T, srv harness.Server, path string) *wire {
 	t.Helper()
 	nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebURL(), "ws://"))
 	if err != nil {
@@ -100,7 +100,7 @@ func TestClosingCodes(t *testing.T) {
 				config += "authorization { user: a, password: b }\n"
 			}
 			harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-				w := shake(t, srv)
+				w := openWire(t, srv)
 				w.say(t, ws.OpBinary, tc.say)
 				for _, want := range tc.want {
 					if got := w.next(t); got != want {
@@ -115,7 +115,7 @@ func TestClosingCodes(t *testing.T) {
 // MQTT clients are not taken for NATS clients.
 func TestNoMQTT(t *testing.T) {
 	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
-		if got := ask(t, srv, "/mqtt").next(t); got != "EOF" {
+		if got := dialPath(t, srv, "/mqtt").next(t); got != "EOF" {
 			t.Errorf("%q, want the end", got)
 		}
 		harness.Until(t, "the log tells", func() bool { return strings.Contains(srv.Log(), "MQTT is not supported") })
@@ -125,7 +125,7 @@ func TestNoMQTT(t *testing.T) {
 // A stopping server says that it goes away.
 func TestShutdownSaysSo(t *testing.T) {
 	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
-		w := shake(t, srv)
+		w := openWire(t, srv)
 		w.say(t, ws.OpBinary, "CONNECT {\"verbose\":false}\r\nPING\r\n")
 		if got := w.next(t); got != "PONG\r\n" {
 			t.Fatalf("%q", got)
@@ -141,7 +141,7 @@ func TestShutdownSaysSo(t *testing.T) {
 // pieces do no harm.
 func TestOneByteFrames(t *testing.T) {
 	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
-		w := shake(t, srv)
+		w := openWire(t, srv)
 		for i, b := range []byte("CONNECT {\"verbose\":false}\r\nSUB a 1\r\nPUB a 5\r\nhello\r\n") {
 			w.say(t, ws.OpBinary, string(b))
 			if i%10 == 0 {
@@ -162,7 +162,7 @@ func TestOneByteFrames(t *testing.T) {
 func TestSlowPeers(t *testing.T) {
 	config := "authorization { user: a, password: b, timeout: 60 }\n" + block(`handshake_timeout: "200ms", authorization { timeout: 0.2 }`)
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		w := shake(t, srv)
+		w := openWire(t, srv)
 		for _, want := range []string{"-ERR 'Authentication Timeout'\r\n", "CLOSE 1008 Authentication Timeout", "EOF"} {
 			if got := w.next(t); got != want {
 				t.Errorf("%q, want %q", got, want)

@@ -35,9 +35,9 @@ func message(kind trace.Kind, server, from, hop string, egresses ...string) *tra
 	return m
 }
 
-// worked returns the example of the specification: S1 forwards to S2, L1 and G1,
+// specExample returns the example of the specification: S1 forwards to S2, L1 and G1,
 // S2 to L2. [trace.md 7]
-func worked() []*trace.Message {
+func specExample() []*trace.Message {
 	return []*trace.Message{
 		message(trace.Client, "S1", "pub", "", "1=S2", "2=L1", "3=G1"),
 		message(trace.Route, "S2", "S1", "1", "1.1=L2"),
@@ -73,7 +73,7 @@ func TestCompleteInAnyOrder(t *testing.T) {
 	seed := rand.Uint64()
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 50 {
-		list := worked()
+		list := specExample()
 		rnd.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 		var c Collector
 		for i, m := range list {
@@ -110,7 +110,7 @@ func TestFailedEgressIsNotAwaited(t *testing.T) {
 
 // Missing traces are filled in, with the name of the server if another trace has it.
 func TestMissingTracesAreFilledIn(t *testing.T) {
-	all := worked()
+	all := specExample()
 	for _, c := range []struct {
 		name string
 		have []*trace.Message
@@ -154,14 +154,14 @@ func TestMissingTracesAreFilledIn(t *testing.T) {
 			})
 		})
 	}
-	if want := worked(); !reflect.DeepEqual(all, want) {
+	if want := specExample(); !reflect.DeepEqual(all, want) {
 		t.Error("the messages added were changed")
 	}
 }
 
 func TestMessagesWithoutAPlace(t *testing.T) {
 	var c Collector
-	for _, m := range worked() {
+	for _, m := range specExample() {
 		c.Add(m)
 	}
 	odd := []*trace.Message{
@@ -190,7 +190,7 @@ func TestMessagesWithoutAPlace(t *testing.T) {
 }
 
 // A crafted message whose egress has its own hop id, or that of an ancestor, does not create a cycle.
-func TestNoCircles(t *testing.T) {
+func TestNoCycles(t *testing.T) {
 	var c Collector
 	c.Add(message(trace.Client, "S1", "pub", "", "1=S2"))
 	c.Add(message(trace.Route, "S2", "S1", "1", "1=S2", "1.1.1=S3", "1.1=S4"))
@@ -204,7 +204,7 @@ func TestNoCircles(t *testing.T) {
 }
 
 func TestDeltas(t *testing.T) {
-	list := worked()[:2]
+	list := specExample()[:2]
 	list[0].Events[1].Time = start.Add(time.Millisecond)
 	list[1].Events[0].Time = start.Add(3 * time.Millisecond)
 	list[1].Events[1].Time = start.Add(-time.Second)

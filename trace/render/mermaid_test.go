@@ -9,7 +9,7 @@ import (
 
 func TestMermaid(t *testing.T) {
 	var out bytes.Buffer
-	if err := Mermaid(&out, everything(t)); err != nil {
+	if err := Mermaid(&out, treeWithAllEventKinds(t)); err != nil {
 		t.Fatal(err)
 	}
 	golden(t, "everything.mmd", out.Bytes())

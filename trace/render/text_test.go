@@ -83,8 +83,8 @@ func refused(e trace.Event, text string) trace.Event {
 	return e
 }
 
-// captured returns the sample of the specification. [trace.md 15]
-func captured(t *testing.T) *link.Node {
+// capturedSampleTree returns the sample of the specification. [trace.md 15]
+func capturedSampleTree(t *testing.T) *link.Node {
 	return tree(t,
 		message("N1", "C", "", in(0, trace.Client, 28, "NATS CLI"), forward(1, trace.Route, 15, "N0", "1")),
 		message("N0", "C", "1", in(2, trace.Route, 15, "N1"), stream(3, "T", "js.9")))
@@ -93,7 +93,7 @@ func captured(t *testing.T) *link.Node {
 // The sample is rendered as the nats CLI does, to the line.
 func TestTextOfTheCapturedSample(t *testing.T) {
 	var out bytes.Buffer
-	if err := Text(&out, captured(t), Options{}); err != nil {
+	if err := Text(&out, capturedSampleTree(t), Options{}); err != nil {
 		t.Fatal(err)
 	}
 	want := `Client "NATS CLI" cid:28 cluster:"C" server:"N1" version:"2.15.2"
@@ -108,8 +108,8 @@ Legend: Client: --C Router: --> Gateway: ==> Leafnode: ~~> JetStream: --J Error:
 	}
 }
 
-// everything returns a message that met every kind of event and connection.
-func everything(t *testing.T) *link.Node {
+// treeWithAllEventKinds returns a message that met every kind of event and connection.
+func treeWithAllEventKinds(t *testing.T) *link.Node {
 	s1 := message("S1", "east", "",
 		in(0, trace.Client, 6, "pub"),
 		trace.Event{Type: trace.MappingType, Time: at(5), To: "orders.v2.new"},
@@ -150,9 +150,9 @@ func TestText(t *testing.T) {
 		root *link.Node
 		o    Options
 	}{
-		"sample.txt":      {captured(t), Options{}},
-		"everything.txt":  {everything(t), Options{}},
-		"timestamps.txt":  {everything(t), Options{Timestamps: true}},
+		"sample.txt":      {capturedSampleTree(t), Options{}},
+		"everything.txt":  {treeWithAllEventKinds(t), Options{}},
+		"timestamps.txt":  {treeWithAllEventKinds(t), Options{Timestamps: true}},
 		"missing.txt":     {missing(t), Options{Timestamps: true, Unlinked: 1}},
 		"no-interest.txt": {only(t), Options{}},
 		"denied.txt": {tree(t, message("S1", "", "", refused(in(0, trace.Client, 6, "pub"), trace.PublishDenied("orders.new")))),

@@ -156,9 +156,9 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// write creates files in a new directory and returns the path of the first. The arguments alternate between file name
+// writeFiles creates files in a new directory and returns the path of the first. The arguments alternate between file name
 // and content.
-func write(t *testing.T, files ...string) string {
+func writeFiles(t *testing.T, files ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for i := 0; i < len(files); i += 2 {
@@ -176,7 +176,7 @@ func write(t *testing.T, files ...string) string {
 // Included entries take the place of the include directive, whose path is relative to the including file. The including
 // file can use the included file's variables, but not the other way around. [C-1]
 func TestIncludes(t *testing.T) {
-	tr, err := ParseFile(write(t,
+	tr, err := ParseFile(writeFiles(t,
 		"main.conf", "include ./sub/a.conf\nv: $X\nm { include 'sub/b.conf', n: 2 }\n",
 		"sub/a.conf", "X: 1\ninclude \"b.conf\"\n",
 		"sub/b.conf", "b: yes"))
@@ -187,7 +187,7 @@ func TestIncludes(t *testing.T) {
 	if got := (&Node{Value: tr}).PlainValue(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v", got)
 	}
-	main := write(t, "main.conf", "PW: x\ninclude hidden.conf\n", "hidden.conf", "token: $PW", "missing.conf", "include ./none.conf")
+	main := writeFiles(t, "main.conf", "PW: x\ninclude hidden.conf\n", "hidden.conf", "token: $PW", "missing.conf", "include ./none.conf")
 	if _, err := ParseFile(main); fmt.Sprint(err) != "error parsing include file 'hidden.conf', variable reference for 'PW' on line 1 can not be found" {
 		t.Errorf("hidden variable: %v", err)
 	}
@@ -221,7 +221,7 @@ func TestHostileFiles(t *testing.T) {
 		"not UTF-8":                {"a: \xff\xfe b", "line 1, column 4: byte 0xFF is not UTF-8"},
 		"a directory":              {"include .", "is a directory"},
 	} {
-		main := write(t, "main.conf", c.text, "twice.conf", "include twice.conf\ninclude twice.conf", "empty.conf", "")
+		main := writeFiles(t, "main.conf", c.text, "twice.conf", "include twice.conf\ninclude twice.conf", "empty.conf", "")
 		if _, err := ParseFile(main); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %.300v, want %q", name, err, c.want)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// signed returns a JWT with a valid signature over the given header and claims, which may be arbitrary JSON.
-func signed(t testing.TB, by nkeys.KeyPair, header, claims string) string {
+// signRawToken returns a JWT with a valid signature over the given header and claims, which may be arbitrary JSON.
+func signRawToken(t testing.TB, by nkeys.KeyPair, header, claims string) string {
 	t.Helper()
 	text := base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + base64.RawURLEncoding.EncodeToString([]byte(claims))
 	sig, err := by.Sign([]byte(text))
@@ -23,7 +23,7 @@ func signed(t testing.TB, by nkeys.KeyPair, header, claims string) string {
 
 const goodHeader = `{"typ":"JWT","alg":"ed25519-nkey"}`
 
-func pair(t testing.TB, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
+func newKeyPair(t testing.TB, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
 	t.Helper()
 	kp, err := create()
 	if err != nil {
@@ -39,9 +39,9 @@ func pair(t testing.TB, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, st
 // Malformed tokens are refused or have no effect, and never cause a panic, even if an operator signed them. The cases
 // include missing and null fields, short keys, unknown versions and other issuers. [A-21] [A-22]
 func TestHostileClaims(t *testing.T) {
-	op, opKey := pair(t, nkeys.CreateOperator)
-	acc, accKey := pair(t, nkeys.CreateAccount)
-	_, userKey := pair(t, nkeys.CreateUser)
+	op, opKey := newKeyPair(t, nkeys.CreateOperator)
+	acc, accKey := newKeyPair(t, nkeys.CreateAccount)
+	_, userKey := newKeyPair(t, nkeys.CreateUser)
 	trust, err := NewTrust(nil, []string{opKey}, "2.15.2")
 	if err != nil {
 		t.Fatal(err)
@@ -67,12 +67,12 @@ func TestHostileClaims(t *testing.T) {
 		{"another algorithm", strings.Replace(whole, "%", `{"version":2,"type":"account"}`, 1), `{"typ":"JWT","alg":"HS256"}`},
 		{"a null header", strings.Replace(whole, "%", `{"version":2,"type":"account"}`, 1), `null`},
 	} {
-		if claims, err := trust.parseAccount(accKey, signed(t, op, c.header, c.claims)); err == nil {
+		if claims, err := trust.parseAccount(accKey, signRawToken(t, op, c.header, c.claims)); err == nil {
 			t.Errorf("%s: accepted as %+v", c.name, claims)
 		}
 	}
 	// This token names the operator as its issuer, but is signed with the account's key.
-	if _, err := trust.parseAccount(accKey, signed(t, acc, goodHeader, strings.Replace(whole, "%", `{"version":2,"type":"account"}`, 1))); err == nil {
+	if _, err := trust.parseAccount(accKey, signRawToken(t, acc, goodHeader, strings.Replace(whole, "%", `{"version":2,"type":"account"}`, 1))); err == nil {
 		t.Error("a forged signature was accepted")
 	}
 	for _, claims := range []string{
@@ -81,7 +81,7 @@ func TestHostileClaims(t *testing.T) {
 		`{"iss":"` + accKey + `","sub":"` + accKey + `","nats":{"version":2,"type":"user"}}`,
 		`{"iss":"` + accKey + `","sub":"` + userKey + `","exp":1,"nats":{"version":2,"type":"user"}}`,
 	} {
-		if c, err := decodeUser(signed(t, acc, goodHeader, claims)); err == nil {
+		if c, err := decodeUser(signRawToken(t, acc, goodHeader, claims)); err == nil {
 			t.Errorf("user %s: accepted as %+v", claims, c)
 		}
 	}
@@ -89,8 +89,8 @@ func TestHostileClaims(t *testing.T) {
 
 // Reading and applying claims does not crash, whatever is in them.
 func FuzzAccountClaims(f *testing.F) {
-	op, opKey := pair(f, nkeys.CreateOperator)
-	_, accKey := pair(f, nkeys.CreateAccount)
+	op, opKey := newKeyPair(f, nkeys.CreateOperator)
+	_, accKey := newKeyPair(f, nkeys.CreateAccount)
 	trust, err := NewTrust(nil, []string{opKey}, "2.15.2")
 	if err != nil {
 		f.Fatal(err)
@@ -117,7 +117,7 @@ func FuzzAccountClaims(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := trust.parseAccount(accKey, signed(t, op, goodHeader, string(claims)))
+		c, err := trust.parseAccount(accKey, signRawToken(t, op, goodHeader, string(claims)))
 		if err != nil {
 			return
 		}

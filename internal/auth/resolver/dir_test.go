@@ -49,7 +49,7 @@ func open(t *testing.T, set Settings) *Dir {
 
 // A crash while a token is being written leaves either the old or the new token intact. The next Open removes any
 // temporary file.
-func TestCrash(t *testing.T) {
+func TestCrashDuringSaveLeavesIntactToken(t *testing.T) {
 	for step, replaced := range map[string]bool{"created": false, "half written": false, "written": false, "renamed": true} {
 		dir := t.TempDir()
 		d := open(t, Settings{Dir: dir})
@@ -78,7 +78,7 @@ func TestCrash(t *testing.T) {
 }
 
 // A cache evicts the least recently used token when it is full, and every token when its TTL expires.
-func TestCacheForgets(t *testing.T) {
+func TestCacheEvictsByLRUAndTTL(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d := open(t, Settings{Dir: dir, Cache: true, Limit: 2, TTL: time.Hour})
@@ -111,7 +111,7 @@ func TestCacheForgets(t *testing.T) {
 
 // A resolver of type "full" (not a cache) refuses tokens beyond its limit, and deletes tokens only if AllowDelete is
 // set.
-func TestFull(t *testing.T) {
+func TestFullResolverLimitAndDelete(t *testing.T) {
 	for _, hard := range []bool{false, true} {
 		dir := t.TempDir()
 		d := open(t, Settings{Dir: dir, Limit: 1, AllowDelete: true, HardDelete: hard})
@@ -140,7 +140,7 @@ func TestFull(t *testing.T) {
 
 // Token files that were put into the directory by hand can be loaded. They may have a byte order mark or be in UTF-16,
 // as on Windows, or have the BEGIN and END lines that tools add.
-func TestTokensSavedByPeople(t *testing.T) {
+func TestLoadsHandWrittenTokenFiles(t *testing.T) {
 	dir := t.TempDir()
 	want := make(map[string]string)
 	for _, save := range []func(token string) string{
@@ -166,7 +166,7 @@ func TestTokensSavedByPeople(t *testing.T) {
 
 // Files that the resolver did not write are neither removed nor overwritten. An unrelated file that has the name of a
 // token file is renamed, and so is the file of a token that was deleted earlier.
-func TestOthersFilesStay(t *testing.T) {
+func TestForeignFilesArePreserved(t *testing.T) {
 	dir := t.TempDir()
 	id, token := account(t)
 	files := map[string]string{".writing-notes": "mine", ".writing-12": "mine too", id + jwtSuffix: "no token"}

@@ -2,7 +2,7 @@ package bufpool
 
 import "testing"
 
-func TestGetGivesTheClass(t *testing.T) {
+func TestGetRoundsCapacityUpToPooledSize(t *testing.T) {
 	for _, c := range []struct{ size, capacity int }{
 		{0, Small}, {1, Small}, {Small, Small},
 		{Small + 1, Medium}, {Medium, Medium},
@@ -18,7 +18,7 @@ func TestGetGivesTheClass(t *testing.T) {
 	}
 }
 
-func TestPutIgnoresStrangers(t *testing.T) {
+func TestPutIgnoresUnpooledSizes(t *testing.T) {
 	Put(nil)
 	Put(make([]byte, 0, 100))
 	Put(Get(Small)[10:]) // the tail of a block, whose capacity is not a pooled size

@@ -4,7 +4,7 @@ import "testing"
 
 // If a server is known only by its IP address, its certificate is verified against the first DNS name among the
 // cluster's other addresses, if there is one. [route.md 4]
-func TestHostName(t *testing.T) {
+func TestTLSServerName(t *testing.T) {
 	for _, test := range []struct {
 		host   string
 		others []string

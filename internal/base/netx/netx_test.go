@@ -66,7 +66,7 @@ func TestWildcard(t *testing.T) {
 	}
 }
 
-func prefixes(t *testing.T, list ...string) []net.Addr {
+func parseCIDRs(t *testing.T, list ...string) []net.Addr {
 	t.Helper()
 	var addrs []net.Addr
 	for _, s := range list {
@@ -81,7 +81,7 @@ func prefixes(t *testing.T, list ...string) []net.Addr {
 }
 
 func TestAddressesOfAWildcard(t *testing.T) { // [P-27] [C-13]
-	machine := prefixes(t, "127.0.0.1/8", "::1/128", "fd00::2/64", "fe80::1/64", "192.0.2.2/24")
+	machine := parseCIDRs(t, "127.0.0.1/8", "::1/128", "fd00::2/64", "fe80::1/64", "192.0.2.2/24")
 	if got, want := selectAddresses("0.0.0.0", machine, false), []string{"192.0.2.2", "fd00::2"}; !slices.Equal(got, want) {
 		t.Errorf("non-local: %q, want %q", got, want)
 	}
@@ -199,19 +199,19 @@ func TestNonBlockingWriteAfterClose(t *testing.T) {
 	}
 }
 
-// framed is a connection that changes what is written, as WebSocket does.
-type framed struct{ *net.TCPConn }
+// writeWrapperConn is a connection that changes what is written, as WebSocket does.
+type writeWrapperConn struct{ *net.TCPConn }
 
-// peeked is a connection that changes only how it is read.
-type peeked struct{ net.Conn }
+// readWrapperConn is a connection that changes only how it is read.
+type readWrapperConn struct{ net.Conn }
 
-func (p peeked) WritesTo() net.Conn { return p.Conn }
+func (p readWrapperConn) WritesTo() net.Conn { return p.Conn }
 
 // A connection whose wrapper affects only reads, as after peeking at its first byte, still supports non-blocking
 // writes.
-func TestRawSeesThroughReaders(t *testing.T) {
+func TestRawConnUnwrapsReadWrappers(t *testing.T) {
 	a, b := tcpPair(t)
-	rc, ok := RawConn(peeked{a})
+	rc, ok := RawConn(readWrapperConn{a})
 	if !ok {
 		t.Fatal("no descriptor")
 	}
@@ -222,7 +222,7 @@ func TestRawSeesThroughReaders(t *testing.T) {
 	if _, err := io.ReadFull(b, in); err != nil || string(in) != "hello" {
 		t.Errorf("read %q, %v", in, err)
 	}
-	if _, ok := RawConn(peeked{framed{a.(*net.TCPConn)}}); ok {
+	if _, ok := RawConn(readWrapperConn{writeWrapperConn{a.(*net.TCPConn)}}); ok {
 		t.Error("took what is below a reader for a socket")
 	}
 }
@@ -233,7 +233,7 @@ func TestRawRefusesWrappers(t *testing.T) {
 	if !ok {
 		t.Fatal("no TCP connection")
 	}
-	if _, ok := RawConn(framed{tc}); ok {
+	if _, ok := RawConn(writeWrapperConn{tc}); ok {
 		t.Error("took a wrapper for a socket")
 	}
 	p, _ := net.Pipe()

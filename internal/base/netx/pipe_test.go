@@ -13,7 +13,7 @@ import (
 
 // One end can write a last message and close while the other end is still writing. The other end can then still read
 // that message.
-func TestPipeSaysGoodbye(t *testing.T) {
+func TestPipeDeliversDataWrittenBeforeClose(t *testing.T) {
 	a, b := Pipe()
 	if _, err := a.Write([]byte("hello")); err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestPipeSaysGoodbye(t *testing.T) {
 }
 
 // A write blocks when the pipe's buffer is full, and a deadline ends a blocked read or write.
-func TestPipeWaits(t *testing.T) {
+func TestPipeBackpressureAndDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := Pipe()
 		text := strings.Repeat("x", 3*pipeBufferBytes)

@@ -53,7 +53,7 @@ func TestReadySignalsOncePerBatch(t *testing.T) {
 
 // A producer that uses PushQuietly can take the values back with PopUnlessSignalled, without waking the consumer. Once
 // the consumer has been signalled, PopUnlessSignalled leaves the values to the consumer.
-func TestLeftValuesAreTakenWithoutASignal(t *testing.T) {
+func TestPushQuietlyAndPopUnlessSignalled(t *testing.T) {
 	q := New[int](10)
 	signalled := func() bool {
 		select {
@@ -84,7 +84,7 @@ func TestLeftValuesAreTakenWithoutASignal(t *testing.T) {
 	}
 }
 
-func TestPopAllForgetsUsedValues(t *testing.T) {
+func TestPopAllClearsReusedBuffer(t *testing.T) {
 	q := New[*int](10)
 	q.Push(new(int))
 	batch := q.PopAll(nil)
@@ -94,7 +94,7 @@ func TestPopAllForgetsUsedValues(t *testing.T) {
 	}
 }
 
-func TestCloseKeepsWhatWaits(t *testing.T) {
+func TestCloseKeepsQueuedValues(t *testing.T) {
 	q := New[int](10)
 	q.Push(1)
 	q.Close()

@@ -55,7 +55,7 @@ func TestReadLimit(t *testing.T) {
 }
 
 // ReadKeyMaterial reads PEM files in the encodings of Windows, with bare CR line endings, and with comments in Latin-1.
-func TestReadArmored(t *testing.T) {
+func TestReadKeyMaterial(t *testing.T) {
 	const pem = "-----BEGIN X-----\nAAAA\n-----END X-----\n"
 	utf16 := "\xFF\xFE"
 	for _, c := range pem {

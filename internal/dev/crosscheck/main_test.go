@@ -7,7 +7,7 @@ import (
 	"testing/fstest"
 )
 
-func TestFindsWhatBreaksOtherSystems(t *testing.T) {
+func TestFindsCrossBuildErrors(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
 		"go.mod":       {Data: []byte("module p\n")},

@@ -13,7 +13,7 @@ import (
 func TestPackagesHaveComments(t *testing.T) {
 	has := map[string]bool{}
 	for _, s := range sources(t) {
-		if s.test() {
+		if s.isTest() {
 			continue
 		}
 		dir := path.Dir(s.path)
@@ -30,14 +30,14 @@ func TestPackagesHaveComments(t *testing.T) {
 // the name.
 func TestExportedNamesHaveComments(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test() || s.command() {
+		if s.isTest() || s.isCommand() {
 			continue
 		}
 		for _, d := range s.ast.Decls {
 			switch d := d.(type) {
 			case *ast.FuncDecl:
 				if d.Name.IsExported() && exportedReceiver(d) {
-					begins(t, s, d, d.Name.Name, d.Doc)
+					checkDocStartsWithName(t, s, d, d.Name.Name, d.Doc)
 				}
 			case *ast.GenDecl:
 				checkGroup(t, s, d)
@@ -58,7 +58,7 @@ func checkGroup(t *testing.T, s source, d *ast.GenDecl) {
 				doc = d.Doc
 			}
 			if spec.Name.IsExported() {
-				begins(t, s, spec, spec.Name.Name, doc)
+				checkDocStartsWithName(t, s, spec, spec.Name.Name, doc)
 			}
 		case *ast.ValueSpec:
 			if d.Tok == token.IMPORT || d.Doc != nil || spec.Doc != nil || spec.Comment != nil {
@@ -66,7 +66,7 @@ func checkGroup(t *testing.T, s source, d *ast.GenDecl) {
 			}
 			for _, name := range spec.Names {
 				if name.IsExported() {
-					t.Errorf("%s: %s has no comment", s.at(name), name.Name)
+					t.Errorf("%s: %s has no comment", s.position(name), name.Name)
 				}
 			}
 		}
@@ -95,18 +95,18 @@ func exportedReceiver(d *ast.FuncDecl) bool {
 	}
 }
 
-// begins checks that the doc comment exists and starts with the declared name.
-func begins(t *testing.T, s source, n ast.Node, name string, doc *ast.CommentGroup) {
+// checkDocStartsWithName checks that the doc comment exists and starts with the declared name.
+func checkDocStartsWithName(t *testing.T, s source, n ast.Node, name string, doc *ast.CommentGroup) {
 	t.Helper()
 	text := doc.Text()
 	if text == "" {
-		t.Errorf("%s: %s has no comment", s.at(n), name)
+		t.Errorf("%s: %s has no comment", s.position(n), name)
 		return
 	}
 	for _, article := range []string{"A ", "An ", "The "} {
 		text = strings.TrimPrefix(text, article)
 	}
 	if rest, ok := strings.CutPrefix(text, name); !ok || regexp.MustCompile(`^\w`).MatchString(rest) {
-		t.Errorf("%s: the comment of %s does not start with it", s.at(n), name)
+		t.Errorf("%s: the comment of %s does not start with it", s.position(n), name)
 	}
 }

@@ -42,105 +42,105 @@ var helpers = []string{"internal/base/...", "internal/logging"}
 // and other modules by their full path. "x/..." matches x and everything below it. The standard library is always
 // allowed, except for the packages in the never field.
 type layer struct {
-	packages []string
-	may      []string
-	never    []string
+	packages    []string
+	mayImport   []string
+	neverImport []string
 }
 
 // graph is the package graph of docs/design/architecture.md, from the bottom up. The test fails for a package that is
 // missing from the graph, so add new packages here. It also fails for an allowed import that no package uses.
 var graph = []layer{
 	// Layer 1: utility packages.
-	{packages: helpers, may: []string{"internal/base/redact", xsync}},
+	{packages: helpers, mayImport: []string{"internal/base/redact", xsync}},
 
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol", "internal/pubsub/subject"}},
-	{packages: []string{"internal/pubsub/..."}, may: []string{"internal/pubsub/...", "protocol", "trace"}},
-	{packages: []string{"conf/..."}, may: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", jwt)},
-	{packages: []string{"internal/process"}, may: []string{"conf"}},
-	{packages: []string{"trace/..."}, may: []string{"trace/...", compress}}, // they work with trace messages from any server
+	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace"}},
+	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", jwt)},
+	{packages: []string{"internal/process"}, mayImport: []string{"conf"}},
+	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", compress}}, // they work with trace messages from any server
 
 	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway
 	// and leafnode.
-	{packages: []string{"core"}, may: join(helpers, "protocol", "trace", "internal/pubsub/..."), never: []string{"net/http", "encoding/json"}},
-	{packages: []string{"internal/transport/websocket"}, may: join(helpers, "protocol", gobwas, compress)},
-	{packages: []string{"internal/transport/link"}, may: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
+	{packages: []string{"core"}, mayImport: join(helpers, "protocol", "trace", "internal/pubsub/..."), neverImport: []string{"net/http", "encoding/json"}},
+	{packages: []string{"internal/transport/websocket"}, mayImport: join(helpers, "protocol", gobwas, compress)},
+	{packages: []string{"internal/transport/link"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
 
 	// Layer 4. The packages for the kinds of connection import core, but never each other.
-	{packages: []string{"client"}, may: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
-	{packages: []string{"route", "gateway", "leafnode"}, may: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
+	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
+	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
-	{packages: []string{"jetstream/api"}, may: []string{"internal/pubsub/subject"}},
+	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
 	{packages: []string{"jetstream/vfs"}},
-	{packages: []string{"jetstream/store/file/format"}, may: []string{"jetstream/store", compress, xcrypto}},
-	{packages: []string{"jetstream/store/layout"}, may: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
-	{packages: []string{"jetstream/store/..."}, may: []string{"internal/pubsub/subject", "jetstream/store/...", "jetstream/vfs"}},
-	{packages: []string{"jetstream/natsstore/..."}, may: []string{"jetstream/store", "protocol", compress, xcrypto, highway}},
+	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
+	{packages: []string{"jetstream/store/layout"}, mayImport: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
+	{packages: []string{"jetstream/store/..."}, mayImport: []string{"internal/pubsub/subject", "jetstream/store/...", "jetstream/vfs"}},
+	{packages: []string{"jetstream/natsstore/..."}, mayImport: []string{"jetstream/store", "protocol", compress, xcrypto, highway}},
 
 	// Raft and the meta group know neither connections nor streams.
-	{packages: js("raft/..."), may: join(js("raft/journal"), "jetstream/store/...", "jetstream/vfs", raft, protobuf)},
-	{packages: js("catchup", "clock"), may: []string{"jetstream/store/..."}},
-	{packages: js("meta"), may: join(js("catchup"), "jetstream/api", "jetstream/store/...")},
-	{packages: js("reconcile"), may: join(js("meta"), "jetstream/api")},
-	{packages: js("rpc"), may: join(helpers, "core", "protocol", "jetstream/api")},
-	{packages: js("cluster"), may: slices.Concat(helpers, js("meta", "raft/...", "rpc"), stored, []string{"core"})},
+	{packages: js("raft/..."), mayImport: join(js("raft/journal"), "jetstream/store/...", "jetstream/vfs", raft, protobuf)},
+	{packages: js("catchup", "clock"), mayImport: []string{"jetstream/store/..."}},
+	{packages: js("meta"), mayImport: join(js("catchup"), "jetstream/api", "jetstream/store/...")},
+	{packages: js("reconcile"), mayImport: join(js("meta"), "jetstream/api")},
+	{packages: js("rpc"), mayImport: join(helpers, "core", "protocol", "jetstream/api")},
+	{packages: js("cluster"), mayImport: slices.Concat(helpers, js("meta", "raft/...", "rpc"), storagePackages, []string{"core"})},
 
 	// Consumers and sources access their stream through an interface, and a stream accesses its account through an
 	// interface.
-	{packages: js("events"), may: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
-	{packages: js("headers"), may: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
-	{packages: js("backup"), may: []string{"core", "jetstream/api", "jetstream/store", "jetstream/natsstore", nuid, compress}},
-	{packages: js("consumer"), may: slices.Concat(helpers, js("clock", "events"), stored, []string{"core", "protocol", "internal/pubsub/subject", nuid})},
+	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
+	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
+	{packages: js("backup"), mayImport: []string{"core", "jetstream/api", "jetstream/store", "jetstream/natsstore", nuid, compress}},
+	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/pubsub/subject", nuid})},
 	{
-		packages: js("source"),
-		may:      slices.Concat(helpers, js("clock", "consumer", "events", "headers"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
+		packages:  js("source"),
+		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
 	},
 	{
 		packages: js("stream"),
-		may: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "rpc", "source"), stored,
+		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "rpc", "source"), storagePackages,
 			[]string{"core", "protocol", "trace", "internal/pubsub/...", nuid}),
 	},
-	{packages: js("replica"), may: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
+	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
 	{
 		packages: js("migrate"),
-		may: slices.Concat(helpers, js("backup", "cluster", "consumer", "headers", "meta", "rpc", "source", "stream"), stored,
+		mayImport: slices.Concat(helpers, js("backup", "cluster", "consumer", "headers", "meta", "rpc", "source", "stream"), storagePackages,
 			[]string{"core", "protocol", "internal/process", "internal/pubsub/subject", "jetstream/natsstore"}),
 	},
-	{packages: []string{"jetstream"}, may: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
+	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
-	{packages: []string{"internal/auth"}, may: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
-	{packages: []string{"internal/auth/revocation"}, may: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
-	{packages: []string{"internal/auth/resolver"}, may: join(helpers, nkeys, jwt)},
-	{packages: []string{"internal/auth/..."}, may: join(helpers, "core", "protocol", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
+	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
+	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
+	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
+	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
-	{packages: []string{"internal/monitor/explain"}, may: []string{"conf", "internal/pubsub/subject"}},
-	{packages: []string{"internal/monitor/metrics"}, may: []string{"internal/monitor", "jetstream/api", prometheus}},
+	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "internal/pubsub/subject"}},
+	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus}},
 	{ // The system account responds with the monitoring pages.
-		packages: []string{"internal/monitor", "internal/monitor/system"},
-		may:      join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
+		packages:  []string{"internal/monitor", "internal/monitor/system"},
+		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
-	{packages: []string{"internal/otel/..."}, may: join(helpers, "conf", "trace", "internal/otel/...", compress, slimotlp, protobuf)},
-	{packages: []string{"internal/ui/..."}, may: join(helpers, "trace/...", "internal/ui/...", "internal/monitor/explain", "internal/pubsub/drops")},
+	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "internal/otel/...", compress, slimotlp, protobuf)},
+	{packages: []string{"internal/ui/..."}, mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/monitor/explain", "internal/pubsub/drops")},
 
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
-	{packages: []string{"server/otel"}, may: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp")},
+	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp")},
 	{
 		packages: []string{"server"},
-		may: slices.Concat(helpers, stored, []string{
+		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
 			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt,
 		}),
 	},
-	{packages: []string{"test/conformance"}, may: []string{"test/harness", compress, nkeys}},
-	{packages: []string{"test/..."}, may: []string{"...", natsgo}, never: []string{module + "/cmd"}},
+	{packages: []string{"test/conformance"}, mayImport: []string{"test/harness", compress, nkeys}},
+	{packages: []string{"test/..."}, mayImport: []string{"...", natsgo}, neverImport: []string{module + "/cmd"}},
 
 	// Layer 6: the command, which wires everything together.
 	{
 		packages: []string{"cmd/..."},
-		may: slices.Concat(helpers, stored, []string{
+		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
 			"internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, xsys, slimotlp,
 		}),
@@ -150,8 +150,8 @@ var graph = []layer{
 	{packages: []string{"internal/dev/..."}},
 }
 
-// stored are the packages that describe and store streams without a server.
-var stored = []string{"jetstream/api", "jetstream/store/...", "jetstream/vfs"}
+// storagePackages are the packages that describe and store streams without a server.
+var storagePackages = []string{"jetstream/api", "jetstream/store/...", "jetstream/vfs"}
 
 // js returns the paths of packages below jetstream/internal.
 func js(names ...string) (paths []string) {
@@ -166,8 +166,8 @@ func join(list []string, more ...string) []string {
 	return append(slices.Clone(list), more...)
 }
 
-// within reports whether path is matched by one of the patterns.
-func within(path string, patterns []string) bool {
+// matchesAnyPattern reports whether path is matched by one of the patterns.
+func matchesAnyPattern(path string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		if p == "..." {
 			return true
@@ -179,15 +179,15 @@ func within(path string, patterns []string) bool {
 	})
 }
 
-// listed is what the go command reports about a package.
-type listed struct {
+// listedPackage is what the go command reports about a package.
+type listedPackage struct {
 	ImportPath string
 	Imports    []string
 	Standard   bool
 }
 
 // goList asks the go command about packages of this module.
-func goList(t *testing.T, args ...string) []listed {
+func goList(t *testing.T, args ...string) []listedPackage {
 	t.Helper()
 	cmd := exec.Command("go", append([]string{"list", "-e", "-json=ImportPath,Imports,Standard"}, args...)...)
 	cmd.Dir = root(t)
@@ -199,9 +199,9 @@ func goList(t *testing.T, args ...string) []listed {
 		}
 		t.Fatalf("go list: %v", err)
 	}
-	var list []listed
+	var list []listedPackage
 	for d := json.NewDecoder(strings.NewReader(string(out))); ; {
-		var p listed
+		var p listedPackage
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			return list
 		} else if err != nil {
@@ -215,22 +215,24 @@ func TestImportsFollowTheGraph(t *testing.T) {
 	used := make([][]string, len(graph)) // what the packages of a layer import
 	for _, p := range goList(t, "./...") {
 		path := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
-		i := slices.IndexFunc(graph, func(l layer) bool { return within(path, l.packages) })
+		i := slices.IndexFunc(graph, func(l layer) bool { return matchesAnyPattern(path, l.packages) })
 		if i < 0 {
 			t.Errorf("package %s has no place in the graph of imports_test.go", path)
 			continue
 		}
 		for _, imported := range p.Imports {
-			if why := forbidden(graph[i], imported); why != "" {
+			if why := whyForbidden(graph[i], imported); why != "" {
 				t.Errorf("%s imports %s: %s", path, imported, why)
 			}
 		}
 		used[i] = append(used[i], p.Imports...)
 	}
 	for i, l := range graph {
-		for _, m := range l.may {
-			only := layer{may: []string{m}}
-			needed := func(imported string) bool { return strings.Contains(imported, ".") && forbidden(only, imported) == "" }
+		for _, m := range l.mayImport {
+			only := layer{mayImport: []string{m}}
+			needed := func(imported string) bool {
+				return strings.Contains(imported, ".") && whyForbidden(only, imported) == ""
+			}
 			if !slices.Contains(helpers, m) && !slices.ContainsFunc(used[i], needed) {
 				t.Errorf("%s may import %s and none does", l.packages, m)
 			}
@@ -238,13 +240,13 @@ func TestImportsFollowTheGraph(t *testing.T) {
 	}
 }
 
-// forbidden returns why a package of the layer may not import something, "" if it may.
-func forbidden(l layer, imported string) string {
-	if slices.ContainsFunc(l.never, func(n string) bool { return imported == n || strings.HasPrefix(imported, n+"/") }) {
+// whyForbidden returns why a package of the layer may not import something, "" if it may.
+func whyForbidden(l layer, imported string) string {
+	if slices.ContainsFunc(l.neverImport, func(n string) bool { return imported == n || strings.HasPrefix(imported, n+"/") }) {
 		return "never from here"
 	}
 	if ours, ok := strings.CutPrefix(imported, module+"/"); ok {
-		if !within(ours, l.may) {
+		if !matchesAnyPattern(ours, l.mayImport) {
 			return "against the package graph"
 		}
 		return ""
@@ -253,7 +255,7 @@ func forbidden(l layer, imported string) string {
 	if !strings.Contains(first, ".") {
 		return "" // the standard library
 	}
-	if !slices.ContainsFunc(l.may, func(m string) bool { return imported == m || strings.HasPrefix(imported, m+"/") }) {
+	if !slices.ContainsFunc(l.mayImport, func(m string) bool { return imported == m || strings.HasPrefix(imported, m+"/") }) {
 		return "a module this package may not use"
 	}
 	return ""
@@ -273,7 +275,7 @@ func TestServerStaysLight(t *testing.T) {
 }
 
 func TestForbidden(t *testing.T) {
-	l := layer{may: []string{"core", "jetstream/...", xsync}, never: []string{"net/http"}}
+	l := layer{mayImport: []string{"core", "jetstream/...", xsync}, neverImport: []string{"net/http"}}
 	for imported, allowed := range map[string]bool{
 		"fmt":                               true,
 		"net":                               true,
@@ -287,7 +289,7 @@ func TestForbidden(t *testing.T) {
 		xcrypto + "/bcrypt":                 false,
 		"github.com/nats-io/nats-server/v2": false,
 	} {
-		if got := forbidden(l, imported) == ""; got != allowed {
+		if got := whyForbidden(l, imported) == ""; got != allowed {
 			t.Errorf("%s: allowed is %v, want %v", imported, got, allowed)
 		}
 	}

@@ -10,26 +10,26 @@ import (
 // References in comments are in brackets: [T-12] is a requirement, [client.md 9] is a section of a document, and
 // [trace.md 8.5] is a subsection or a numbered item of a section.
 var (
-	bracket     = regexp.MustCompile(`\[[^\[\]]*\]`)
-	mark        = regexp.MustCompile(`\b[A-Z]{1,2}-[0-9]+\b`)
-	document    = regexp.MustCompile(`\b[a-z][a-z-]*\.(?:md|tsv)\b`)
-	place       = regexp.MustCompile(`\b([a-z][a-z-]*\.md) ([0-9]+(?:\.[0-9]+)*)`)
-	abbreviated = regexp.MustCompile(`^\[(?:[A-Z]|[a-z]+) [0-9]`)
+	bracketPattern        = regexp.MustCompile(`\[[^\[\]]*\]`)
+	requirementRefPattern = regexp.MustCompile(`\b[A-Z]{1,2}-[0-9]+\b`)
+	documentRefPattern    = regexp.MustCompile(`\b[a-z][a-z-]*\.(?:md|tsv)\b`)
+	sectionRefPattern     = regexp.MustCompile(`\b([a-z][a-z-]*\.md) ([0-9]+(?:\.[0-9]+)*)`)
+	abbreviatedRefPattern = regexp.MustCompile(`^\[(?:[A-Z]|[a-z]+) [0-9]`)
 )
 
 // The patterns of the lines in docs/spec that define a requirement, or a numbered section or item.
 var (
-	requirement = regexp.MustCompile(`^- (?:\*\*)?([A-Z]{1,2}-[0-9]+)\b`)
-	numbered    = regexp.MustCompile(`^(#* ?)([0-9]+(?:\.[0-9]+)*)\.? `)
+	requirementDefPattern = regexp.MustCompile(`^- (?:\*\*)?([A-Z]{1,2}-[0-9]+)\b`)
+	numberedLinePattern   = regexp.MustCompile(`^(#* ?)([0-9]+(?:\.[0-9]+)*)\.? `)
 )
 
-// citable is all that a comment may cite: requirements by their number, documents
+// referenceTargets is all that a comment may cite: requirements by their number, documents
 // by their name, and sections as "client.md 9".
-type citable map[string]bool
+type referenceTargets map[string]bool
 
 // read adds a document's name to the set. For a document in docs/spec, it also adds the requirements and numbered
 // sections that the document defines.
-func (c citable) read(f textFile) {
+func (c referenceTargets) read(f textFile) {
 	name := path.Base(f.path)
 	c[name] = true
 	if !strings.HasPrefix(f.path, "docs/spec/") {
@@ -37,10 +37,10 @@ func (c citable) read(f textFile) {
 	}
 	heading := ""
 	for line := range strings.Lines(string(f.data)) {
-		if m := requirement.FindStringSubmatch(line); m != nil {
+		if m := requirementDefPattern.FindStringSubmatch(line); m != nil {
 			c[m[1]] = true
 		}
-		m := numbered.FindStringSubmatch(line)
+		m := numberedLinePattern.FindStringSubmatch(line)
 		switch {
 		case m == nil:
 		case m[1] != "":
@@ -54,17 +54,17 @@ func (c citable) read(f textFile) {
 	}
 }
 
-// unknown returns the references in a text that are not defined anywhere.
-func (c citable) unknown(text string) (list []string) {
-	for _, b := range bracket.FindAllString(text, -1) {
-		cited := append(mark.FindAllString(b, -1), document.FindAllString(b, -1)...)
-		cited = append(cited, place.FindAllString(b, -1)...)
+// undefinedReferences returns the references in a text that are not defined anywhere.
+func (c referenceTargets) undefinedReferences(text string) (list []string) {
+	for _, b := range bracketPattern.FindAllString(text, -1) {
+		cited := append(requirementRefPattern.FindAllString(b, -1), documentRefPattern.FindAllString(b, -1)...)
+		cited = append(cited, sectionRefPattern.FindAllString(b, -1)...)
 		for _, what := range cited {
 			if !c[what] {
 				list = append(list, what)
 			}
 		}
-		if abbreviated.MatchString(b) {
+		if abbreviatedRefPattern.MatchString(b) {
 			list = append(list, b)
 		}
 	}
@@ -73,7 +73,7 @@ func (c citable) unknown(text string) (list []string) {
 
 // Every reference in a comment or document names an existing requirement, document or section.
 func TestMarksResolve(t *testing.T) {
-	known := make(citable)
+	known := make(referenceTargets)
 	for _, f := range textFiles(t) {
 		known.read(f)
 	}
@@ -82,8 +82,8 @@ func TestMarksResolve(t *testing.T) {
 	}
 	for _, s := range sources(t) {
 		for _, group := range s.ast.Comments {
-			for _, what := range known.unknown(group.Text()) {
-				t.Errorf("%s: cites %s, which is not in docs/spec", s.at(group), what)
+			for _, what := range known.undefinedReferences(group.Text()) {
+				t.Errorf("%s: cites %s, which is not in docs/spec", s.position(group), what)
 			}
 		}
 	}
@@ -91,7 +91,7 @@ func TestMarksResolve(t *testing.T) {
 		if path.Ext(f.path) != ".md" || strings.HasPrefix(f.path, "docs/spec/") {
 			continue
 		}
-		for _, what := range known.unknown(string(f.data)) {
+		for _, what := range known.undefinedReferences(string(f.data)) {
 			t.Errorf("%s: cites %s, which is not in docs/spec", f.path, what)
 		}
 	}

@@ -20,7 +20,7 @@ func TestKindsAreComparedInOnePlace(t *testing.T) {
 		t.Fatal("core/kind.go has no constants")
 	}
 	for _, s := range all {
-		if s.test() || slices.Contains(kindFiles, s.path) {
+		if s.isTest() || slices.Contains(kindFiles, s.path) {
 			continue
 		}
 		inCore := strings.HasPrefix(s.path, "core/")
@@ -38,11 +38,11 @@ func TestKindsAreComparedInOnePlace(t *testing.T) {
 			switch n := n.(type) {
 			case *ast.BinaryExpr:
 				if (n.Op == token.EQL || n.Op == token.NEQ) && (isKind(n.X) || isKind(n.Y)) {
-					t.Errorf("%s: compares kinds; ask a table in %v", s.at(n), kindFiles)
+					t.Errorf("%s: compares kinds; ask a table in %v", s.position(n), kindFiles)
 				}
 			case *ast.CaseClause:
 				if slices.ContainsFunc(n.List, isKind) {
-					t.Errorf("%s: switches on kinds; ask a table in %v", s.at(n), kindFiles)
+					t.Errorf("%s: switches on kinds; ask a table in %v", s.position(n), kindFiles)
 				}
 			}
 			return true
@@ -71,8 +71,8 @@ func kindConstants(all []source) map[string]bool {
 	return kinds
 }
 
-// calls visits the calls of functions of a package of the standard library.
-func calls(s source, pkg string, visit func(call ast.Node, name string)) {
+// visitCalls visits the calls of functions of a package of the standard library.
+func visitCalls(s source, pkg string, visit func(call ast.Node, name string)) {
 	ast.Inspect(s.ast, func(n ast.Node) bool {
 		call, ok := n.(*ast.CallExpr)
 		if !ok {
@@ -90,12 +90,12 @@ func calls(s source, pkg string, visit func(call ast.Node, name string)) {
 // Library packages must not print. Commands may print, and examples have to.
 func TestOnlyCommandsPrint(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.command() || strings.HasSuffix(s.path, "example_test.go") {
+		if s.isCommand() || strings.HasSuffix(s.path, "example_test.go") {
 			continue
 		}
-		calls(s, "fmt", func(n ast.Node, name string) {
+		visitCalls(s, "fmt", func(n ast.Node, name string) {
 			if strings.HasPrefix(name, "Print") {
-				t.Errorf("%s: fmt.%s outside a command", s.at(n), name)
+				t.Errorf("%s: fmt.%s outside a command", s.position(n), name)
 			}
 		})
 	}
@@ -105,12 +105,12 @@ func TestOnlyCommandsPrint(t *testing.T) {
 // waits for each goroutine to end.
 func TestGoroutinesStartInGroups(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test() || strings.HasPrefix(s.path, "internal/base/group/") {
+		if s.isTest() || strings.HasPrefix(s.path, "internal/base/group/") {
 			continue
 		}
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			if g, ok := n.(*ast.GoStmt); ok {
-				t.Errorf("%s: a go statement; use internal/base/group", s.at(g))
+				t.Errorf("%s: a go statement; use internal/base/group", s.position(g))
 			}
 			return true
 		})

@@ -17,7 +17,7 @@ func TestGuaranteesNameTheirTests(t *testing.T) {
 	declared := make(map[string]bool)
 	for _, s := range sources(t) {
 		for _, d := range s.ast.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && s.test() {
+			if f, ok := d.(*ast.FuncDecl); ok && s.isTest() {
 				declared[f.Name.Name] = true
 			}
 		}

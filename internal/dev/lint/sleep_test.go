@@ -51,18 +51,18 @@ func TestRealSleepsAreFound(t *testing.T) {
 
 // declaration records which names a function, method or type uses, and where it sleeps.
 type declaration struct {
-	name     string   // ".name" for a method
-	receiver string   // a method's type
-	uses     []string // names that it mentions
-	sleeps   []string // source positions of its sleeps
-	bubble   bool     // it calls synctest.Test
+	name          string   // ".name" for a method
+	receiver      string   // a method's type
+	uses          []string // names that it mentions
+	sleeps        []string // source positions of its sleeps
+	callsSynctest bool     // it calls synctest.Test
 }
 
 // realSleeps returns a message for each sleep that a test reaches without a bubble.
 func realSleeps(all []source) (problems []string) {
 	dirs := map[string][]*declaration{}
 	for _, s := range all {
-		if s.test() {
+		if s.isTest() {
 			dirs[path.Dir(s.path)] = append(dirs[path.Dir(s.path)], declarations(s)...)
 		}
 	}
@@ -74,7 +74,7 @@ func realSleeps(all []source) (problems []string) {
 			if !strings.HasPrefix(d.name, "Test") && !strings.HasPrefix(d.name, "Fuzz") {
 				continue
 			}
-			if sleeps, bubble := reach(decls, d.name); !bubble {
+			if sleeps, bubble := reachableSleeps(decls, d.name); !bubble {
 				for _, at := range sleeps {
 					problems = append(problems, at+": "+d.name+" sleeps on the real clock; wait for a condition, or use synctest")
 				}
@@ -111,9 +111,9 @@ func declarations(s source) (decls []*declaration) {
 	return decls
 }
 
-// reach returns the sleeps that are reachable from a test, and reports whether a call of synctest.Test is reachable. A
+// reachableSleeps returns the sleeps that are reachable from a test, and reports whether a call of synctest.Test is reachable. A
 // method counts as reachable if both its name and its receiver type are.
-func reach(decls []*declaration, test string) (sleeps []string, bubble bool) {
+func reachableSleeps(decls []*declaration, test string) (sleeps []string, bubble bool) {
 	used, seen := map[string]bool{test: true, "": true}, map[*declaration]bool{}
 	for before := -1; before < len(seen); {
 		before = len(seen)
@@ -122,7 +122,7 @@ func reach(decls []*declaration, test string) (sleeps []string, bubble bool) {
 				continue
 			}
 			seen[d] = true
-			sleeps, bubble = append(sleeps, d.sleeps...), bubble || d.bubble
+			sleeps, bubble = append(sleeps, d.sleeps...), bubble || d.callsSynctest
 			for _, name := range d.uses {
 				used[name] = true
 			}
@@ -143,7 +143,7 @@ func (d *declaration) scan(s source, decl ast.Node) {
 		case *ast.SelectorExpr:
 			d.uses = append(d.uses, "."+n.Sel.Name)
 		case *ast.CallExpr:
-			d.bubble = d.bubble || isCall(n, "synctest", "Test")
+			d.callsSynctest = d.callsSynctest || isCall(n, "synctest", "Test")
 		case *ast.CommClause:
 			allowed[n.Comm] = true
 		case *ast.ForStmt:
@@ -154,7 +154,7 @@ func (d *declaration) scan(s source, decl ast.Node) {
 		case *ast.ExprStmt:
 			receive, ok := n.X.(*ast.UnaryExpr)
 			if !allowed[n] && (isCall(n.X, "time", "Sleep") || ok && isCall(receive.X, "time", "After")) {
-				d.sleeps = append(d.sleeps, s.at(n))
+				d.sleeps = append(d.sleeps, s.position(n))
 			}
 		}
 		return true

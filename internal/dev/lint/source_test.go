@@ -19,16 +19,16 @@ type source struct {
 	fset *token.FileSet
 }
 
-// test reports whether the file is only compiled for tests.
-func (s source) test() bool {
+// isTest reports whether the file is only compiled for tests.
+func (s source) isTest() bool {
 	return strings.HasSuffix(s.path, "_test.go") || strings.HasPrefix(s.path, "test/")
 }
 
-// command reports whether the file belongs to a program, which may print.
-func (s source) command() bool { return s.ast.Name.Name == "main" }
+// isCommand reports whether the file belongs to a program, which may print.
+func (s source) isCommand() bool { return s.ast.Name.Name == "main" }
 
-// at returns the source position of a node, for use in an error message.
-func (s source) at(n ast.Node) string {
+// position returns the source position of a node, for use in an error message.
+func (s source) position(n ast.Node) string {
 	return strings.TrimPrefix(s.fset.Position(n.Pos()).String(), "/")
 }
 

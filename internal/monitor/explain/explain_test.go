@@ -43,8 +43,8 @@ func load(t *testing.T) *conf.Options {
 	return o
 }
 
-// told summarizes an explanation: verdict, rule, receivers.
-func told(a *explain.Answer) string {
+// summarizeAnswer summarizes an explanation: verdict, rule, receivers.
+func summarizeAnswer(a *explain.Answer) string {
 	text := []string{string(a.Verdict)}
 	if a.Rule != "" {
 		text = append(text, string(a.Rule))
@@ -71,7 +71,7 @@ func TestConfiguration(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := told(a); got != want {
+		if got := summarizeAnswer(a); got != want {
 			t.Errorf("%s: %s, want %s", subject, got, want)
 		}
 	}
@@ -118,7 +118,7 @@ func TestRunningServer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := told(a); got != want {
+		if got := summarizeAnswer(a); got != want {
 			t.Errorf("%s: %s, want %s", subject, got, want)
 		}
 		if near := fmt.Sprint(a.Nearest); subject == "plane" && near != "[plain]" {
@@ -129,7 +129,7 @@ func TestRunningServer(t *testing.T) {
 
 // If a subscriber may not receive the message, the explanation names the permission that forbids it. Similar subjects
 // are suggested only if the user may publish to them.
-func TestRulesOfUsers(t *testing.T) {
+func TestUserPermissionsInExplanation(t *testing.T) {
 	w := explain.New(load(t), nil, fakeInterest{
 		"A plain": {Account: "A", Who: "x", Subject: "plain"},
 		"A out.x": {Account: "A", Who: "client", User: "q", Queue: "workers", Refused: explain.MayNotReceive},

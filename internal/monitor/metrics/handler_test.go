@@ -110,7 +110,7 @@ func TestFailedPageIsCounted(t *testing.T) {
 }
 
 // Names come from clients and configurations, so any string, even invalid UTF-8, must yield a valid label value.
-func TestNamesOfAnyKind(t *testing.T) {
+func TestArbitraryNamesBecomeValidLabels(t *testing.T) {
 	s := snapshot(t)
 	s.Accstatz.Accounts[0].Name = "a\"b\n\xff{}"
 	if got, want := scrape(t, s, nil), `gnatsd_accstatz_leaf_nodes{account="A",account_name="a\"b\n�{}",server_id="NA"} 0`; !strings.Contains(got, want) {

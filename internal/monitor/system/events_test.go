@@ -22,11 +22,11 @@ func TestConnectionEvents(t *testing.T) {
 	expect := func(subject, typ, keys string, conns float64) map[string]any {
 		t.Helper()
 		got := b.next()
-		m := got.object(t)
+		m := got.decodeJSON(t)
 		if got.subject != subject || m["type"] != "io.nats.server.advisory.v1."+typ {
 			t.Fatalf("%s of type %v, want %s of type %s", got.subject, m["type"], subject, typ)
 		}
-		if l := lacks(m, "type id timestamp server "+keys); l != nil {
+		if l := missingKeys(m, "type id timestamp server "+keys); l != nil {
 			t.Errorf("%s lacks %v", subject, l)
 		}
 		server := m["server"].(map[string]any)
@@ -45,7 +45,7 @@ func TestConnectionEvents(t *testing.T) {
 	expect("$SYS.ACCOUNT.A.SERVER.CONNS", "account_connections", figures, 1)
 	m := expect("$SYS.ACCOUNT.A.CONNECT", "client_connect", "client", 0)
 	who := m["client"].(map[string]any)
-	if l := lacks(who, "start id acc user name lang ver kind client_type"); l != nil {
+	if l := missingKeys(who, "start id acc user name lang ver kind client_type"); l != nil {
 		t.Errorf("client lacks %v", l)
 	}
 	if who["user"] != "u" || who["name"] != "client name" || who["acc"] != "A" || who["id"] != float64(c.ID()) || who["kind"] != "Client" || who["client_type"] != "nats" {
@@ -63,7 +63,7 @@ func TestConnectionEvents(t *testing.T) {
 	expect("$SYS.SERVER.ACCOUNT.B.CONNS", "account_connections", figures, 0)
 	expect("$SYS.ACCOUNT.B.SERVER.CONNS", "account_connections", figures, 0)
 	m = expect("$SYS.ACCOUNT.B.DISCONNECT", "client_disconnect", "client sent received reason", 0)
-	if m["reason"] != "Stale Connection" || lacks(m["client"], "stop") != nil {
+	if m["reason"] != "Stale Connection" || missingKeys(m["client"], "stop") != nil {
 		t.Errorf("disconnect %v", m)
 	}
 }
@@ -84,7 +84,7 @@ func TestLeafnodeEvents(t *testing.T) {
 		c.Discard(protocol.ClientClosed)
 		for _, w := range want {
 			got := b.next()
-			m := got.object(t)
+			m := got.decodeJSON(t)
 			has := got.subject[strings.LastIndexByte(got.subject, '.')+1:]
 			if client, ok := m["client"].(map[string]any); ok {
 				has += " " + client["kind"].(string)
@@ -107,7 +107,7 @@ func TestAuthErrorEvent(t *testing.T) {
 	c.Discard(protocol.AuthenticationFailure)
 	for _, want := range []string{"$SYS.SERVER.NID.CLIENT.AUTH.ERR", "$SYS.ACCOUNT.$G.DISCONNECT"} {
 		got := b.next()
-		m := got.object(t)
+		m := got.decodeJSON(t)
 		client, _ := m["client"].(map[string]any)
 		if got.subject != want || m["reason"] != "Authentication Failure" || client["user"] != "said" || client["acc"] != "$G" {
 			t.Errorf("%s: %v", got.subject, m)
@@ -123,16 +123,16 @@ func TestStatisticsBackOff(t *testing.T) {
 		b.listen(b.account, "$SYS.SERVER.NID.>")
 		last := time.Now()
 		for i, wait := range []time.Duration{250, 500, 1000, 2000, 4000, 8000, 10_000, 10_000} {
-			got := b.next0()
+			got := b.nextWithoutTimeout()
 			if d := time.Since(last); got.subject != "$SYS.SERVER.NID.STATSZ" || d != wait*time.Millisecond {
 				t.Errorf("%d: %s after %v, want %v", i, got.subject, d, wait*time.Millisecond)
 			}
 			last = time.Now()
-			m := got.object(t)
-			if l := lacks(m, "server statsz"); l != nil {
+			m := got.decodeJSON(t)
+			if l := missingKeys(m, "server statsz"); l != nil {
 				t.Errorf("lacks %v", l)
 			}
-			if l := lacks(m["statsz"], "start mem cores cpu connections total_connections active_accounts subscriptions sent sent_to_clients received received_from_clients slow_consumers gomaxprocs"); l != nil {
+			if l := missingKeys(m["statsz"], "start mem cores cpu connections total_connections active_accounts subscriptions sent sent_to_clients received received_from_clients slow_consumers gomaxprocs"); l != nil {
 				t.Errorf("statsz lacks %v", l)
 			}
 		}
@@ -140,8 +140,8 @@ func TestStatisticsBackOff(t *testing.T) {
 		b.system.Stop()
 		b.system.Stop() // the second call does nothing
 		for _, want := range []string{"$SYS.SERVER.NID.LAMEDUCK", "$SYS.SERVER.NID.SHUTDOWN"} {
-			got := b.next0()
-			if m := got.object(t); got.subject != want || m["id"] != "NID" || m["name"] != "server-one" {
+			got := b.nextWithoutTimeout()
+			if m := got.decodeJSON(t); got.subject != want || m["id"] != "NID" || m["name"] != "server-one" {
 				t.Errorf("%s: %v", got.subject, m)
 			}
 		}

@@ -23,10 +23,10 @@ func TestServiceLatency(t *testing.T) {
 			Header: []core.HeaderField{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
 			Total: total, ServiceTime: service,
 		})
-		return b.next().object(t)
+		return b.next().decodeJSON(t)
 	}
 	m := measured(core.LatencyOK, c, 10_000, 6000)
-	if l := lacks(m, "type id timestamp status requestor responder header start service system total"); l != nil {
+	if l := missingKeys(m, "type id timestamp status requestor responder header start service system total"); l != nil {
 		t.Errorf("lacks %v: %v", l, m)
 	}
 	who := m["responder"].(map[string]any)
@@ -51,8 +51,8 @@ func TestServiceLatency(t *testing.T) {
 	}
 }
 
-// farHalf is what the responder's server reports about a response.
-const farHalf = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far","rtt":500},"service":4000,"total":4500}}`
+// remoteLatencyJSON is what the responder's server reports about a response.
+const remoteLatencyJSON = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far","rtt":500},"service":4000,"total":4500}}`
 
 // If the responder is connected to another server, the parts that the two servers measure are merged into one latency
 // event, whichever part arrives first. [A-14]
@@ -70,8 +70,8 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 			},
 			func() {
 				subject := []byte("$SYS.LATENCY.M2." + b.system.NameHash())
-				b.asker.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte("no JSON"))
-				b.asker.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte(farHalf))
+				b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte("no JSON"))
+				b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte(remoteLatencyJSON))
 			},
 		}
 		if farFirst {
@@ -79,7 +79,7 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 		}
 		halves[0]()
 		halves[1]()
-		m := b.next().object(t)
+		m := b.next().decodeJSON(t)
 		who, _ := m["responder"].(map[string]any)
 		if who["user"] != "far" || m["service"] != 4000.0 || m["system"] != 5200.0 || m["total"] != 10_000.0 {
 			t.Errorf("the other server first %v: %v", farFirst, m)
@@ -98,7 +98,7 @@ func TestLatencyOfSilentServer(t *testing.T) {
 			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`,
 			Start: time.Now(), Status: core.LatencyOK, RemoteReplySubject: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 		})
-		if m := b.next().object(t); m["responder"] != nil || m["service"] != 6000.0 || m["status"] != 200.0 {
+		if m := b.next().decodeJSON(t); m["responder"] != nil || m["service"] != 6000.0 || m["status"] != 200.0 {
 			t.Errorf("%v", m)
 		}
 	})

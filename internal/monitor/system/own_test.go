@@ -8,7 +8,7 @@ import (
 )
 
 // ask sends a request as a client of some account and returns the response.
-func (b *bench) ask(c *core.Conn, subject string) said {
+func (b *bench) ask(c *core.Conn, subject string) publishedMsg {
 	b.t.Helper()
 	b.listen(c.Account(), "_INBOX."+subject)
 	p := c.Publisher()
@@ -23,7 +23,7 @@ func (b *bench) ask(c *core.Conn, subject string) said {
 
 // Users of any account may request information about their own user and account, and get none about others. [M-12]
 // [M-13]
-func TestOwnServices(t *testing.T) {
+func TestUserCanQueryOwnAccountAndUser(t *testing.T) {
 	b := newBench(t, true)
 	b.broker.SetRequesterInfo(b.system.RequestInfo)
 	perms, err := access.NewPermissions(access.Rules{PublishAllow: []string{"$SYS.>"}, SubscribeDeny: []string{"no"}})
@@ -42,7 +42,7 @@ func TestOwnServices(t *testing.T) {
 	}
 	data := func(subject string) map[string]any {
 		t.Helper()
-		m := b.ask(c, subject).object(t)
+		m := b.ask(c, subject).decodeJSON(t)
 		d, ok := m["data"].(map[string]any)
 		if !ok || m["server"] == nil {
 			t.Fatalf("%s: %v", subject, m)
@@ -50,7 +50,7 @@ func TestOwnServices(t *testing.T) {
 		return d
 	}
 	d := data("$SYS.REQ.USER.INFO")
-	if d["user"] != "u" || d["account"] != "A" || lacks(d["permissions"], "publish subscribe") != nil {
+	if d["user"] != "u" || d["account"] != "A" || missingKeys(d["permissions"], "publish subscribe") != nil {
 		t.Errorf("USER.INFO: %v", d)
 	}
 	for _, subject := range []string{"$SYS.REQ.SERVER.PING.CONNZ", "$SYS.REQ.ACCOUNT.PING.CONNZ"} {

@@ -11,7 +11,7 @@ import (
 
 // When this server first receives the statistics of another server, it immediately publishes its own, including whether
 // it serves streams. The other server counts as active until it announces its shutdown. [M-9]
-func TestServersMeet(t *testing.T) {
+func TestPeerDiscoveryAndShutdown(t *testing.T) {
 	b := newBench(t, false)
 	own := &api.Claim{Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Streams: true}
 	b.claim.Store(own)
@@ -20,14 +20,14 @@ func TestServersMeet(t *testing.T) {
 		t.Fatal(err)
 	}
 	tell := func(subject, body string) {
-		b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), nil, nil, []byte(body))
-		b.asker.EndBatch()
+		b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), nil, nil, []byte(body))
+		b.requestPublisher.EndBatch()
 	}
 	b.listen(b.account, "_INBOX.x")
 	servers := func() float64 {
-		b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.PING"), []byte("_INBOX.x"), nil, nil)
-		b.asker.EndBatch()
-		return b.next().object(t)["statsz"].(map[string]any)["active_servers"].(float64)
+		b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.PING"), []byte("_INBOX.x"), nil, nil)
+		b.requestPublisher.EndBatch()
+		return b.next().decodeJSON(t)["statsz"].(map[string]any)["active_servers"].(float64)
 	}
 	for _, other := range []struct {
 		id, body string
@@ -38,11 +38,11 @@ func TestServersMeet(t *testing.T) {
 		{"N3", `{"server":{"name":"one","domain":"hub","jetstream":true},"statsz":{"start":"2026-01-02T03:04:05Z"}}`, &api.Claim{Since: own.Since, Streams: true, Foreign: true}},
 	} {
 		tell("$SYS.SERVER."+other.id+".STATSZ", other.body)
-		m := <-b.met
+		m := <-b.serverSeenCalls
 		if m.name != "one" || m.domain != "hub" || (m.claim == nil) != (other.claim == nil) || m.claim != nil && *m.claim != *other.claim {
 			t.Errorf("%s: heard %+v, %+v", other.body, m, m.claim)
 		}
-		if c, ok := b.next().object(t)["claim"].(map[string]any); !ok || c["streams"] != true || c["since"] != "2026-01-02T03:04:05Z" {
+		if c, ok := b.next().decodeJSON(t)["claim"].(map[string]any); !ok || c["streams"] != true || c["since"] != "2026-01-02T03:04:05Z" {
 			t.Errorf("the new server is told %v", c)
 		}
 	}

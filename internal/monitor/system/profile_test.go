@@ -12,7 +12,7 @@ func TestProfiles(t *testing.T) {
 	b := newBench(t, true)
 	ask := func(options string) (text []byte, failure string) {
 		t.Helper()
-		data, ok := b.request("$SYS.REQ.SERVER.NID.PROFILEZ", "", options).object(t)["data"].(map[string]any)
+		data, ok := b.request("$SYS.REQ.SERVER.NID.PROFILEZ", "", options).decodeJSON(t)["data"].(map[string]any)
 		if !ok {
 			t.Fatalf("%s: no data", options)
 		}

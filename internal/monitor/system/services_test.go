@@ -19,8 +19,8 @@ func pipe(t *testing.T) net.Conn {
 	return server
 }
 
-// next0 is like next, but has no timeout. It is for tests that run on the fake clock of a synctest bubble.
-func (b *bench) next0() said { return <-b.heard }
+// nextWithoutTimeout is like next, but has no timeout. It is for tests that run on the fake clock of a synctest bubble.
+func (b *bench) nextWithoutTimeout() publishedMsg { return <-b.receivedMsgs }
 
 // Every monitoring page is served both on the subject for all servers and on this server's own subject. The response is
 // an object with the keys "server" and "data". [M-6] [M-16]
@@ -32,24 +32,24 @@ func TestPages(t *testing.T) {
 		"GATEWAYZ": "outbound_gateways", "LEAFZ": "leafs", "ACCOUNTZ": "accounts", "JSZ": "memory", "HEALTHZ": "status", "IPQUEUESZ": "",
 	} {
 		for _, to := range []string{"PING", "NID"} {
-			m := b.request("$SYS.REQ.SERVER."+to+"."+page, "", "").object(t)
-			if l := lacks(m, "server data"); l != nil {
+			m := b.request("$SYS.REQ.SERVER."+to+"."+page, "", "").decodeJSON(t)
+			if l := missingKeys(m, "server data"); l != nil {
 				t.Errorf("%s lacks %v", page, l)
 			}
-			if l := lacks(m["data"], keys); l != nil {
+			if l := missingKeys(m["data"], keys); l != nil {
 				t.Errorf("the data of %s lacks %v", page, l)
 			}
 		}
 	}
-	m := b.request("$SYS.REQ.SERVER.PING", "", "").object(t)
-	if l := lacks(m, "server statsz"); l != nil || m["data"] != nil {
+	m := b.request("$SYS.REQ.SERVER.PING", "", "").decodeJSON(t)
+	if l := missingKeys(m, "server statsz"); l != nil || m["data"] != nil {
 		t.Errorf("PING: %v", m)
 	}
-	m = b.request("$SYS.REQ.SERVER.PING.STATSZ", "", "").object(t)
-	if l := lacks(m, "server statsz"); l != nil {
+	m = b.request("$SYS.REQ.SERVER.PING.STATSZ", "", "").decodeJSON(t)
+	if l := missingKeys(m, "server statsz"); l != nil {
 		t.Errorf("STATSZ: %v", m)
 	}
-	m = b.request("$SYS.REQ.SERVER.PING.IDZ", "", "").object(t)
+	m = b.request("$SYS.REQ.SERVER.PING.IDZ", "", "").decodeJSON(t)
 	if m["name"] != "server-one" || m["host"] != "0.0.0.0" || m["id"] != "NID" || len(m) != 3 {
 		t.Errorf("IDZ: %v", m)
 	}
@@ -61,15 +61,15 @@ func TestPageOptions(t *testing.T) {
 	b := newBench(t, true)
 	b.join("A", "u")
 	b.join("B", "v")
-	m := b.request("$SYS.REQ.SERVER.NID.CONNZ", "", `{"acc":"A","auth":true}`).object(t)
+	m := b.request("$SYS.REQ.SERVER.NID.CONNZ", "", `{"acc":"A","auth":true}`).decodeJSON(t)
 	if conns := m["data"].(map[string]any)["connections"].([]any); len(conns) != 1 || conns[0].(map[string]any)["account"] != "A" {
 		t.Errorf("connections %v", conns)
 	}
-	if m := b.request("$SYS.REQ.SERVER.PING", "", "{").object(t); m["error"] == nil {
+	if m := b.request("$SYS.REQ.SERVER.PING", "", "{").decodeJSON(t); m["error"] == nil {
 		t.Errorf("a malformed ping got the response %v", m)
 	}
 	for payload, code := range map[string]float64{"{": 400, "x": 400, `{"limit":"x"}`: 400, "[]": 400, `{"sort":"zzz"}`: 500} {
-		e, ok := b.request("$SYS.REQ.SERVER.NID.CONNZ", "", payload).object(t)["error"].(map[string]any)
+		e, ok := b.request("$SYS.REQ.SERVER.NID.CONNZ", "", payload).decodeJSON(t)["error"].(map[string]any)
 		if !ok || e["code"] != code || e["description"] == "" {
 			t.Errorf("%q: error %v, want code %v", payload, e, code)
 		}
@@ -89,10 +89,10 @@ func TestFilters(t *testing.T) {
 		`{"tags":["a"]}`: true, `{"tags":["A","zone:1"]}`: true, `{"tags":["a","zone:2"]}`: false,
 	} {
 		if !meant {
-			b.silent("$SYS.REQ.SERVER.PING.VARZ", payload)
+			b.expectNoResponse("$SYS.REQ.SERVER.PING.VARZ", payload)
 			continue
 		}
-		if m := b.request("$SYS.REQ.SERVER.PING.VARZ", "", payload).object(t); m["data"] == nil {
+		if m := b.request("$SYS.REQ.SERVER.PING.VARZ", "", payload).decodeJSON(t); m["data"] == nil {
 			t.Errorf("%s: %v", payload, m)
 		}
 	}
@@ -108,7 +108,7 @@ func TestAccountServices(t *testing.T) {
 	b.join("B", "v")
 	data := func(subject, payload string) map[string]any {
 		t.Helper()
-		m, ok := b.request(subject, "", payload).object(t)["data"].(map[string]any)
+		m, ok := b.request(subject, "", payload).decodeJSON(t)["data"].(map[string]any)
 		if !ok {
 			t.Fatalf("%s has no data", subject)
 		}
@@ -134,7 +134,7 @@ func TestAccountServices(t *testing.T) {
 	}
 	data("$SYS.REQ.ACCOUNT.A.LEAFZ", "")
 	for acc, want := range map[string]string{"A": `account "A" not jetstream enabled`, "NOPE": `account "NOPE" not found`} {
-		e, _ := b.request("$SYS.REQ.ACCOUNT."+acc+".JSZ", "", "").object(t)["error"].(map[string]any)
+		e, _ := b.request("$SYS.REQ.ACCOUNT."+acc+".JSZ", "", "").decodeJSON(t)["error"].(map[string]any)
 		if e["description"] != want {
 			t.Errorf("JSZ of %s: %v", acc, e)
 		}
@@ -142,14 +142,14 @@ func TestAccountServices(t *testing.T) {
 	if d := data("$SYS.REQ.ACCOUNT.A.SUBSZ", ""); d["subscriptions_list"] == nil {
 		t.Errorf("SUBSZ without a list: %v", d)
 	}
-	e := b.request("$SYS.REQ.ACCOUNT.NOPE.INFO", "", "").object(t)["error"]
-	if l := lacks(e, "code description"); l != nil || e.(map[string]any)["description"] != "Account NOPE does not exist" {
+	e := b.request("$SYS.REQ.ACCOUNT.NOPE.INFO", "", "").decodeJSON(t)["error"]
+	if l := missingKeys(e, "code description"); l != nil || e.(map[string]any)["description"] != "Account NOPE does not exist" {
 		t.Errorf("INFO of an unknown account: %v", e)
 	}
-	if m := b.request("$SYS.REQ.ACCOUNT.A.CONNS", "", "").object(t); m["conns"] != 1.0 || m["type"] != "io.nats.server.advisory.v1.account_connections" {
+	if m := b.request("$SYS.REQ.ACCOUNT.A.CONNS", "", "").decodeJSON(t); m["conns"] != 1.0 || m["type"] != "io.nats.server.advisory.v1.account_connections" {
 		t.Errorf("CONNS: %v", m)
 	}
-	b.silent("$SYS.REQ.ACCOUNT.NOPE.CONNS", "")
+	b.expectNoResponse("$SYS.REQ.ACCOUNT.NOPE.CONNS", "")
 }
 
 // System requests can kick a client, send a client a lame duck notice, and reload the configuration. [M-14]
@@ -158,19 +158,19 @@ func TestCommands(t *testing.T) {
 	c := b.join("A", "u")
 	problem := func(subject, payload string) string {
 		t.Helper()
-		m := b.request("$SYS.REQ.SERVER.NID."+subject, "", payload).object(t)
+		m := b.request("$SYS.REQ.SERVER.NID."+subject, "", payload).decodeJSON(t)
 		e, ok := m["error"].(map[string]any)
 		if !ok {
-			if lacks(m, "server") != nil {
+			if missingKeys(m, "server") != nil {
 				t.Errorf("%s: %v", subject, m)
 			}
 			return ""
 		}
 		return e["description"].(string)
 	}
-	cid := `{"cid":` + digits(c.ID()) + `}`
-	if e := problem("LDM", cid); e != "" || b.lame.Load() != c.ID() {
-		t.Errorf("LDM: %q, asked client %d", e, b.lame.Load())
+	cid := `{"cid":` + formatUint(c.ID()) + `}`
+	if e := problem("LDM", cid); e != "" || b.lameDuckClientID.Load() != c.ID() {
+		t.Errorf("LDM: %q, asked client %d", e, b.lameDuckClientID.Load())
 	}
 	if e := problem("LDM", `{"cid":999}`); e != "no such client id" {
 		t.Errorf("LDM of nobody: %q", e)
@@ -185,7 +185,7 @@ func TestCommands(t *testing.T) {
 		t.Error("a malformed LDM was accepted")
 	}
 	for _, c := range []*core.Conn{c, b.broker.NewConn(pipe(t), core.KindLeafHub, new(fakePeer))} {
-		if e := problem("KICK", `{"cid":`+digits(c.ID())+`}`); e != "" {
+		if e := problem("KICK", `{"cid":`+formatUint(c.ID())+`}`); e != "" {
 			t.Errorf("KICK: %q", e)
 		}
 		if reason, closed := c.Closed(); !closed || reason != protocol.Kicked {
@@ -195,7 +195,7 @@ func TestCommands(t *testing.T) {
 	if e := problem("RELOAD", ""); e != "" || b.reloads != 1 {
 		t.Errorf("RELOAD: %q, %d times", e, b.reloads)
 	}
-	b.reload = errReload
+	b.reloadErr = errReload
 	if e := problem("RELOAD", ""); e != errReload.Error() {
 		t.Errorf("a RELOAD that fails: %q", e)
 	}
@@ -243,7 +243,7 @@ func TestSubscribersCount(t *testing.T) {
 func TestNoReplySubjectNoResponse(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.account, "_INBOX.>")
-	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.NID.RELOAD"), nil, nil, nil)
+	b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.NID.RELOAD"), nil, nil, nil)
 	b.request("$SYS.REQ.SERVER.NID.IDZ", "", "")
 	if b.reloads != 0 {
 		t.Error("reloaded for nobody")
@@ -277,7 +277,7 @@ func TestExplain(t *testing.T) {
 		t.Fatal(err)
 	}
 	for subject, want := range map[string]string{"my.add": "delivered", "my.sub": "not delivered"} {
-		m := b.request("$SYS.REQ.SERVER.NID.EXPLAIN", "", `{"account":"A","subject":"`+subject+`"}`).object(t)
+		m := b.request("$SYS.REQ.SERVER.NID.EXPLAIN", "", `{"account":"A","subject":"`+subject+`"}`).decodeJSON(t)
 		d, ok := m["data"].(map[string]any)
 		if !ok || d["verdict"] != want {
 			t.Fatalf("%s: %v, want %s", subject, m, want)
@@ -286,7 +286,7 @@ func TestExplain(t *testing.T) {
 			t.Errorf("receivers %v", who)
 		}
 	}
-	if m := b.request("$SYS.REQ.SERVER.NID.EXPLAIN", "", `{"account":"NONE","subject":"x"}`).object(t); m["error"] == nil {
+	if m := b.request("$SYS.REQ.SERVER.NID.EXPLAIN", "", `{"account":"NONE","subject":"x"}`).decodeJSON(t); m["error"] == nil {
 		t.Errorf("an unknown account: %v", m)
 	}
 }

@@ -30,36 +30,36 @@ func (p *fakePeer) Process([]byte) (used, need int, err error) { return 0, 0, io
 func (p *fakePeer) Regrant(*core.Grant)                        {}
 func (p *fakePeer) Closed(protocol.CloseReason)                {}
 
-// said is a message that the system published.
-type said struct {
+// publishedMsg is a message that the system published.
+type publishedMsg struct {
 	subject, header string
 	payload         []byte
 }
 
 // bench is a test fixture: a broker with a system account. It also implements system.Server.
 type bench struct {
-	t       *testing.T
-	group   *group.Group
-	broker  *core.Broker
-	account *core.Account
-	system  *system.System
-	heard   chan said
-	asker   *core.Publisher // publishes requests that come from no connection
-	reload  error
-	reloads int
-	panics  atomic.Bool   // makes Reload panic
-	lame    atomic.Uint64 // ID of the client that was last sent a lame duck notice
-	claim   atomic.Pointer[api.Claim]
-	met     chan met
+	t                *testing.T
+	group            *group.Group
+	broker           *core.Broker
+	account          *core.Account
+	system           *system.System
+	receivedMsgs     chan publishedMsg
+	requestPublisher *core.Publisher // publishes requests that come from no connection
+	reloadErr        error
+	reloads          int
+	reloadPanics     atomic.Bool   // makes Reload panic
+	lameDuckClientID atomic.Uint64 // ID of the client that was last sent a lame duck notice
+	claim            atomic.Pointer[api.Claim]
+	serverSeenCalls  chan serverSeenCall
 }
 
 // Reload implements system.Server. It counts the call, and then panics or returns an error if the test has asked for
 // that.
 func (b *bench) Reload() error {
-	if b.reloads++; b.panics.Load() {
+	if b.reloads++; b.reloadPanics.Load() {
 		panic("planted")
 	}
-	return b.reload
+	return b.reloadErr
 }
 
 // SendLameDuck implements system.Server.
@@ -67,7 +67,7 @@ func (b *bench) SendLameDuck(id uint64) bool {
 	if b.broker.Conn(id) == nil {
 		return false
 	}
-	b.lame.Store(id)
+	b.lameDuckClientID.Store(id)
 	return true
 }
 
@@ -76,11 +76,11 @@ func (b *bench) Claim() *api.Claim { return b.claim.Load() }
 
 // ServerSeen implements system.Server.
 func (b *bench) ServerSeen(name, domain string, c *api.Claim) {
-	b.met <- met{name, domain, c}
+	b.serverSeenCalls <- serverSeenCall{name, domain, c}
 }
 
-// met holds the arguments of one call to ServerSeen.
-type met struct {
+// serverSeenCall holds the arguments of one call to ServerSeen.
+type serverSeenCall struct {
 	name, domain string
 	claim        *api.Claim
 }
@@ -88,7 +88,7 @@ type met struct {
 // newBench returns a new bench. It starts the bench's System if start is set.
 func newBench(t *testing.T, start bool) *bench {
 	t.Helper()
-	b := &bench{t: t, group: new(group.Group), heard: make(chan said, 1000), met: make(chan met, 1000)}
+	b := &bench{t: t, group: new(group.Group), receivedMsgs: make(chan publishedMsg, 1000), serverSeenCalls: make(chan serverSeenCall, 1000)}
 	b.broker = core.New(b.group, logging.New(nil))
 	b.account = b.broker.Account("$SYS")
 	b.broker.SetServer(&trace.Server{
@@ -104,7 +104,7 @@ func newBench(t *testing.T, start bool) *bench {
 	})
 	b.system = system.New(b.broker, b.account, m, b, "NID")
 	b.broker.SetEvents(b.system)
-	b.asker = b.broker.NewPublisher(core.KindSystem)
+	b.requestPublisher = b.broker.NewPublisher(core.KindSystem)
 	if start {
 		if err := b.system.Start(); err != nil {
 			t.Fatal(err)
@@ -122,7 +122,7 @@ func newBench(t *testing.T, start bool) *bench {
 func (b *bench) listen(acc *core.Account, pattern string) {
 	b.t.Helper()
 	_, err := acc.Handle(pattern, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		b.heard <- said{string(m.Subject), string(m.Header()), append([]byte(nil), m.Payload()...)}
+		b.receivedMsgs <- publishedMsg{string(m.Subject), string(m.Header()), append([]byte(nil), m.Payload()...)}
 		return true
 	})
 	if err != nil {
@@ -131,19 +131,19 @@ func (b *bench) listen(acc *core.Account, pattern string) {
 }
 
 // next waits for a message.
-func (b *bench) next() said {
+func (b *bench) next() publishedMsg {
 	b.t.Helper()
 	select {
-	case s := <-b.heard:
+	case s := <-b.receivedMsgs:
 		return s
 	case <-time.After(10 * time.Second):
 		b.t.Fatal("nothing was published")
 	}
-	return said{}
+	return publishedMsg{}
 }
 
-// object decodes the message's payload as a JSON object.
-func (s said) object(t *testing.T) map[string]any {
+// decodeJSON decodes the message's payload as a JSON object.
+func (s publishedMsg) decodeJSON(t *testing.T) map[string]any {
 	t.Helper()
 	m := make(map[string]any)
 	if err := json.Unmarshal(s.payload, &m); err != nil {
@@ -153,17 +153,17 @@ func (s said) object(t *testing.T) map[string]any {
 }
 
 // request sends a request in the system account and returns the response. The header may be empty.
-func (b *bench) request(subject, header, payload string) said {
+func (b *bench) request(subject, header, payload string) publishedMsg {
 	b.t.Helper()
-	if _, ok := b.replies(); !ok {
+	if _, ok := b.findInboxSub(); !ok {
 		b.listen(b.account, "_INBOX.test")
 	}
-	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), []byte(header), []byte(payload))
-	b.asker.EndBatch()
+	b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), []byte(header), []byte(payload))
+	b.requestPublisher.EndBatch()
 	return b.next()
 }
 
-func (b *bench) replies() (*core.Subscription, bool) {
+func (b *bench) findInboxSub() (*core.Subscription, bool) {
 	for s := range b.account.Subscriptions() {
 		if s.Subject() == "_INBOX.test" {
 			return s, true
@@ -172,13 +172,13 @@ func (b *bench) replies() (*core.Subscription, bool) {
 	return nil, false
 }
 
-// silent proves that a request gets no response: a later request gets its response first.
-func (b *bench) silent(subject, payload string) {
+// expectNoResponse proves that a request gets no response: a later request gets its response first.
+func (b *bench) expectNoResponse(subject, payload string) {
 	b.t.Helper()
-	if _, ok := b.replies(); !ok {
+	if _, ok := b.findInboxSub(); !ok {
 		b.listen(b.account, "_INBOX.test")
 	}
-	b.asker.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
+	b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
 	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) || strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data") {
 		b.t.Errorf("%s %s got the response %s", subject, payload, got.payload)
 	}
@@ -200,8 +200,8 @@ func (b *bench) join(account, user string) *core.Conn {
 
 var errReload = errors.New("nothing to reload")
 
-// lacks lists the keys that an object lacks.
-func lacks(m any, keys string) (list []string) {
+// missingKeys lists the keys that an object lacks.
+func missingKeys(m any, keys string) (list []string) {
 	obj, ok := m.(map[string]any)
 	if !ok {
 		return []string{"everything"}
@@ -214,4 +214,4 @@ func lacks(m any, keys string) (list []string) {
 	return list
 }
 
-func digits(n uint64) string { return strconv.FormatUint(n, 10) }
+func formatUint(n uint64) string { return strconv.FormatUint(n, 10) }

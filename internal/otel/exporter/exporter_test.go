@@ -49,7 +49,7 @@ func (c *collector) respondWith(status int) {
 	c.status = status
 }
 
-func (c *collector) got() []*tracepb.Span {
+func (c *collector) receivedSpans() []*tracepb.Span {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.spans)
@@ -89,8 +89,8 @@ func start(t *testing.T, c *collector, given conf.OTLP, o Options) (*Exporter, *
 	return New(s, o), log
 }
 
-// recorded returns the trace messages that servers of release 2.15 published.
-func recorded(t *testing.T) (list []Message) {
+// recordedMessages returns the trace messages that servers of release 2.15 published.
+func recordedMessages(t *testing.T) (list []Message) {
 	t.Helper()
 	data, err := os.ReadFile("../spans/testdata/captured.jsonl")
 	if err != nil {
@@ -115,7 +115,7 @@ func TestAnyOrderGivesOneTree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := uint64(time.Now().UnixNano())
 		t.Logf("seed %d", seed)
-		list := recorded(t)
+		list := recordedMessages(t)
 		rand.New(rand.NewPCG(seed, 0)).Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 
 		c := &collector{t: t, status: http.StatusOK}
@@ -125,7 +125,7 @@ func TestAnyOrderGivesOneTree(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 		<-time.After(2 * time.Second)
-		got := c.got()
+		got := c.receivedSpans()
 		x.Close(time.Second)
 
 		sent := map[string]bool{}
@@ -150,7 +150,7 @@ func TestAnyOrderGivesOneTree(t *testing.T) {
 
 // A trace message that was read from a stream is acknowledged (through Done) only after the collector has accepted its
 // spans, however long that takes.
-func TestKeptMessagesWaitForTheCollector(t *testing.T) {
+func TestDoneWaitsForCollector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusServiceUnavailable}
 		x, log := start(t, c, conf.OTLP{Limit: -1, Queue: 3}, Options{RetryForever: true})
@@ -170,7 +170,7 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 		}
 		c.respondWith(http.StatusOK)
 		done.Wait()
-		if n := len(c.got()); n != 10 {
+		if n := len(c.receivedSpans()); n != 10 {
 			t.Errorf("%d spans, want 10", n)
 		}
 		x.Close(time.Second)
@@ -182,7 +182,7 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 
 // Messages beyond the rate limit are skipped entirely. The overload is logged once when it starts and once when it
 // ends.
-func TestLimitOfMessages(t *testing.T) {
+func TestRateLimitSkipsWholeMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusOK}
 		x, log := start(t, c, conf.OTLP{Limit: 10}, Options{})
@@ -190,7 +190,7 @@ func TestLimitOfMessages(t *testing.T) {
 			x.Add(traceOf(n+1, "01", ""))
 		}
 		<-time.After(2 * time.Second)
-		if n := len(c.got()); n != 10 {
+		if n := len(c.receivedSpans()); n != 10 {
 			t.Errorf("%d spans, want 10", n)
 		}
 		<-time.After(time.Minute)
@@ -203,7 +203,7 @@ func TestLimitOfMessages(t *testing.T) {
 
 // A trace message is skipped if its server exports its own spans, if the publisher did not sample the trace, if it is
 // malformed, or if it belongs to an account that is not selected.
-func TestWhatIsLeftOut(t *testing.T) {
+func TestIneligibleMessagesAreSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusOK}
 		x, _ := start(t, c, conf.OTLP{Accounts: []string{"APP"}}, Options{})
@@ -222,7 +222,7 @@ func TestWhatIsLeftOut(t *testing.T) {
 		}
 		x.Add(traceOf(3, "01", ""))
 		x.Close(time.Second)
-		if n := len(c.got()); n != 1 || done != 5 {
+		if n := len(c.receivedSpans()); n != 1 || done != 5 {
 			t.Errorf("%d spans of one message, %d of 5 others done", n, done)
 		}
 	})

@@ -24,11 +24,11 @@ import (
 
 // reply is a collector's response to one request.
 type reply struct {
-	status     int // 0 for no response at all
-	retryAfter string
-	kind       string
-	body       []byte
-	delay      time.Duration
+	status      int // 0 for no response at all
+	retryAfter  string
+	contentType string
+	body        []byte
+	delay       time.Duration
 }
 
 // collector is a fake OTLP collector, implemented as an http.RoundTripper. It sends its replies in order, and then
@@ -38,16 +38,16 @@ type collector struct {
 	start   time.Time
 	replies []reply
 
-	mu   sync.Mutex
-	seen []string // for each request, its time and the names of its spans
-	last *http.Request
+	mu         sync.Mutex
+	requestLog []string // for each request, its time and the names of its spans
+	last       *http.Request
 }
 
 func (c *collector) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last = r
-	c.seen = append(c.seen, fmt.Sprintf("%v %s", time.Since(c.start).Round(time.Second), strings.Join(names(c.t, r), ",")))
+	c.requestLog = append(c.requestLog, fmt.Sprintf("%v %s", time.Since(c.start).Round(time.Second), strings.Join(names(c.t, r), ",")))
 	now := c.replies[0]
 	if len(c.replies) > 1 {
 		c.replies = c.replies[1:]
@@ -60,7 +60,7 @@ func (c *collector) RoundTrip(r *http.Request) (*http.Response, error) {
 	if now.status == 0 {
 		return nil, io.ErrUnexpectedEOF
 	}
-	header := http.Header{"Content-Type": {now.kind}}
+	header := http.Header{"Content-Type": {now.contentType}}
 	if now.retryAfter != "" {
 		header.Set("Retry-After", now.retryAfter)
 	}
@@ -70,7 +70,7 @@ func (c *collector) RoundTrip(r *http.Request) (*http.Response, error) {
 func (c *collector) requests() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return strings.Join(c.seen, "; ")
+	return strings.Join(c.requestLog, "; ")
 }
 
 // names returns the names of the spans in a request.
@@ -100,14 +100,14 @@ func names(t *testing.T, r *http.Request) (list []string) {
 	return list
 }
 
-var shared = &resourcepb.Resource{}
+var sharedResource = &resourcepb.Resource{}
 
 func spans(names ...string) *tracepb.ResourceSpans {
 	scope := new(tracepb.ScopeSpans)
 	for _, n := range names {
 		scope.Spans = append(scope.Spans, &tracepb.Span{Name: n})
 	}
-	return &tracepb.ResourceSpans{Resource: shared, ScopeSpans: []*tracepb.ScopeSpans{scope}}
+	return &tracepb.ResourceSpans{Resource: sharedResource, ScopeSpans: []*tracepb.ScopeSpans{scope}}
 }
 
 // settings returns the given configuration with defaults filled in.
@@ -137,8 +137,8 @@ func (b *bench) counts() string {
 	return fmt.Sprintf("sent %d rejected %d refused %d expired %d", b.Count(Sent), b.Count(Rejected), b.Count(Refused), b.Count(Expired))
 }
 
-// partial returns the response of a collector that rejects some spans.
-func partial(rejected int64, words string) []byte {
+// partialSuccessBody returns the response of a collector that rejects some spans.
+func partialSuccessBody(rejected int64, words string) []byte {
 	body, err := proto.Marshal(&collectorpb.ExportTraceServiceResponse{
 		PartialSuccess: &collectorpb.ExportTracePartialSuccess{RejectedSpans: rejected, ErrorMessage: words},
 	})
@@ -186,9 +186,9 @@ func TestResponses(t *testing.T) {
 	}{
 		"taken":                 {[]reply{{status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
 		"accepted":              {[]reply{{status: 202}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
-		"a partial success":     {[]reply{{status: 200, body: partial(1, "too old")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, `it responds with 200 "too old"`},
-		"more rejected than is": {[]reply{{status: 200, body: partial(1<<40, "")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, "it rejected some"},
-		"a web page":            {[]reply{{status: 200, kind: "text/html; charset=utf-8"}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
+		"a partial success":     {[]reply{{status: 200, body: partialSuccessBody(1, "too old")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, `it responds with 200 "too old"`},
+		"more rejected than is": {[]reply{{status: 200, body: partialSuccessBody(1<<40, "")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, "it rejected some"},
+		"a web page":            {[]reply{{status: 200, contentType: "text/html; charset=utf-8"}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
 		"busy for a while":      {[]reply{{status: 503}, {status: 429}, {status: 502}, {status: 504}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 6, "it responds with 503"},
 		"cut":                   {[]reply{{}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, `"unexpected EOF"`},
 		"silent for a while":    {[]reply{{delay: time.Hour}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, "no response within 10s"},
@@ -211,8 +211,8 @@ func TestResponses(t *testing.T) {
 				if got := b.counts(); got != c.want {
 					t.Errorf("%s, want %s; requests %s", got, c.want, b.requests())
 				}
-				if len(b.seen) != c.tries {
-					t.Errorf("%d requests, want %d: %s", len(b.seen), c.tries, b.requests())
+				if len(b.requestLog) != c.tries {
+					t.Errorf("%d requests, want %d: %s", len(b.requestLog), c.tries, b.requests())
 				}
 				first, _, _ := strings.Cut(b.log.String(), "\n")
 				if c.log == "" && first != "" || !strings.Contains(first, c.log) {
@@ -235,7 +235,7 @@ func TestDeadCollector(t *testing.T) {
 			}
 			<-time.After(time.Second)
 		}
-		if n := len(b.seen); n < hours*3600/45 || n > hours*3600/15 {
+		if n := len(b.requestLog); n < hours*3600/45 || n > hours*3600/15 {
 			t.Errorf("%d tries in %d hours, want one in 15 to 45 seconds", n, hours)
 		}
 		if n := strings.Count(b.log.String(), "\n"); n != 1 {
@@ -360,7 +360,7 @@ func TestRetryForeverSenderReportsOutcomes(t *testing.T) {
 			t.Fatalf("given up: %v", <-outcomes)
 		}
 		c.mu.Lock()
-		c.replies = []reply{{status: 200}, {status: 400}, {status: 200, body: partial(1, "")}}
+		c.replies = []reply{{status: 200}, {status: 400}, {status: 200, body: partialSuccessBody(1, "")}}
 		c.mu.Unlock()
 		for i, want := range []Outcome{Sent, Refused, Rejected} {
 			if got := <-outcomes; got != want {
@@ -372,7 +372,7 @@ func TestRetryForeverSenderReportsOutcomes(t *testing.T) {
 	})
 }
 
-func added(q *queue, rs *tracepb.ResourceSpans) bool {
+func tryAdd(q *queue, rs *tracepb.ResourceSpans) bool {
 	taken, _ := q.add("", rs, time.Now(), 512, nil)
 	return taken
 }
@@ -383,19 +383,19 @@ func TestQueueIsBounded(t *testing.T) {
 	q := queue{maxSpans: 8}
 	now := time.Now()
 	for i := range 2 {
-		if !q.hasSpace("", 2, 2) || !added(&q, spans("a", "b")) {
+		if !q.hasSpace("", 2, 2) || !tryAdd(&q, spans("a", "b")) {
 			t.Fatalf("no space for message %d", i)
 		}
 	}
 	if q.hasSpace("", 2, 2) || !q.hasSpace("", 1, 1) {
 		t.Error("with 4 of 8 used, 1 more can be let in and not 2")
 	}
-	if !added(&q, spans("a", "b", "c")) || added(&q, spans("a", "b")) || q.len() != 7 {
+	if !tryAdd(&q, spans("a", "b", "c")) || tryAdd(&q, spans("a", "b")) || q.len() != 7 {
 		t.Errorf("%d spans wait, want 7", q.len())
 	}
 	large := queue{maxSpans: 1 << 20}
 	name := strings.Repeat("x", 1<<20)
-	for added(&large, spans(name)) {
+	for tryAdd(&large, spans(name)) {
 	}
 	if n := large.len(); n != 13 {
 		t.Errorf("%d spans of 1 MiB wait, want 13: seven eighths", n)
@@ -413,7 +413,7 @@ func TestSecretsAreNotLogged(t *testing.T) {
 		b := start(t, conf.OTLP{
 			URL:     "http://user:pass-word@127.0.0.1:4318/?key=k3y-in-query",
 			Headers: map[string]string{"Authorization": "Bearer t0ken"},
-		}, reply{status: 403, body: []byte(said)}, reply{status: 401, body: []byte(said)}, reply{}, reply{status: 200, body: partial(1, said)})
+		}, reply{status: 403, body: []byte(said)}, reply{status: 401, body: []byte(said)}, reply{}, reply{status: 200, body: partialSuccessBody(1, said)})
 		for range 4 {
 			b.Add(spans("a"), nil)
 			<-time.After(3 * time.Second)

@@ -30,7 +30,7 @@ func describeSettings(s *Settings) string {
 	return text
 }
 
-const plain = " gzip 10s 1s 512/4096"
+const defaultSettingsText = " gzip 10s 1s 512/4096"
 
 // The configuration takes precedence over the environment variables for traces, which take precedence over the general
 // OTLP variables. Each key is resolved separately. [O-10] [O-11] [O-12]
@@ -45,16 +45,16 @@ func TestResolve(t *testing.T) {
 		"nothing":                    {nil, nil, "off", ""},
 		"an address switches not on": {nil, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318"}, "off", ""},
 		"switched on by the environment": {nil, []string{on, "OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318/"},
-			"http://c:4318/v1/traces" + plain, ""},
-		"among other exporters":           {nil, []string{"OTEL_TRACES_EXPORTER=console, otlp"}, "http://localhost:4318/v1/traces" + plain, ""},
+			"http://c:4318/v1/traces" + defaultSettingsText, ""},
+		"among other exporters":           {nil, []string{"OTEL_TRACES_EXPORTER=console, otlp"}, "http://localhost:4318/v1/traces" + defaultSettingsText, ""},
 		"switched off by the file":        {&conf.OTLP{Off: true}, []string{on}, "off", ""},
 		"switched off by the environment": {&conf.OTLP{}, []string{"OTEL_SDK_DISABLED=TRUE"}, "off", ""},
-		"defaults":                        {&conf.OTLP{}, nil, "http://localhost:4318/v1/traces" + plain, ""},
-		"a whole address":                 {&conf.OTLP{URL: "https://c/v1/traces"}, nil, "https://c/v1/traces" + plain, ""},
+		"defaults":                        {&conf.OTLP{}, nil, "http://localhost:4318/v1/traces" + defaultSettingsText, ""},
+		"a whole address":                 {&conf.OTLP{URL: "https://c/v1/traces"}, nil, "https://c/v1/traces" + defaultSettingsText, ""},
 		"the one for traces is used as it is": {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=http://t/x", "OTEL_EXPORTER_OTLP_ENDPOINT=http://c"},
-			"http://t/x" + plain, ""},
+			"http://t/x" + defaultSettingsText, ""},
 		"one that cannot be read": {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=c:secret@:4318", "OTEL_EXPORTER_OTLP_ENDPOINT=http://c"},
-			"http://c/v1/traces" + plain, "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is ignored: url has to be that of a collector"},
+			"http://c/v1/traces" + defaultSettingsText, "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is ignored: url has to be that of a collector"},
 		"the file first": {&conf.OTLP{URL: "http://f", Service: "mine", Timeout: time.Second, Compression: "none"},
 			[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://c", "OTEL_SERVICE_NAME=theirs", "OTEL_EXPORTER_OTLP_TIMEOUT=5", "OTEL_EXPORTER_OTLP_COMPRESSION=gzip"},
 			"http://f/v1/traces none 1s 1s 512/4096 mine", ""},
@@ -64,10 +64,10 @@ func TestResolve(t *testing.T) {
 			"OTEL_RESOURCE_ATTRIBUTES=deployment.environment.name=prod%2Ceu", "OTEL_SERVICE_NAME=broker",
 			"OTEL_BSP_SCHEDULE_DELAY=500", "OTEL_BSP_MAX_QUEUE_SIZE=100", "OTEL_BSP_MAX_EXPORT_BATCH_SIZE=1000",
 		}, `http://localhost:4318/v1/traces none 2.5s 500ms 100/100 Authorization="Bearer x" b="2" deployment.environment.name="prod,eu" broker`, ""},
-		"headers that cannot be read": {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_HEADERS=secret%zz"}, "http://localhost:4318/v1/traces" + plain,
+		"headers that cannot be read": {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_HEADERS=secret%zz"}, "http://localhost:4318/v1/traces" + defaultSettingsText,
 			"OTEL_EXPORTER_OTLP_HEADERS is ignored: it has to be like key=value,key2=value2, percent-encoded"},
-		"a number that is none": {&conf.OTLP{}, []string{"OTEL_BSP_MAX_QUEUE_SIZE=-1"}, "http://localhost:4318/v1/traces" + plain, "from 1 to"},
-		"another protocol":      {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, "http://localhost:4318/v1/traces" + plain, "port 4318"},
+		"a number that is none": {&conf.OTLP{}, []string{"OTEL_BSP_MAX_QUEUE_SIZE=-1"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "from 1 to"},
+		"another protocol":      {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "port 4318"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			env := make(map[string]string)

@@ -46,7 +46,7 @@ func TestAccountsTakeTurns(t *testing.T) {
 		<-time.After(time.Minute)
 		b.Close(time.Second)
 		var got []string
-		for _, request := range b.seen {
+		for _, request := range b.requestLog {
 			_, names, _ := strings.Cut(strings.ReplaceAll(request, large, "large"), " ")
 			got = append(got, names)
 		}

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// texts returns the values of the attributes as strings, by key.
-func texts(list []*commonpb.KeyValue) map[string]string {
+// attributeStrings returns the values of the attributes as strings, by key.
+func attributeStrings(list []*commonpb.KeyValue) map[string]string {
 	m := make(map[string]string)
 	for _, kv := range list {
 		switch v := kv.Value.Value.(type) {
@@ -36,7 +36,7 @@ func texts(list []*commonpb.KeyValue) map[string]string {
 // describe writes attributes in one line, for comparison.
 func describe(list []*commonpb.KeyValue) string {
 	var words []string
-	for key, value := range texts(list) {
+	for key, value := range attributeStrings(list) {
 		words = append(words, strings.TrimPrefix(strings.TrimPrefix(key, "messaging."), "nats.")+"="+value)
 	}
 	slices.Sort(words)
@@ -131,8 +131,8 @@ func TestRecordedFaults(t *testing.T) {
 	}
 }
 
-// began is the ingress time of the messages in these tests.
-var began = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+// ingressTime is the ingress time of the messages in these tests.
+var ingressTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // message returns a trace message of one server with these events after the ingress, a
 // millisecond apart.
@@ -144,7 +144,7 @@ func message(events ...trace.Event) *trace.Message {
 	}
 	m.Events = append(m.Events, events...)
 	for i := range m.Events {
-		m.Events[i].Time = began.Add(time.Duration(i) * time.Millisecond)
+		m.Events[i].Time = ingressTime.Add(time.Duration(i) * time.Millisecond)
 	}
 	return m
 }
@@ -200,10 +200,10 @@ store ORDERS +5ms  101 account=APP destination.name=orders.> operation.name=stor
 }
 
 // If a message has too many events for one span, successful deliveries are dropped and the failed ones are kept. [O-28]
-func TestDeliveriesGoFirstWhenEventsAreMany(t *testing.T) {
+func TestEventLimitDropsSuccessfulDeliveriesFirst(t *testing.T) {
 	m := message()
 	for i := range 1000 {
-		e := trace.Event{Type: trace.EgressType, CID: uint64(i), Subscription: "orders.>", Time: began}
+		e := trace.Event{Type: trace.EgressType, CID: uint64(i), Subscription: "orders.>", Time: ingressTime}
 		if i%10 == 9 {
 			e.Error = trace.NotDeliveredClientClosed
 		}
@@ -212,14 +212,14 @@ func TestDeliveriesGoFirstWhenEventsAreMany(t *testing.T) {
 	s := mustMake(t, new(Maker), new(Registry), m)[0]
 	failed := 0
 	for _, e := range s.Events {
-		if texts(e.Attributes)["error.type"] == "client_closed" {
+		if attributeStrings(e.Attributes)["error.type"] == "client_closed" {
 			failed++
 		}
 	}
 	if len(s.Events) != 128 || failed != 100 || s.DroppedEventsCount != 1000-128 {
 		t.Errorf("%d events, %d of them failed, %d dropped; want 128, 100, 872", len(s.Events), failed, s.DroppedEventsCount)
 	}
-	if got := texts(s.Attributes)["messaging.nats.deliveries"]; got != "900" {
+	if got := attributeStrings(s.Attributes)["messaging.nats.deliveries"]; got != "900" {
 		t.Errorf("%s deliveries, want 900", got)
 	}
 }
@@ -227,15 +227,15 @@ func TestDeliveriesGoFirstWhenEventsAreMany(t *testing.T) {
 // No span ends before it begins, whatever the clocks show. [O-24]
 func TestEventBeforeItsIngress(t *testing.T) {
 	m := message(trace.Event{Type: trace.JetStreamType, Stream: "ORDERS"})
-	m.Events[1].Time = began.Add(-time.Hour)
+	m.Events[1].Time = ingressTime.Add(-time.Hour)
 	for _, s := range mustMake(t, new(Maker), new(Registry), m) {
-		if s.StartTimeUnixNano != uint64(began.UnixNano()) || s.EndTimeUnixNano != s.StartTimeUnixNano {
-			t.Errorf("%s lasts from %d to %d, want %d for both", s.Name, s.StartTimeUnixNano, s.EndTimeUnixNano, began.UnixNano())
+		if s.StartTimeUnixNano != uint64(ingressTime.UnixNano()) || s.EndTimeUnixNano != s.StartTimeUnixNano {
+			t.Errorf("%s lasts from %d to %d, want %d for both", s.Name, s.StartTimeUnixNano, s.EndTimeUnixNano, ingressTime.UnixNano())
 		}
 	}
 	for _, impossible := range []time.Time{{}, time.Unix(1<<40, 0), time.Unix(-5, 0)} {
 		m.Events[1].Time = impossible
-		ids, _ := new(Registry).AssignIDs(m, began)
+		ids, _ := new(Registry).AssignIDs(m, ingressTime)
 		if _, err := new(Maker).Spans(m, ids); err == nil {
 			t.Errorf("a span is made with the time %v", impossible)
 		}

@@ -17,9 +17,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md again")
 
-// pictured is the id of the recorded trace that the documentation shows. The trace covers two clusters, a leafnode and
+// picturedTraceID is the id of the recorded trace that the documentation shows. The trace covers two clusters, a leafnode and
 // its stream.
-const pictured = "000000000000000000004bf92f3577b7"
+const picturedTraceID = "000000000000000000004bf92f3577b7"
 
 // The picture in docs/tutorial/otel.md shows the spans that are made today.
 func TestPictureIsCurrent(t *testing.T) {
@@ -27,7 +27,7 @@ func TestPictureIsCurrent(t *testing.T) {
 	var id trace.TraceID
 	var list []*trace.Message
 	for id, list = range load(t, "captured.jsonl", 7) {
-		if id.String() == pictured {
+		if id.String() == picturedTraceID {
 			break
 		}
 	}
@@ -72,7 +72,7 @@ func drawTrace(t *testing.T, list []*trace.Message) string {
 		first, last = min(first, r.span.StartTimeUnixNano), max(last, r.span.EndTimeUnixNano)
 	}
 	publisher := &tracepb.Span{SpanId: all[0].span.ParentSpanId, Name: "publish orders.new", StartTimeUnixNano: first, EndTimeUnixNano: first}
-	rows := append([]row{{span: publisher, service: "your program"}}, below(all, publisher.SpanId, 1)...)
+	rows := append([]row{{span: publisher, service: "your program"}}, descendantRows(all, publisher.SpanId, 1)...)
 
 	width, height := margin+nameWidth+chartWidth+margin+90, 2*margin+rowHeight*len(rows)
 	var b strings.Builder
@@ -105,8 +105,8 @@ text { font: 13px system-ui, sans-serif; fill: #1f2933 } .quiet { fill: #69788a 
 	return b.String() + "</svg>\n"
 }
 
-// below returns the descendants of a parent span in depth-first order. Siblings are sorted by start time.
-func below(all []row, parent []byte, depth int) (list []row) {
+// descendantRows returns the descendants of a parent span in depth-first order. Siblings are sorted by start time.
+func descendantRows(all []row, parent []byte, depth int) (list []row) {
 	var children []row
 	for _, r := range all {
 		if string(r.span.ParentSpanId) == string(parent) {
@@ -116,7 +116,7 @@ func below(all []row, parent []byte, depth int) (list []row) {
 	}
 	slices.SortStableFunc(children, func(a, b row) int { return int(a.span.StartTimeUnixNano) - int(b.span.StartTimeUnixNano) })
 	for _, r := range children {
-		list = append(append(list, r), below(all, r.span.SpanId, depth+1)...)
+		list = append(append(list, r), descendantRows(all, r.span.SpanId, depth+1)...)
 	}
 	return list
 }

@@ -42,7 +42,7 @@ func load(t testing.TB, file string, want int) map[trace.TraceID][]*trace.Messag
 	return traces
 }
 
-func mustEnter(t *testing.T, r *Registry, m *trace.Message) IDs {
+func mustAssignIDs(t *testing.T, r *Registry, m *trace.Message) IDs {
 	t.Helper()
 	ids, ok := r.AssignIDs(m, time.Now())
 	if !ok {
@@ -61,13 +61,13 @@ func forwarded(from *trace.Message, hop, to string) bool {
 
 // The spans reproduce the path that each message took, even if four or eight identical messages were published under
 // the same span. [O-20]
-func TestEachMessageTakesItsOwnWay(t *testing.T) {
+func TestSpansFollowEachMessagePath(t *testing.T) {
 	for id, list := range load(t, "captured.jsonl", 7) {
 		var r Registry
 		at := make(map[trace.SpanID]*trace.Message)
 		below := make(map[string]bool)
 		for _, m := range list {
-			ids := mustEnter(t, &r, m)
+			ids := mustAssignIDs(t, &r, m)
 			if at[ids.Span.SpanID] != nil {
 				t.Errorf("trace %s: %s and %s have one id", id, at[ids.Span.SpanID].Server.Name, m.Server.Name)
 			}
@@ -94,12 +94,12 @@ func TestEachMessageTakesItsOwnWay(t *testing.T) {
 
 // A server that is too old to support tracing forwards the hop id unchanged, here to two leafnodes. The spans of both
 // leafnodes get distinct ids, and their parent is the span of the server that assigned the hop id.
-func TestServersBehindAnOldOne(t *testing.T) {
+func TestServersBehindServerWithoutTracing(t *testing.T) {
 	for _, list := range load(t, "old-between.jsonl", 1) {
 		var r Registry
 		made := make(map[string]trace.SpanID)
 		for _, m := range list {
-			ids := mustEnter(t, &r, m)
+			ids := mustAssignIDs(t, &r, m)
 			p, _ := FindPlace(m)
 			want := made["EAST-1"]
 			switch m.Server.Name {
@@ -129,7 +129,7 @@ func TestLostTraceMessage(t *testing.T) {
 		var origin trace.SpanID
 		seen := false
 		for _, m := range list {
-			ids, other := mustEnter(t, &alone, m), mustEnter(t, &shared, m)
+			ids, other := mustAssignIDs(t, &alone, m), mustAssignIDs(t, &shared, m)
 			p, _ := FindPlace(m)
 			switch p.Position {
 			case trace.Origin:
@@ -166,7 +166,7 @@ func TestRepeatedTraceMessage(t *testing.T) {
 	}
 }
 
-func TestRegisterForgets(t *testing.T) {
+func TestRegistryForgetsOldIDs(t *testing.T) {
 	var r Registry
 	now := time.Now()
 	for id := range 5 {
@@ -188,16 +188,16 @@ func TestRegisterForgets(t *testing.T) {
 type role int
 
 const (
-	silent role = iota
-	announces
-	spokenFor // exported by an external exporter that uses a Registry
-	roles
+	exportsNothing role = iota
+	exportsOwnSpans
+	usesExternalExporter // exported by an external exporter that uses a Registry
+	numRoles
 )
 
 var serverNames = []string{"EAST-1", "EAST-2", "WEST-1", "WEST-2", "EDGE"}
 
-// divisions calls f with every way to give each server a role.
-func divisions(first role, f func(roles map[string]role)) {
+// forEachRoleAssignment calls f with every way to give each server a role.
+func forEachRoleAssignment(first role, f func(roles map[string]role)) {
 	given := make(map[string]role)
 	var give func(i int)
 	give = func(i int) {
@@ -205,7 +205,7 @@ func divisions(first role, f func(roles map[string]role)) {
 			f(given)
 			return
 		}
-		for r := first; r < roles; r++ {
+		for r := first; r < numRoles; r++ {
 			given[serverNames[i]] = r
 			give(i + 1)
 		}
@@ -217,10 +217,10 @@ func divisions(first role, f func(roles map[string]role)) {
 // spans, use an external exporter, or export nothing.
 func TestAnySubsetIsOneTree(t *testing.T) {
 	traces := load(t, "captured.jsonl", 7)
-	divisions(silent, func(given map[string]role) {
+	forEachRoleAssignment(exportsNothing, func(given map[string]role) {
 		for id, list := range traces {
-			tree, _ := play(t, list, given, false)
-			if wrong := broken(tree); wrong != "" {
+			tree, _ := simulateExport(t, list, given, false)
+			if wrong := findTreeDefect(tree); wrong != "" {
 				t.Fatalf("%v, trace %s: %s", given, id, wrong)
 			}
 		}
@@ -230,14 +230,14 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 // Suppose that an external exporter covers every server that does not export its own spans, and that the remaining
 // servers know this. Then the parent of each server's span is the span of the server that forwarded the message to it.
 // [O-17]
-func TestNestingBesideACollector(t *testing.T) {
+func TestNestingWithExternalExporter(t *testing.T) {
 	traces := load(t, "captured.jsonl", 7)
-	divisions(announces, func(given map[string]role) {
+	forEachRoleAssignment(exportsOwnSpans, func(given map[string]role) {
 		for id, list := range traces {
 			if len(list) > 6 {
 				continue // identical messages can be confused with each other
 			}
-			tree, want := play(t, list, given, true)
+			tree, want := simulateExport(t, list, given, true)
 			for i := range tree {
 				if tree[i] != want[i] {
 					t.Fatalf("%v, trace %s: %s hangs below %v, want %v", given, id, list[i].Server.Name, tree[i].parent, want[i].parent)
@@ -249,15 +249,15 @@ func TestNestingBesideACollector(t *testing.T) {
 
 type node struct{ id, parent trace.SpanID }
 
-// play simulates the export of one trace by servers with the given roles. As on real servers, a forwarded message
+// simulateExport simulates the export of one trace by servers with the given roles. As on real servers, a forwarded message
 // carries the span id announced by the nearest upstream server that announced one. The first result holds the exported
 // spans. The second holds the path that the message really took, with the same span ids.
-func play(t *testing.T, list []*trace.Message, given map[string]role, collector bool) (tree, way []node) {
+func simulateExport(t *testing.T, list []*trace.Message, given map[string]role, collector bool) (tree, way []node) {
 	var truth, r Registry
 	carried := make(map[trace.SpanID]string)      // the announcement that each server forwards
 	called := make(map[trace.SpanID]trace.SpanID) // each server's exported span id; both maps are keyed by its id in truth
 	for _, m := range list {
-		real := mustEnter(t, &truth, m)
+		real := mustAssignIDs(t, &truth, m)
 		self, from := real.Span.SpanID, real.Parent
 		msg, announcement := *m, carried[from]
 		if announcement != "" {
@@ -269,12 +269,12 @@ func play(t *testing.T, list []*trace.Message, given map[string]role, collector 
 		n := node{id: deriveID("random", self.String()), parent: p.HeaderSpan}
 		carried[self] = announcement
 		switch given[m.Server.Name] {
-		case silent:
+		case exportsNothing:
 			continue
-		case spokenFor:
-			ids := mustEnter(t, &r, &msg)
+		case usesExternalExporter:
+			ids := mustAssignIDs(t, &r, &msg)
 			n = node{ids.Span.SpanID, ids.Parent}
-		case announces:
+		case exportsOwnSpans:
 			if collector {
 				n.parent = p.ParentSpanID()
 			}
@@ -291,8 +291,8 @@ func play(t *testing.T, list []*trace.Message, given map[string]role, collector 
 	return tree, way
 }
 
-// broken returns the reason why the spans do not form one tree under the publisher's span, or "" if they do.
-func broken(tree []node) string {
+// findTreeDefect returns the reason why the spans do not form one tree under the publisher's span, or "" if they do.
+func findTreeDefect(tree []node) string {
 	parent := make(map[trace.SpanID]trace.SpanID)
 	for _, n := range tree {
 		if _, twice := parent[n.id]; twice {

@@ -45,8 +45,8 @@ func TestReasonsOfTraces(t *testing.T) {
 	}
 }
 
-// lose records n dropped messages, one per millisecond, and stores an example whenever the ledger wants one.
-func lose(l *Ledger, r Reason, from time.Time, n int) {
+// dropMessages records n dropped messages, one per millisecond, and stores an example whenever the ledger wants one.
+func dropMessages(l *Ledger, r Reason, from time.Time, n int) {
 	for i := range n {
 		at := from.Add(time.Duration(i) * time.Millisecond)
 		l.Add(r, 1)
@@ -67,12 +67,12 @@ func subjects(e *Examples, account string, r Reason) string {
 
 // However many messages are dropped, only a few are stored as examples: one per second for NoInterest, and five per
 // second for each other reason. An account keeps its last five examples for each reason.
-func TestExamplesAreFew(t *testing.T) {
+func TestExamplesAreRateLimited(t *testing.T) {
 	var e Examples
 	l := NewLedger("A", &e)
 	now := time.Unix(1000, 0)
-	lose(l, NoInterest, now, 7500)
-	lose(l, SlowConsumer, now, 2002)
+	dropMessages(l, NoInterest, now, 7500)
+	dropMessages(l, SlowConsumer, now, 2002)
 	counts := make(map[string]int64)
 	l.AddCountsTo(counts)
 	if counts["no_interest"] != 7500 || counts["slow_consumer"] != 2002 || len(counts) != 2 {
@@ -91,13 +91,13 @@ func TestExamplesAreFew(t *testing.T) {
 func TestExamplesAreBounded(t *testing.T) {
 	var e Examples
 	now := time.Unix(1000, 0)
-	lose(NewLedger("QUIET", &e), Duplicate, now, 1)
-	lose(NewLedger("LOUD", &e), Duplicate, now, 100_000)
+	dropMessages(NewLedger("QUIET", &e), Duplicate, now, 1)
+	dropMessages(NewLedger("LOUD", &e), Duplicate, now, 100_000)
 	if got := subjects(&e, "QUIET", Duplicate); got != "0" {
 		t.Errorf("the quiet account has %q", got)
 	}
 	for i := range 1000 {
-		lose(NewLedger(fmt.Sprint(i), &e), Duplicate, now, 1)
+		dropMessages(NewLedger(fmt.Sprint(i), &e), Duplicate, now, 1)
 	}
 	if n := len(e.byReason[Duplicate]); n != maxExamplesPerReason {
 		t.Errorf("%d examples, want %d", n, maxExamplesPerReason)
@@ -108,7 +108,7 @@ func TestExamplesAreBounded(t *testing.T) {
 }
 
 // The subject and the names in an example are truncated to their documented lengths, because clients control them.
-func TestTextsAreCut(t *testing.T) {
+func TestExampleTextsAreTruncated(t *testing.T) {
 	var e Examples
 	long := strings.Repeat("x", 4000)
 	NewLedger("A", &e).KeepExample(PublishDenied, &Example{Time: time.Unix(1000, 0), Subject: long, From: &Party{Name: long}, To: &Party{Name: long}})

@@ -54,7 +54,7 @@ func TestMappingWeights(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := outcomes(mappings(t, "", Mapping{"a", row.dests}), "a", total)
 			for subj, share := range row.want {
-				if share < 1 && !fair(got[subj], total, share) || share == 1 && got[subj] != total {
+				if share < 1 && !isNearExpectedShare(got[subj], total, share) || share == 1 && got[subj] != total {
 					t.Errorf("%s got %d of %d, want a share of %v", subj, got[subj], total, share)
 				}
 			}
@@ -125,9 +125,9 @@ func TestMappingAllocs(t *testing.T) {
 	}
 }
 
-// fair reports whether n is within five standard deviations of the expected share of total. A correct result fails this
+// isNearExpectedShare reports whether n is within five standard deviations of the expected share of total. A correct result fails this
 // check about once in two million runs.
-func fair(n, total int, share float64) bool {
+func isNearExpectedShare(n, total int, share float64) bool {
 	mean := float64(total) * share
 	return math.Abs(float64(n)-mean) < 5*math.Sqrt(mean*(1-share))
 }

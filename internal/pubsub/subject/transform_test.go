@@ -81,7 +81,7 @@ func TestTransformLeavesOtherSubjects(t *testing.T) {
 	}
 }
 
-func TestRandomStaysBelow(t *testing.T) {
+func TestRandomStaysInRange(t *testing.T) {
 	transform, err := NewTransform("a", "{{random(3)}}")
 	if err != nil {
 		t.Fatal(err)

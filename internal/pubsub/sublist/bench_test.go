@@ -29,7 +29,7 @@ func literals(n int) []*subscription {
 func BenchmarkInsertLiterals(b *testing.B) {
 	subs := literals(benchLiterals)
 	var s *Sublist[*subscription]
-	before := heap()
+	before := liveHeapBytes()
 	for b.Loop() {
 		s = New[*subscription]()
 		for _, sub := range subs {
@@ -38,7 +38,7 @@ func BenchmarkInsertLiterals(b *testing.B) {
 			}
 		}
 	}
-	after := heap()
+	after := liveHeapBytes()
 	b.ReportMetric(float64(after-before)/benchLiterals, "bytes/sub")
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/benchLiterals, "ns/sub")
 	runtime.KeepAlive(s)
@@ -52,7 +52,7 @@ func BenchmarkInsertPatterns(b *testing.B) {
 		subs[i] = &subscription{fmt.Sprintf("perf.%d.%06d.*", i%100, i)}
 	}
 	var s *Sublist[*subscription]
-	before := heap()
+	before := liveHeapBytes()
 	for b.Loop() {
 		s = New[*subscription]()
 		for _, sub := range subs {
@@ -61,12 +61,12 @@ func BenchmarkInsertPatterns(b *testing.B) {
 			}
 		}
 	}
-	b.ReportMetric(float64(heap()-before)/benchPatterns, "bytes/sub")
+	b.ReportMetric(float64(liveHeapBytes()-before)/benchPatterns, "bytes/sub")
 	runtime.KeepAlive(s)
 	runtime.KeepAlive(subs)
 }
 
-func heap() int64 {
+func liveHeapBytes() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC()

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// numbered returns n subjects that all match `*`.
-func numbered(n int) [][]byte {
+// numberedSubjects returns n subjects that all match `*`.
+func numberedSubjects(n int) [][]byte {
 	subjects := make([][]byte, n)
 	for i := range subjects {
 		subjects[i] = fmt.Append(nil, "s", i)
@@ -16,8 +16,8 @@ func numbered(n int) [][]byte {
 	return subjects
 }
 
-// hits matches as many subjects as the list has, in the order that next selects, and returns the number of cache hits.
-func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) int) uint64 {
+// countCacheHits matches as many subjects as the list has, in the order that next selects, and returns the number of cache hits.
+func countCacheHits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) int) uint64 {
 	c.flushStats()
 	before := s.Stats().CacheHits
 	for i := range subjects {
@@ -27,7 +27,7 @@ func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) 
 	return s.Stats().CacheHits - before
 }
 
-func inTurn(i int) int { return i }
+func sequentialOrder(i int) int { return i }
 
 // TestInboxChurnKeepsOtherResults checks that adding a literal subscription invalidates only a small part of the cached
 // results, whereas adding a wildcard subscription invalidates all of them.
@@ -35,29 +35,29 @@ func TestInboxChurnKeepsOtherResults(t *testing.T) {
 	s, v := New[*int](), new(int)
 	mustInsert(t, s, v, "*")
 	var c Cache[*int]
-	subjects := numbered(1000)
+	subjects := numberedSubjects(1000)
 	for range 100 { // until the table has stopped growing
 		for _, subj := range subjects {
 			c.Match(s, subj)
 		}
 	}
-	settled := hits(&c, s, subjects, inTurn)
+	settled := countCacheHits(&c, s, subjects, sequentialOrder)
 	if settled < 900 {
 		t.Fatalf("%d hits of 1000 before any change", settled)
 	}
 	mustInsert(t, s, v, "_INBOX.1")
-	if got := hits(&c, s, subjects, inTurn); got < settled-100 {
+	if got := countCacheHits(&c, s, subjects, sequentialOrder); got < settled-100 {
 		t.Errorf("%d hits of 1000 after an inbox came, %d before", got, settled)
 	}
 	mustInsert(t, s, v, "_INBOX.2.*")
-	if got := hits(&c, s, subjects, inTurn); got != 0 {
+	if got := countCacheHits(&c, s, subjects, sequentialOrder); got != 0 {
 		t.Errorf("%d hits of 1000 after a pattern came, want none", got)
 	}
 }
 
-// TestCacheGrowsWhenItPays checks that the cache grows if subjects recur, either cyclically or at random, and that it
+// TestCacheGrowsOnlyForRecurringSubjects checks that the cache grows if subjects recur, either cyclically or at random, and that it
 // stays small if they do not recur.
-func TestCacheGrowsWhenItPays(t *testing.T) {
+func TestCacheGrowsOnlyForRecurringSubjects(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -76,15 +76,15 @@ func TestCacheGrowsWhenItPays(t *testing.T) {
 			s := New[*int]()
 			mustInsert(t, s, new(int), "*")
 			var c Cache[*int]
-			subjects := numbered(w.subjects)
-			next := inTurn
+			subjects := numberedSubjects(w.subjects)
+			next := sequentialOrder
 			if random {
 				next = func(int) int { return r.IntN(w.subjects) }
 			}
 			c.Match(s, subjects[0])
 			var got float64
 			for range w.rounds {
-				got = float64(hits(&c, s, subjects, next)) / float64(w.subjects)
+				got = float64(countCacheHits(&c, s, subjects, next)) / float64(w.subjects)
 			}
 			if n := len(c.slots); n < w.slotsMin || n > w.slotsMax {
 				t.Errorf("%d subjects, random %v: %d slots, want %d to %d", w.subjects, random, n, w.slotsMin, w.slotsMax)
@@ -105,7 +105,7 @@ func TestCacheStaysSmallForLongResults(t *testing.T) {
 	}
 	var c Cache[*int]
 	for range 20 {
-		for _, subj := range numbered(1000) {
+		for _, subj := range numberedSubjects(1000) {
 			c.Match(s, subj)
 		}
 	}
@@ -131,8 +131,8 @@ func TestLongSubjectsAreNotKept(t *testing.T) {
 	}
 }
 
-// TestCacheFollowsItsIndex checks that results cached for one account's Sublist are not returned for another Sublist.
-func TestCacheFollowsItsIndex(t *testing.T) {
+// TestCacheDoesNotMixSublists checks that results cached for one account's Sublist are not returned for another Sublist.
+func TestCacheDoesNotMixSublists(t *testing.T) {
 	one, two := New[*int](), New[*int]()
 	mustInsert(t, one, new(int), "a")
 	var c Cache[*int]

@@ -33,21 +33,21 @@ func (m *model) match(subj string) string {
 	var lines []string
 	for _, e := range m.entries {
 		if subject.Matches(subj, e.key.Subject) {
-			lines = append(lines, line(e.key.Queue, e.v))
+			lines = append(lines, formatMember(e.key.Queue, e.v))
 		}
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }
 
-func line(queue string, v *int) string { return fmt.Sprintf("%q %d", queue, *v) }
+func formatMember(queue string, v *int) string { return fmt.Sprintf("%q %d", queue, *v) }
 
-// text formats a Result in the same way as model.match. It fails the test if a queue group is empty or occurs twice.
-func text(t testing.TB, r *Result[*int]) string {
+// formatResult formats a Result in the same way as model.match. It fails the test if a queue group is empty or occurs twice.
+func formatResult(t testing.TB, r *Result[*int]) string {
 	t.Helper()
 	var lines []string
 	for _, v := range r.Plain {
-		lines = append(lines, line("", v))
+		lines = append(lines, formatMember("", v))
 	}
 	names := make(map[string]bool)
 	for _, g := range r.Queues {
@@ -56,7 +56,7 @@ func text(t testing.TB, r *Result[*int]) string {
 		}
 		names[g.Name] = true
 		for _, v := range g.Members {
-			lines = append(lines, line(g.Name, v))
+			lines = append(lines, formatMember(g.Name, v))
 		}
 	}
 	slices.Sort(lines)
@@ -72,11 +72,11 @@ func pointers(n int) []*int {
 	return all
 }
 
-// source generates random subjects. It uses only a few different tokens, so that operations often hit the same
+// subjectGenerator generates random subjects. It uses only a few different tokens, so that operations often hit the same
 // subjects.
-type source struct{ *rand.Rand }
+type subjectGenerator struct{ *rand.Rand }
 
-func (r source) subject(tokens []string, depth int) string {
+func (r subjectGenerator) subject(tokens []string, depth int) string {
 	parts := make([]string, 1+r.IntN(depth))
 	for i := range parts {
 		parts[i] = tokens[r.IntN(len(tokens))]
@@ -85,7 +85,7 @@ func (r source) subject(tokens []string, depth int) string {
 }
 
 // pattern returns a valid subject to subscribe to.
-func (r source) pattern(depth int) string {
+func (r subjectGenerator) pattern(depth int) string {
 	for {
 		if p := r.subject([]string{"a", "b", "c", "dd", "*", ">"}, depth); subject.Valid(p) {
 			return p
@@ -97,16 +97,16 @@ func (r source) pattern(depth int) string {
 // front of it and on the model.
 func TestIndexAgreesWithAList(t *testing.T) {
 	for _, w := range []workload{
-		{name: "shallow", depth: 3, values: 4, queues: 3, removes: 5},
-		{name: "deep", depth: 12, values: 3, queues: 2, removes: 4},
-		{name: "crowded", depth: 1, values: 100, queues: 2, removes: 4},
-		{name: "many groups", depth: 2, values: 2, queues: 120, removes: 3},
-		{name: "draining", depth: 4, values: 2, queues: 2, removes: 7},
+		{name: "shallow", depth: 3, values: 4, queues: 3, removeTenths: 5},
+		{name: "deep", depth: 12, values: 3, queues: 2, removeTenths: 4},
+		{name: "crowded", depth: 1, values: 100, queues: 2, removeTenths: 4},
+		{name: "many groups", depth: 2, values: 2, queues: 120, removeTenths: 3},
+		{name: "draining", depth: 4, values: 2, queues: 2, removeTenths: 7},
 	} {
 		t.Run(w.name, func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
-			w.run(t, source{rand.New(rand.NewPCG(seed, 1))})
+			w.run(t, subjectGenerator{rand.New(rand.NewPCG(seed, 1))})
 		})
 	}
 }
@@ -115,10 +115,10 @@ func TestIndexAgreesWithAList(t *testing.T) {
 type workload struct {
 	name                  string
 	depth, values, queues int
-	removes               int // tenths of all changes
+	removeTenths          int // tenths of all changes
 }
 
-func (w workload) run(t *testing.T, r source) {
+func (w workload) run(t *testing.T, r subjectGenerator) {
 	s, m, values := New[*int](), &model{}, pointers(w.values)
 	var cache Cache[*int]
 	kept := make(map[*Result[*int]]string) // each result and its text when first seen
@@ -128,7 +128,7 @@ func (w workload) run(t *testing.T, r source) {
 			k.Queue = fmt.Sprintf("q%d", r.IntN(w.queues))
 		}
 		v := values[r.IntN(len(values))]
-		if r.IntN(10) < w.removes {
+		if r.IntN(10) < w.removeTenths {
 			if len(m.entries) > 0 && r.IntN(2) == 0 { // remove an existing subscription
 				e := m.entries[r.IntN(len(m.entries))]
 				k, v = e.key, e.v
@@ -143,32 +143,32 @@ func (w workload) run(t *testing.T, r source) {
 			r.subject([]string{"a", "b", "c", "dd", "*", ">", ""}, w.depth),
 			r.subject([]string{"a", "b"}, w.depth),
 		} {
-			result := check(t, s, &cache, m, subj)
-			if said := text(t, result); kept[result] == "" {
+			result := checkMatchAgainstModel(t, s, &cache, m, subj)
+			if said := formatResult(t, result); kept[result] == "" {
 				kept[result] = said
 			}
 		}
 	}
 	for result, said := range kept {
-		if now := text(t, result); now != said {
+		if now := formatResult(t, result); now != said {
 			t.Errorf("a result changed from\n%s\nto\n%s", said, now)
 		}
 	}
-	checkAll(t, s, m)
+	checkSnapshotAgainstModel(t, s, m)
 	for _, e := range m.entries {
 		s.Remove(e.key.Subject, e.key.Queue, e.v)
 	}
-	checkBare(t, s)
+	checkIndexEmpty(t, s)
 }
 
-func check(t *testing.T, s *Sublist[*int], c *Cache[*int], m *model, subj string) *Result[*int] {
+func checkMatchAgainstModel(t *testing.T, s *Sublist[*int], c *Cache[*int], m *model, subj string) *Result[*int] {
 	t.Helper()
 	want := m.match(subj)
 	result := s.Match([]byte(subj))
-	if got := text(t, result); got != want {
+	if got := formatResult(t, result); got != want {
 		t.Fatalf("Match(%q) =\n%s\nwant\n%s", subj, got, want)
 	}
-	if got := text(t, c.Match(s, []byte(subj))); got != want {
+	if got := formatResult(t, c.Match(s, []byte(subj))); got != want {
 		t.Fatalf("cached Match(%q) =\n%s\nwant\n%s", subj, got, want)
 	}
 	if got := s.HasInterest([]byte(subj)); got != (want != "") {
@@ -186,8 +186,8 @@ func check(t *testing.T, s *Sublist[*int], c *Cache[*int], m *model, subj string
 	return result
 }
 
-// checkAll compares the snapshot with the model.
-func checkAll(t *testing.T, s *Sublist[*int], m *model) {
+// checkSnapshotAgainstModel compares the snapshot with the model.
+func checkSnapshotAgainstModel(t *testing.T, s *Sublist[*int], m *model) {
 	t.Helper()
 	var got []string
 	for k, v := range s.All() {
@@ -204,8 +204,8 @@ func checkAll(t *testing.T, s *Sublist[*int], m *model) {
 	}
 }
 
-// checkBare checks that an index whose subscriptions were all removed has no map entries or tree nodes left.
-func checkBare(t *testing.T, s *Sublist[*int]) {
+// checkIndexEmpty checks that an index whose subscriptions were all removed has no map entries or tree nodes left.
+func checkIndexEmpty(t *testing.T, s *Sublist[*int]) {
 	t.Helper()
 	if s.Len() != 0 || len(s.literals) != 0 {
 		t.Errorf("%d subscriptions and %d literals are left", s.Len(), len(s.literals))

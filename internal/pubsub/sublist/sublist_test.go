@@ -85,9 +85,9 @@ func TestLiteralSubscriptionsComeFirst(t *testing.T) {
 	}
 }
 
-// TestQueueGroupIsItsName checks that subscriptions with the same queue name form one group, even if their patterns
+// TestQueueGroupSpansPatterns checks that subscriptions with the same queue name form one group, even if their patterns
 // differ. [client protocol: queue groups]
-func TestQueueGroupIsItsName(t *testing.T) {
+func TestQueueGroupSpansPatterns(t *testing.T) {
 	s, v := New[*int](), pointers(4)
 	for i, k := range []Key{{"foo", "q"}, {"*", "q"}, {">", "q"}, {">", "other"}} {
 		if err := s.Insert(k.Subject, k.Queue, v[i]); err != nil {
@@ -98,7 +98,7 @@ func TestQueueGroupIsItsName(t *testing.T) {
 	if len(r.Plain) != 0 || len(r.Queues) != 2 {
 		t.Fatalf("%d plain and %d groups, want 0 and 2", len(r.Plain), len(r.Queues))
 	}
-	if got := text(t, r); got != "\"other\" 3\n\"q\" 0\n\"q\" 1\n\"q\" 2" {
+	if got := formatResult(t, r); got != "\"other\" 3\n\"q\" 0\n\"q\" 1\n\"q\" 2" {
 		t.Errorf("groups are\n%s", got)
 	}
 }
@@ -119,9 +119,9 @@ func TestSameSubscriptionCountsOnce(t *testing.T) {
 	}
 }
 
-// TestResultsStayAsTheyWere checks that a retained Result does not change when its subscriptions are removed and others
+// TestResultsAreImmutable checks that a retained Result does not change when its subscriptions are removed and others
 // are added.
-func TestResultsStayAsTheyWere(t *testing.T) {
+func TestResultsAreImmutable(t *testing.T) {
 	for _, n := range []int{1, 2, indexThreshold + 5, 300} {
 		s, v := New[*int](), pointers(n)
 		for _, v := range v {
@@ -133,13 +133,13 @@ func TestResultsStayAsTheyWere(t *testing.T) {
 		single := s.Match([]byte("a"))
 		mustInsert(t, s, new(-1), ">")
 		merged := s.Match([]byte("a"))
-		said := []string{text(t, single), text(t, merged)}
+		said := []string{formatResult(t, single), formatResult(t, merged)}
 		for i, old := range v {
 			s.Remove("a", "", old)
 			s.Remove("a", "q", old)
 			mustInsert(t, s, new(1000+i), "a")
 		}
-		if now := []string{text(t, single), text(t, merged)}; !slices.Equal(now, said) {
+		if now := []string{formatResult(t, single), formatResult(t, merged)}; !slices.Equal(now, said) {
 			t.Errorf("with %d members results changed", n)
 		}
 	}
@@ -181,7 +181,7 @@ func TestDeepSubjects(t *testing.T) {
 	if n != 4 {
 		t.Errorf("All yields %d of 4", n)
 	}
-	checkBare(t, s)
+	checkIndexEmpty(t, s)
 }
 
 func TestStats(t *testing.T) {
@@ -203,13 +203,13 @@ func TestStats(t *testing.T) {
 	}
 }
 
-func TestAllMayChangeTheIndex(t *testing.T) {
+func TestIndexMayChangeDuringIteration(t *testing.T) {
 	s, v := New[*int](), new(int)
 	mustInsert(t, s, v, "a", "b.*", "c.>")
 	for k, v := range s.All() {
 		s.Remove(k.Subject, k.Queue, v)
 	}
-	checkBare(t, s)
+	checkIndexEmpty(t, s)
 	mustInsert(t, s, v, "a", "b.*")
 	for range s.All() {
 		break
@@ -234,13 +234,13 @@ func TestConcurrentUse(t *testing.T) {
 					t.Error(err)
 				}
 				published := []byte(strings.ReplaceAll(subj, "*", "x"))
-				if r := c.Match(s, published); !strings.Contains(text(t, r), fmt.Sprint(" ", 1+w)) {
+				if r := c.Match(s, published); !strings.Contains(formatResult(t, r), fmt.Sprint(" ", 1+w)) {
 					t.Errorf("%s: own subscription is missing", subj)
 				}
 				if !s.Remove(subj, []string{"", "q"}[i/4%2], mine) {
 					t.Errorf("%s: nothing to remove", subj)
 				}
-				if r := c.Match(s, published); strings.Contains(text(t, r), fmt.Sprint(" ", 1+w)) {
+				if r := c.Match(s, published); strings.Contains(formatResult(t, r), fmt.Sprint(" ", 1+w)) {
 					t.Errorf("%s: own subscription is still there", subj)
 				}
 				if !s.HasInterest([]byte("stay")) || len(c.Match(s, []byte("stay.x")).Plain) == 0 {
@@ -281,13 +281,13 @@ func FuzzIndex(f *testing.F) {
 					t.Fatalf("Remove(%q, %q) = %v", subj, queue, got)
 				}
 			default:
-				check(t, s, &c, m, l)
+				checkMatchAgainstModel(t, s, &c, m, l)
 			}
 		}
-		checkAll(t, s, m)
+		checkSnapshotAgainstModel(t, s, m)
 		for _, e := range m.entries {
 			s.Remove(e.key.Subject, e.key.Queue, e.v)
 		}
-		checkBare(t, s)
+		checkIndexEmpty(t, s)
 	})
 }

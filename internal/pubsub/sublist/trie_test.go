@@ -19,8 +19,8 @@ type trieNode struct {
 	subs []*subscription
 }
 
-// trieResults is the capacity of the result cache. Above that number, some results are evicted.
-const trieResults = 1024
+// maxTrieCachedResults is the capacity of the result cache. Above that number, some results are evicted.
+const maxTrieCachedResults = 1024
 
 func newCachedTrie() *cachedTrie {
 	return &cachedTrie{results: make(map[string][]*subscription)}
@@ -50,9 +50,9 @@ func (t *cachedTrie) match(subj []byte) []*subscription {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	result = t.root.match(bytes.Split(subj, []byte(".")), nil)
-	if len(t.results) > trieResults {
+	if len(t.results) > maxTrieCachedResults {
 		for subj := range t.results {
-			if delete(t.results, subj); len(t.results) < trieResults*3/4 {
+			if delete(t.results, subj); len(t.results) < maxTrieCachedResults*3/4 {
 				break
 			}
 		}

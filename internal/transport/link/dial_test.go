@@ -10,9 +10,9 @@ import (
 
 // fakeRemote is a Remote whose Connect method returns the errors in results, one per attempt.
 type fakeRemote struct {
-	results  []error
-	attempts int
-	reported []int
+	results          []error
+	attempts         int
+	reportedFailures []int
 }
 
 func (r *fakeRemote) Connect() error {
@@ -20,7 +20,9 @@ func (r *fakeRemote) Connect() error {
 	return r.results[r.attempts-1]
 }
 
-func (r *fakeRemote) ReportFailure(failures int, _ error) { r.reported = append(r.reported, failures) }
+func (r *fakeRemote) ReportFailure(failures int, _ error) {
+	r.reportedFailures = append(r.reportedFailures, failures)
+}
 
 func (r *fakeRemote) NextAttempt(failures int) (pause time.Duration, again bool) {
 	return time.Duration(failures) * time.Second, r.attempts < len(r.results)
@@ -35,8 +37,8 @@ func TestKeepConnected(t *testing.T) {
 		a := &Acceptor{stop: make(chan struct{})}
 		start := time.Now()
 		a.KeepConnected(r, func() FailureLogPolicy { return FailureLogPolicy{Connect: 3, Reconnect: 2} })
-		if r.attempts != 8 || !slices.Equal(r.reported, []int{1, 3, 1, 2}) {
-			t.Errorf("%d attempts, reported %v", r.attempts, r.reported)
+		if r.attempts != 8 || !slices.Equal(r.reportedFailures, []int{1, 3, 1, 2}) {
+			t.Errorf("%d attempts, reported %v", r.attempts, r.reportedFailures)
 		}
 		if took := time.Since(start); took != 10*time.Second {
 			t.Errorf("paused for %v", took)

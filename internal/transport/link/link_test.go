@@ -13,7 +13,7 @@ import (
 )
 
 // Negotiate chooses the compression mode according to the table in route.md 8.
-func TestWhatTwoServersChoose(t *testing.T) {
+func TestNegotiateCompression(t *testing.T) {
 	for _, c := range []struct{ own, theirs, want string }{
 		{Accept, "", NotSupported}, {Fast, "", NotSupported}, {Fast, NotSupported, NotSupported},
 		{Fast, Off, Off}, {Off, Fast, Off}, {NotSupported, Fast, Off}, {Accept, Accept, Off},
@@ -27,7 +27,7 @@ func TestWhatTwoServersChoose(t *testing.T) {
 	}
 }
 
-func TestLevelsOfAuto(t *testing.T) {
+func TestAutoCompressionLevelForRTT(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		limits []time.Duration
@@ -43,19 +43,19 @@ func TestLevelsOfAuto(t *testing.T) {
 	}
 }
 
-// wire is a net.Conn that writes to and reads from a memory buffer.
-type wire struct {
+// bufferConn is a net.Conn that writes to and reads from a memory buffer.
+type bufferConn struct {
 	net.Conn
 	bytes.Buffer
 }
 
-func (w *wire) Read(p []byte) (int, error)  { return w.Buffer.Read(p) }
-func (w *wire) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
+func (w *bufferConn) Read(p []byte) (int, error)  { return w.Buffer.Read(p) }
+func (w *bufferConn) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
 
 // Each write starts a new S2 stream, at every compression level. A stream that was recorded from another server can be
 // read too.
-func TestStreams(t *testing.T) {
-	w := new(wire)
+func TestEachWriteStartsS2Stream(t *testing.T) {
+	w := new(bufferConn)
 	out := NewConn(w, Auto, Compression{Mode: Auto})
 	var want []byte
 	for _, c := range []struct {
@@ -87,32 +87,32 @@ func TestStreams(t *testing.T) {
 	}
 }
 
-// narrow is a connection whose TryWrite accepts only a limited number of bytes, like a socket with a nearly full
+// shortWriteConn is a connection whose TryWrite accepts only a limited number of bytes, like a socket with a nearly full
 // buffer.
-type narrow struct {
-	wire
-	space int
+type shortWriteConn struct {
+	bufferConn
+	freeBytes int
 }
 
-func (n *narrow) TryWrite(p []byte) (int, error) {
-	taken := min(len(p), n.space)
-	n.space -= taken
-	return n.wire.Write(p[:taken])
+func (n *shortWriteConn) TryWrite(p []byte) (int, error) {
+	taken := min(len(p), n.freeBytes)
+	n.freeBytes -= taken
+	return n.bufferConn.Write(p[:taken])
 }
 
 // If the socket accepts only part of a frame, later writes complete the frame, so the reader gets the data intact. The
 // test splits the frame at every possible offset.
-func TestPartsOfFrames(t *testing.T) {
+func TestPartlyWrittenFrameIsCompleted(t *testing.T) {
 	block := bytes.Repeat([]byte("0123456789"), 20)
 	for space := range len(block) + 2*frameHeaderBytes {
-		w := &narrow{space: space}
+		w := &shortWriteConn{freeBytes: space}
 		out := NewConn(w, Auto, Compression{Mode: Auto})
 		n, err := out.TryWrite(block)
 		if err != nil || n != min(max(space-frameHeaderBytes, 0), len(block)) {
 			t.Fatalf("with space for %d: %d, %v", space, n, err)
 		}
 		if space%2 == 0 {
-			w.space = 30
+			w.freeBytes = 30
 			more, err := out.TryWrite(block[n:])
 			if err != nil {
 				t.Fatal(err)
@@ -125,7 +125,7 @@ func TestPartsOfFrames(t *testing.T) {
 				t.Fatal(n, err)
 			}
 		}
-		got, err := io.ReadAll(NewConn(&w.wire, Fast, Compression{}))
+		got, err := io.ReadAll(NewConn(&w.bufferConn, Fast, Compression{}))
 		if err != nil || !bytes.Equal(got, append(block[:len(block):len(block)], block...)) {
 			t.Fatalf("with space for %d: read %q, %v", space, got, err)
 		}
@@ -134,7 +134,7 @@ func TestPartsOfFrames(t *testing.T) {
 
 // A decompression bomb from a peer is decompressed block by block, not all at once.
 func TestBombIsReadInBlocks(t *testing.T) {
-	w := new(wire)
+	w := new(bufferConn)
 	bomb := s2.NewWriter(&w.Buffer, s2.WriterBlockSize(maxBlockBytes))
 	zeros := make([]byte, 1<<20)
 	for range 64 {
@@ -165,7 +165,7 @@ func FuzzReader(f *testing.F) {
 	f.Add([]byte("\xff\x06\x00\x00S2sTwO\x01\x0a\x00\x00\xab\x90\xcc\x24PING\r\n"))
 	f.Add([]byte("\xff\x06\x00\x00S2sTwO\x00\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		w := new(wire)
+		w := new(bufferConn)
 		w.Write(data)
 		if n, err := io.Copy(io.Discard, NewConn(w, Fast, Compression{})); err == nil && n > int64(len(data))*maxBlockBytes {
 			t.Error("more was read than can be", n)
@@ -184,7 +184,7 @@ func BenchmarkWrite(b *testing.B) {
 	}
 	for _, mode := range []string{Uncompressed, Fast, Better, Best} {
 		b.Run(mode, func(b *testing.B) {
-			w := new(wire)
+			w := new(bufferConn)
 			c := NewConn(w, mode, Compression{})
 			sent := 0
 			b.SetBytes(int64(len(block)))

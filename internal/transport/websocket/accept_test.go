@@ -16,8 +16,8 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// ask sends the HTTP request in text to r.Accept. It returns the HTTP response, if any, and the results of Accept.
-func ask(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, error) {
+// runHandshake sends the HTTP request in text to r.Accept. It returns the HTTP response, if any, and the results of Accept.
+func runHandshake(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, error) {
 	t.Helper()
 	near, far := net.Pipe()
 	defer func() {
@@ -67,7 +67,7 @@ func TestHandshake(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			resp, _, err := ask(t, open(), request(tc.ask))
+			resp, _, err := runHandshake(t, permissiveOptions(), request(tc.ask))
 			if resp == nil || resp.StatusCode != tc.status {
 				t.Fatalf("response %+v, want %d; %v", resp, tc.status, err)
 			}
@@ -102,9 +102,9 @@ func TestHandshakeExtensions(t *testing.T) {
 		"x-webkit-deflate-frame":                                            "",
 		`permessage-deflate; "`:                                             "",
 	} {
-		r := open()
+		r := permissiveOptions()
 		r.Compression = true
-		resp, c, err := ask(t, r, request(map[string]string{"Sec-WebSocket-Extensions": offer}))
+		resp, c, err := runHandshake(t, r, request(map[string]string{"Sec-WebSocket-Extensions": offer}))
 		if resp == nil || err != nil {
 			t.Fatalf("%q: %v", offer, err)
 		}
@@ -112,7 +112,7 @@ func TestHandshakeExtensions(t *testing.T) {
 			t.Errorf("%q: %q, compression %v, want %q", offer, got, c.Deflate(), want)
 		}
 		r.Compression = false
-		if resp, _, _ := ask(t, r, request(map[string]string{"Sec-WebSocket-Extensions": offer})); resp.Header.Get("Sec-Websocket-Extensions") != "" {
+		if resp, _, _ := runHandshake(t, r, request(map[string]string{"Sec-WebSocket-Extensions": offer})); resp.Header.Get("Sec-Websocket-Extensions") != "" {
 			t.Errorf("%q: taken though compression is off", offer)
 		}
 	}
@@ -154,9 +154,9 @@ func TestOrigins(t *testing.T) {
 	if _, err := NewOrigins([]string{"http://[bad"}); err == nil {
 		t.Error("a broken origin was taken")
 	}
-	r := open()
+	r := permissiveOptions()
 	r.SameOrigin = true
-	if resp, _, err := ask(t, r, request(map[string]string{"Origin": "http://evil.example"})); resp == nil || resp.StatusCode != http.StatusForbidden ||
+	if resp, _, err := runHandshake(t, r, request(map[string]string{"Origin": "http://evil.example"})); resp == nil || resp.StatusCode != http.StatusForbidden ||
 		err.Error() != "origin not allowed: not same origin" {
 		t.Errorf("response %+v, %v", resp, err)
 	}
@@ -164,9 +164,9 @@ func TestOrigins(t *testing.T) {
 
 // Only the cookies listed in AcceptOptions.Cookies are kept, and the configured headers are sent in the response.
 func TestCookiesAndHeaders(t *testing.T) {
-	r := open()
+	r := permissiveOptions()
 	r.Cookies, r.Headers = []string{"jwt"}, http.Header{"X-Edge": {"a b"}}
-	resp, c, err := ask(t, r, request(map[string]string{"Cookie": "other=1; jwt=abc.def; more=2"}))
+	resp, c, err := runHandshake(t, r, request(map[string]string{"Cookie": "other=1; jwt=abc.def; more=2"}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func TestCookiesAndHeaders(t *testing.T) {
 }
 
 // Frames that come with the request are not lost.
-func TestFramesBehindTheRequest(t *testing.T) {
+func TestFramesSentWithHandshakeAreRead(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	go func() {
@@ -190,7 +190,7 @@ func TestFramesBehindTheRequest(t *testing.T) {
 		_, _ = far.Write(append([]byte(request(nil)), frame(ws.OpBinary, "PING\r\n")...))
 		_, _ = io.Copy(io.Discard, far)
 	}()
-	c, err := open().Accept(near)
+	c, err := permissiveOptions().Accept(near)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,11 +207,11 @@ func TestFramesBehindTheRequest(t *testing.T) {
 // A request that is too long, or never ends, ends the handshake.
 func TestHandshakeIsBounded(t *testing.T) {
 	long := request(map[string]string{"X-Long": strings.Repeat("x", maxHeaderBytes)})
-	if _, _, err := ask(t, open(), long); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, _, err := runHandshake(t, permissiveOptions(), long); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a long header: %v", err)
 	}
 	many := strings.TrimSuffix(request(nil), "\r\n") + strings.Repeat("X: y\r\n", maxHeaderBytes) + "\r\n"
-	if _, _, err := ask(t, open(), many); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, _, err := runHandshake(t, permissiveOptions(), many); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("many headers: %v", err)
 	}
 	for _, text := range []string{"", "G", "GET / HTTP/1.1\r\n", "\x16\x03\x01", "INFO {}\r\n\r\n", "GET / HTTP/9.9\r\n\r\n"} {
@@ -220,7 +220,7 @@ func TestHandshakeIsBounded(t *testing.T) {
 			_, _ = io.WriteString(far, text)
 			_ = far.Close()
 		}()
-		if _, err := open().Accept(near); err == nil {
+		if _, err := permissiveOptions().Accept(near); err == nil {
 			t.Errorf("%q was let in", text)
 		}
 	}
@@ -321,7 +321,7 @@ func TestPongLeavesTheWriteDeadline(t *testing.T) {
 }
 
 // A server that sends an invalid handshake response is refused.
-func TestDialIsPicky(t *testing.T) {
+func TestDialRejectsInvalidResponses(t *testing.T) {
 	for _, response := range []string{
 		"", "INFO {}\r\n", "HTTP/1.1 403 Forbidden\r\n\r\n",
 		"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: AAAA\r\n\r\n",
@@ -352,10 +352,10 @@ func FuzzAccept(f *testing.F) {
 	} {
 		f.Add([]byte(request(headers)))
 	}
-	r := open()
+	r := permissiveOptions()
 	r.SameOrigin, r.Compression, r.Cookies = true, true, []string{"jwt"}
 	f.Fuzz(func(t *testing.T, in []byte) {
-		s := &fed{in: bytes.NewReader(in)}
+		s := &fakeConn{in: bytes.NewReader(in)}
 		c, err := r.Accept(s)
 		if (c == nil) == (err == nil) {
 			t.Fatalf("connection %v and error %v", c, err)

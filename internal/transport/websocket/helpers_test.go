@@ -43,8 +43,10 @@ func request(headers map[string]string) string {
 	return b.String() + "\r\n"
 }
 
-// open returns AcceptOptions that accept every client.
-func open() *AcceptOptions { return &AcceptOptions{Timeout: testTimeout, MaxMessage: 1 << 20} }
+// permissiveOptions returns AcceptOptions that accept every client.
+func permissiveOptions() *AcceptOptions {
+	return &AcceptOptions{Timeout: testTimeout, MaxMessage: 1 << 20}
+}
 
 // pair performs a handshake over a pipe, and returns both ends of the connection.
 func pair(t testing.TB, r *AcceptOptions, w DialOptions) (server, client *Conn) {
@@ -90,32 +92,32 @@ func frame(op ws.OpCode, payload string, change ...func(*ws.Header)) []byte {
 	return b.Bytes()
 }
 
-func more(h *ws.Header)     { h.Fin = false }
+func notFinal(h *ws.Header) { h.Fin = false }
 func unmasked(h *ws.Header) { h.Masked = false }
 
 func rsv(bits byte) func(*ws.Header) { return func(h *ws.Header) { h.Rsv = bits } }
 
-// closing returns the payload of a closing frame.
-func closing(code ws.StatusCode, reason string) string {
+// closePayload returns the payload of a closing frame.
+func closePayload(code ws.StatusCode, reason string) string {
 	return string(binary.BigEndian.AppendUint16(nil, uint16(code))) + reason
 }
 
-// fed is a fake socket that reads from its in field and writes to its out field.
-type fed struct {
+// fakeConn is a fake socket that reads from its in field and writes to its out field.
+type fakeConn struct {
 	net.Conn // nil; supplies the methods that the tests never call
 	in       io.Reader
 	out      bytes.Buffer
 }
 
-func (f *fed) Read(p []byte) (int, error)       { return f.in.Read(p) }
-func (f *fed) Write(p []byte) (int, error)      { return f.out.Write(p) }
-func (f *fed) Close() error                     { return nil }
-func (f *fed) SetDeadline(time.Time) error      { return nil }
-func (f *fed) SetWriteDeadline(time.Time) error { return nil }
+func (f *fakeConn) Read(p []byte) (int, error)       { return f.in.Read(p) }
+func (f *fakeConn) Write(p []byte) (int, error)      { return f.out.Write(p) }
+func (f *fakeConn) Close() error                     { return nil }
+func (f *fakeConn) SetDeadline(time.Time) error      { return nil }
+func (f *fakeConn) SetWriteDeadline(time.Time) error { return nil }
 
-// serverOn returns the server's end of a connection that receives the bytes of in, and the fake socket under it.
-func serverOn(in io.Reader, a connParams) (*Conn, *fed) {
-	f := &fed{in: in}
+// newServerConnReading returns the server's end of a connection that receives the bytes of in, and the fake socket under it.
+func newServerConnReading(in io.Reader, a connParams) (*Conn, *fakeConn) {
+	f := &fakeConn{in: in}
 	a.side = ws.StateServerSide
 	if a.maxMessage == 0 {
 		a.maxMessage = 1 << 20
@@ -123,9 +125,9 @@ func serverOn(in io.Reader, a connParams) (*Conn, *fed) {
 	return newConn(f, a), f
 }
 
-// responses parses the frames that a server has sent, and returns one string for each: the payload of a data frame, or
+// describeServerFrames parses the frames that a server has sent, and returns one string for each: the payload of a data frame, or
 // a description of a control frame, such as "PONG x" or "CLOSE 1002 reason".
-func responses(t *testing.T, raw []byte) (list []string) {
+func describeServerFrames(t *testing.T, raw []byte) (list []string) {
 	t.Helper()
 	for r := bytes.NewReader(raw); r.Len() > 0; {
 		f, err := ws.ReadFrame(r)

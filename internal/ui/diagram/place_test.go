@@ -9,10 +9,10 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
-var space = Options{BoxWidth: 180, Width: 1000, Height: 800}
+var desktopOptions = Options{BoxWidth: 180, Width: 1000, Height: 800}
 
-// apart reports whether two rectangles do not overlap.
-func apart(a, b Rect) bool {
+// areDisjoint reports whether two rectangles do not overlap.
+func areDisjoint(a, b Rect) bool {
 	return a.X+a.Width <= b.X || b.X+b.Width <= a.X || a.Y+a.Height <= b.Y || b.Y+b.Height <= a.Y
 }
 
@@ -21,13 +21,13 @@ func inside(a, b Rect) bool {
 	return a.X >= b.X && a.Y >= b.Y && a.X+a.Width <= b.X+b.Width && a.Y+a.Height <= b.Y+b.Height
 }
 
-// piece returns the line segment from a to b as a rectangle of zero width or height.
-func piece(a, b Point) Rect {
+// segmentRect returns the line segment from a to b as a rectangle of zero width or height.
+func segmentRect(a, b Point) Rect {
 	return Rect{min(a.X, b.X), min(a.Y, b.Y), max(a.X, b.X) - min(a.X, b.X), max(a.Y, b.Y) - min(a.Y, b.Y)}
 }
 
-// check returns what is wrong with a drawing, "" if nothing is.
-func check(boxes []Box, links []Link, d *Drawing, bothWays bool) string {
+// checkDrawing returns what is wrong with a drawing, "" if nothing is.
+func checkDrawing(boxes []Box, links []Link, d *Drawing, bothWays bool) string {
 	if len(d.Boxes) != len(boxes) || len(d.Links) != len(links) {
 		return fmt.Sprintf("%d boxes and %d links, want %d and %d", len(d.Boxes), len(d.Links), len(boxes), len(links))
 	}
@@ -36,19 +36,19 @@ func check(boxes []Box, links []Link, d *Drawing, bothWays bool) string {
 			return fmt.Sprintf("box %d is outside: %v", i, a)
 		}
 		for j, b := range d.Boxes[:i] {
-			if !apart(a, b) {
+			if !areDisjoint(a, b) {
 				return fmt.Sprintf("boxes %d and %d overlap: %v, %v", j, i, b, a)
 			}
 		}
 		for _, f := range d.Frames {
-			if belongs := boxes[i].Group == f.Group; belongs && !inside(a, f.Rect) || !belongs && !apart(a, f.Rect) {
+			if belongs := boxes[i].Group == f.Group; belongs && !inside(a, f.Rect) || !belongs && !areDisjoint(a, f.Rect) {
 				return fmt.Sprintf("box %d of %q and the frame of %q: %v, %v", i, boxes[i].Group, f.Group, a, f.Rect)
 			}
 		}
 	}
 	for i, a := range d.Frames {
 		for _, b := range d.Frames[:i] {
-			if !apart(a.Rect, b.Rect) {
+			if !areDisjoint(a.Rect, b.Rect) {
 				return fmt.Sprintf("the frames of %q and %q overlap", a.Group, b.Group)
 			}
 		}
@@ -76,12 +76,12 @@ func checkLink(l Link, way []Point, d *Drawing, bothWays bool) string {
 		if a.X != b.X && a.Y != b.Y {
 			return "is not straight"
 		}
-		p := piece(a, b)
+		p := segmentRect(a, b)
 		if !inside(p, Rect{0, 0, d.Width, d.Height}) {
 			return "is outside"
 		}
 		for j, box := range d.Boxes {
-			if !apart(p, box) {
+			if !areDisjoint(p, box) {
 				return fmt.Sprintf("crosses box %d", j)
 			}
 		}
@@ -94,8 +94,8 @@ func checkLink(l Link, way []Point, d *Drawing, bothWays bool) string {
 func TestPlaceSmallSystem(t *testing.T) {
 	boxes := []Box{{"", 30}, {"EAST", 140}, {"EAST", 60}, {"EAST", 60}, {"", 60}, {"WEST", 60}, {"WEST", 60}, {"WEST", 60}}
 	links := []Link{{0, 1, 0}, {1, 2, 1}, {1, 3, 1}, {3, 4, 3}, {1, 5, 2}, {5, 6, 1}, {5, 7, 1}}
-	wide := Place(boxes, links, space)
-	if fault := check(boxes, links, wide, false); fault != "" || wide.TopToBottom {
+	wide := Place(boxes, links, desktopOptions)
+	if fault := checkDrawing(boxes, links, wide, false); fault != "" || wide.TopToBottom {
 		t.Errorf("wide: down is %v, %s", wide.TopToBottom, fault)
 	}
 	for i, l := range links {
@@ -107,10 +107,10 @@ func TestPlaceSmallSystem(t *testing.T) {
 		t.Errorf("%d frames, want one for each cluster", len(wide.Frames))
 	}
 	narrow := Place(boxes, links, Options{BoxWidth: 150, Width: 370, Height: 1000})
-	if fault := check(boxes, links, narrow, false); fault != "" || !narrow.TopToBottom || narrow.Width > 370 {
+	if fault := checkDrawing(boxes, links, narrow, false); fault != "" || !narrow.TopToBottom || narrow.Width > 370 {
 		t.Errorf("narrow: down is %v, %d wide, %s", narrow.TopToBottom, narrow.Width, fault)
 	}
-	if empty := Place(nil, nil, space); empty.Width <= 0 || len(empty.Boxes) != 0 {
+	if empty := Place(nil, nil, desktopOptions); empty.Width <= 0 || len(empty.Boxes) != 0 {
 		t.Errorf("nothing makes %+v", empty)
 	}
 }
@@ -124,11 +124,11 @@ func TestPlaceLargeCluster(t *testing.T) {
 			links = append(links, Link{1, i + 1, 1})
 		}
 	}
-	d := Place(boxes, links, space)
-	if fault := check(boxes, links, d, false); fault != "" {
+	d := Place(boxes, links, desktopOptions)
+	if fault := checkDrawing(boxes, links, d, false); fault != "" {
 		t.Fatal(fault)
 	}
-	if d.Width > space.Width || d.Height > 200*50/2 {
+	if d.Width > desktopOptions.Width || d.Height > 200*50/2 {
 		t.Errorf("%d by %d pixels", d.Width, d.Height)
 	}
 }
@@ -151,7 +151,7 @@ func TestPlaceAnySystem(t *testing.T) {
 		}
 		s := Options{BoxWidth: 150, Width: 200 + rnd.IntN(1500), Height: rnd.IntN(2000)}
 		for _, s.Undirected = range []bool{false, true} {
-			if fault := check(boxes, links, Place(boxes, links, s), s.Undirected); fault != "" {
+			if fault := checkDrawing(boxes, links, Place(boxes, links, s), s.Undirected); fault != "" {
 				t.Fatalf("seed %d: %v %v in %+v: %s", seed, boxes, links, s, fault)
 			}
 		}

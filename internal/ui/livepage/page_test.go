@@ -20,31 +20,31 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// system is a fake system of servers that responds to surveys immediately, with fixed responses.
-type system struct {
+// fakeSystem is a fake system of servers that responds to surveys immediately, with fixed responses.
+type fakeSystem struct {
 	responses map[string][]string // by page
 
-	mu     sync.Mutex // guards the fields below
-	open   int        // number of open surveys
-	asked  int
-	closed chan struct{} // gets a value for each survey that ends
+	mu          sync.Mutex // guards the fields below
+	openSurveys int        // number of open surveys
+	askCalls    int
+	closed      chan struct{} // gets a value for each survey that ends
 }
 
 type survey struct {
-	*system
+	*fakeSystem
 	receive func(page string, body []byte)
 }
 
-func (s *system) source(receive func(page string, body []byte)) (Survey, error) {
+func (s *fakeSystem) startSurvey(receive func(page string, body []byte)) (Survey, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open++
+	s.openSurveys++
 	return &survey{s, receive}, nil
 }
 
 func (s *survey) Ask(pages map[string]any) error {
 	s.mu.Lock()
-	s.asked++
+	s.askCalls++
 	s.mu.Unlock()
 	for page := range pages {
 		for _, a := range s.responses[page] {
@@ -56,27 +56,27 @@ func (s *survey) Ask(pages map[string]any) error {
 
 func (s *survey) Close() {
 	s.mu.Lock()
-	s.open--
+	s.openSurveys--
 	s.mu.Unlock()
 	s.closed <- struct{}{}
 }
 
-// nobodyTraces is a Watcher that never receives a trace, as if no account had a trace destination.
-func nobodyTraces(func(string, []byte, string)) (func(), error) { return func() {}, nil }
+// noopWatcher is a Watcher that never receives a trace, as if no account had a trace destination.
+func noopWatcher(func(string, []byte, string)) (func(), error) { return func() {}, nil }
 
 // serve starts an HTTP server with the live page at /ui/, and returns the page's URL.
 func serve(t *testing.T, source SurveyStarter) string {
 	t.Helper()
-	return serveWith(t, source, func(context.Context, TraceRequest) (*tracepage.Report, error) {
+	return serveWithTracer(t, source, func(context.Context, TraceRequest) (*tracepage.Report, error) {
 		return nil, errors.New("nobody traces")
 	})
 }
 
-// serveWith is like serve, but uses the given Tracer for the trace form.
-func serveWith(t *testing.T, source SurveyStarter, trace Tracer) string {
+// serveWithTracer is like serve, but uses the given Tracer for the trace form.
+func serveWithTracer(t *testing.T, source SurveyStarter, trace Tracer) string {
 	t.Helper()
 	mux := http.NewServeMux()
-	for path, h := range Handlers("broker.example.com", System{StartSurvey: source, Watch: nobodyTraces, Trace: trace}) {
+	for path, h := range Handlers("broker.example.com", System{StartSurvey: source, Watch: noopWatcher, Trace: trace}) {
 		if path == "/ui/" {
 			path += "{$}"
 		}
@@ -124,8 +124,8 @@ func watch(t *testing.T, url string) (next func() *View, stop func()) {
 
 // Cross-site requests are refused. A browser that can reach the server also runs pages of other web sites, which must
 // not be able to use the live page.
-func TestPagesOfOthersAreRefused(t *testing.T) {
-	url := serve(t, (&system{closed: make(chan struct{}, 1)}).source)
+func TestCrossSiteRequestsAreRefused(t *testing.T) {
+	url := serve(t, (&fakeSystem{closed: make(chan struct{}, 1)}).startSurvey)
 	own := strings.TrimSuffix(strings.TrimPrefix(url, "http://"), "/ui/")
 	for name, c := range map[string]struct {
 		method, host string
@@ -180,9 +180,9 @@ func TestPagesOfOthersAreRefused(t *testing.T) {
 
 // The view shows two servers, the route between them, a slow client and a stream with a backlog. All open pages share
 // one survey.
-func TestEverybodySeesTheSystem(t *testing.T) {
+func TestAllListenersShareOneView(t *testing.T) {
 	const a, b = `{"server": {"id": "A", "name": "east-1", "cluster": "EAST", "ver": "2.15.3"}, `, `{"server": {"id": "B", "name": "east-2\u202e", "cluster": "EAST"}, `
-	s := &system{closed: make(chan struct{}, 1), responses: map[string][]string{
+	s := &fakeSystem{closed: make(chan struct{}, 1), responses: map[string][]string{
 		"STATSZ": {a + `"statsz": {"connections": 3, "slow_consumers": 1}}`, b + `"statsz": {"connections": 1}}`, "no JSON", `{"server": {}}`},
 		"ROUTEZ": {a + `"data": {"routes": [{"remote_id": "B", "rtt": "1.5ms", "pending_size": 50000}, {"remote_id": "B", "rtt": "1ms"}]}}`,
 			b + `"data": {"routes": [{"remote_id": "A", "rtt": "2ms", "pending_size": 30000}]}}`},
@@ -194,7 +194,7 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 			b + `"data": {"accounts": [{"name": "SHOP", "dropped": {"no_interest": 3}, "last": {"no_interest": [
 			{"time": "2026-12-20T09:30:02Z", "subject": "orders.new", "from": {"kind": "Client", "cid": 8, "name": "shop"}}]}}]}}`},
 	}}
-	url := serve(t, s.source)
+	url := serve(t, s.startSurvey)
 	next, leave := watch(t, url)
 	other, leaveToo := watch(t, url)
 	v := next()
@@ -218,8 +218,8 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 	if w := other(); len(w.Servers) != 2 {
 		t.Errorf("the other page has servers %+v", w.Servers)
 	}
-	if s.mu.Lock(); s.open != 1 {
-		t.Errorf("%d surveys are open for two pages", s.open)
+	if s.mu.Lock(); s.openSurveys != 1 {
+		t.Errorf("%d surveys are open for two pages", s.openSurveys)
 	}
 	s.mu.Unlock()
 	leave()
@@ -229,8 +229,8 @@ func TestEverybodySeesTheSystem(t *testing.T) {
 
 // At most maxListeners pages may be open. If the survey cannot be started, the server responds with status 503.
 func TestListenersAreLimited(t *testing.T) {
-	s := &system{closed: make(chan struct{}, 1)}
-	h := &hub{startSurvey: s.source, watch: nobodyTraces}
+	s := &fakeSystem{closed: make(chan struct{}, 1)}
+	h := &hub{startSurvey: s.startSurvey, watch: noopWatcher}
 	var open []*pollLoop
 	for range maxListeners {
 		l, err := h.addListener()
@@ -262,7 +262,7 @@ func TestListenersAreLimited(t *testing.T) {
 
 // Empty lists in a view are encoded as [] and never as null, because the page's script expects lists. The test covers
 // the view before any server has responded, and the view of a standalone server.
-func TestSmallSystem(t *testing.T) {
+func TestEmptyListsAreNotNull(t *testing.T) {
 	var none, one inbox
 	one.add("STATSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "statsz": {}}`))
 	one.add("JSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"account_details": [{"stream_detail": [{"name": "S"}]}]}}`))
@@ -297,8 +297,8 @@ func TestLargeSystem(t *testing.T) {
 }
 
 // The trace form responds with a page for the iframe: either the trace page or an error page.
-func TestWhereWouldThisGo(t *testing.T) {
-	url := serveWith(t, (&system{}).source, func(_ context.Context, q TraceRequest) (*tracepage.Report, error) {
+func TestTraceForm(t *testing.T) {
+	url := serveWithTracer(t, (&fakeSystem{}).startSurvey, func(_ context.Context, q TraceRequest) (*tracepage.Report, error) {
 		if q != (TraceRequest{Subject: "orders.new", User: "shop", Password: "p&q"}) {
 			return nil, fmt.Errorf("%q is no subject", q.Subject)
 		}
@@ -347,7 +347,7 @@ func TestWhereWouldThisGo(t *testing.T) {
 }
 
 // Servers keep their positions in the drawing when a link between them starts to have pending bytes.
-func TestServersStayOnTheDrawing(t *testing.T) {
+func TestPendingBytesDoNotMoveServers(t *testing.T) {
 	views := make([]*View, 2)
 	for i := range views {
 		v := &View{Servers: []ServerView{{Name: "a-1", Cluster: "A"}, {Name: "a-2", Cluster: "A"}, {Name: "a-3", Cluster: "A"}, {Name: "b-1", Cluster: "B"}, {Name: "b-2", Cluster: "B"}}}

@@ -8,7 +8,7 @@ import (
 // An application sends two messages with the same traceparent, and they are forwarded to different servers. The traces
 // of those servers arrive in reverse order, one even before the first server's trace. Each trace must still be matched
 // to the right message.
-func TestTracesOfOneSpan(t *testing.T) {
+func TestMessagesWithSameTraceparent(t *testing.T) {
 	const context = `"traceparent": ["00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"]`
 	first := func(subject, to string) []byte {
 		return fmt.Appendf(nil, `{"server": {"name": "first"}, "request": {"header": {%s, "Customer": ["Ms Secret"]}}, "hops": 1, "events": [

@@ -39,15 +39,15 @@ func message(server, hop string, begin time.Duration, events ...trace.Event) *tr
 	return m
 }
 
-func came(kind trace.Kind) trace.Event {
+func ingressEvent(kind trace.Kind) trace.Event {
 	return trace.Event{Type: trace.InType, Kind: kind, CID: 5, Name: "shop", Account: "SHOP"}
 }
 
-func client(name, failure string) trace.Event {
+func clientEgressEvent(name, failure string) trace.Event {
 	return trace.Event{Type: trace.EgressType, CID: 6, Name: name, Subscription: "orders.>", Error: failure}
 }
 
-func forward(to, hop, failure string) trace.Event {
+func routeEgressEvent(to, hop, failure string) trace.Event {
 	return trace.Event{Type: trace.EgressType, Kind: trace.Route, Name: to, Hop: hop, Error: failure}
 }
 
@@ -63,8 +63,8 @@ func report(t *testing.T, list ...*trace.Message) *Report {
 	return &Report{Root: c.Root(), Subject: "orders.new", Size: 14, Delivered: true, Published: start, Build: "v1"}
 }
 
-// pageOf returns the HTML page for r, and the text of its body with the tags removed.
-func pageOf(t *testing.T, r *Report) (page, text string) {
+// renderPage returns the HTML page for r, and the text of its body with the tags removed.
+func renderPage(t *testing.T, r *Report) (page, text string) {
 	t.Helper()
 	var b bytes.Buffer
 	if err := HTML(&b, r); err != nil {
@@ -106,12 +106,12 @@ func TestPictureIsCurrent(t *testing.T) {
 // as an upper bound instead, and notes that the clocks differ.
 func TestClocksThatDiffer(t *testing.T) {
 	r := report(t,
-		message("S1", "", 0, came(trace.Client), forward("behind", "1", ""), forward("ahead", "2", ""), forward("right", "3", "")),
-		message("behind", "1", -time.Hour, came(trace.Route), client("billing", "")),
-		message("ahead", "2", time.Hour, came(trace.Route), client("audit", "")),
-		message("right", "3", 5*time.Millisecond, came(trace.Route)))
+		message("S1", "", 0, ingressEvent(trace.Client), routeEgressEvent("behind", "1", ""), routeEgressEvent("ahead", "2", ""), routeEgressEvent("right", "3", "")),
+		message("behind", "1", -time.Hour, ingressEvent(trace.Route), clientEgressEvent("billing", "")),
+		message("ahead", "2", time.Hour, ingressEvent(trace.Route), clientEgressEvent("audit", "")),
+		message("right", "3", 5*time.Millisecond, ingressEvent(trace.Route)))
 	r.ReturnTimes = map[string]time.Duration{"1": 8 * time.Millisecond, "2": 9 * time.Millisecond, "3": 9 * time.Millisecond}
-	_, text := pageOf(t, r)
+	_, text := renderPage(t, r)
 	for _, want := range []string{
 		"behind in cluster C by route within 8 ms delivered to billing by subscription orders.> + 1 ms",
 		"ahead in cluster C by route within 9 ms",
@@ -130,28 +130,28 @@ func TestClocksThatDiffer(t *testing.T) {
 
 // A failed delivery is shown at the step where it happened, with the same wording as in midge explain.
 func TestFaultsAreExplained(t *testing.T) {
-	refused := came(trace.Client)
+	refused := ingressEvent(trace.Client)
 	refused.Error = trace.PublishDenied("orders.new")
 	for _, c := range []struct {
 		name   string
 		report *Report
 		want   []string
 	}{
-		{"a receiver may not", report(t, message("S1", "", 0, came(trace.Client), client("audit", ""), client("billing", trace.NotDeliveredSubscriptionDenied))),
+		{"a receiver may not", report(t, message("S1", "", 0, ingressEvent(trace.Client), clientEgressEvent("audit", ""), clientEgressEvent("billing", trace.NotDeliveredSubscriptionDenied))),
 			[]string{"Delivered to 1 client, but not to 1 other.", "not delivered to billing by subscription orders.> because " + explain.MayNotReceive}},
 		{"the sender may not", report(t, message("S1", "", 0, refused)),
 			[]string{`Not delivered (permission): its sender may not publish to "orders.new".`}},
-		{"nobody subscribes", report(t, message("S1", "", 0, came(trace.Client))),
+		{"nobody subscribes", report(t, message("S1", "", 0, ingressEvent(trace.Client))),
 			[]string{"Not delivered (no interest): nobody subscribes to it.", "went no further"}},
-		{"a stream refuses", report(t, message("S1", "", 0, came(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: "ORDERS", Error: "msgid is duplicate"})),
+		{"a stream refuses", report(t, message("S1", "", 0, ingressEvent(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: "ORDERS", Error: "msgid is duplicate"})),
 			[]string{"not stored in stream ORDERS because msgid is duplicate"}},
-		{"an old server", report(t, message("S1", "", 0, came(trace.Client), forward("old", "1", trace.NotDeliveredNoSupport), forward("older", "2", trace.DeliveredNoSupport))),
+		{"an old server", report(t, message("S1", "", 0, ingressEvent(trace.Client), routeEgressEvent("old", "1", trace.NotDeliveredNoSupport), routeEgressEvent("older", "2", trace.DeliveredNoSupport))),
 			[]string{"not sent on to old by route because it cannot trace, and the message was only to be traced", "older in cluster C by route (it cannot trace: what it did is not known)"}},
-		{"a trace is lost", report(t, message("S1", "", 0, came(trace.Client), forward("S2", "1", ""))),
+		{"a trace is lost", report(t, message("S1", "", 0, ingressEvent(trace.Client), routeEgressEvent("S2", "1", ""))),
 			[]string{"S2 in cluster C by route (no trace came from it)", "No trace came from S2."}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, text := pageOf(t, c.report)
+			_, text := renderPage(t, c.report)
 			for _, want := range c.want {
 				if !strings.Contains(text, want) {
 					t.Errorf("no %q in\n%s", want, text)
@@ -164,11 +164,11 @@ func TestFaultsAreExplained(t *testing.T) {
 // If the report has a result from midge explain, the page names the responsible rule and its position in the
 // configuration file.
 func TestPageHasTheExplanation(t *testing.T) {
-	r := report(t, message("S1", "", 0, came(trace.Client)))
+	r := report(t, message("S1", "", 0, ingressEvent(trace.Client)))
 	because := explain.Step{Text: "nobody subscribes to <it>", At: "shop.conf:7:8"}
 	r.Explanation = &explain.Answer{Verdict: explain.NotDelivered, Rule: explain.ByInterest, Because: &because, Notes: []explain.Step{because},
 		Steps: []explain.Step{{Text: "account SHOP maps it"}}, Nearest: []string{"order.*"}}
-	_, text := pageOf(t, r)
+	_, text := renderPage(t, r)
 	for _, want := range []string{"Not delivered (no interest): nobody subscribes to <it>.", "see shop.conf:7:8", "account SHOP maps it", "Similar subjects that somebody subscribes to: order.*"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
@@ -212,17 +212,17 @@ func FuzzPage(f *testing.F) {
 	}
 	f.Add("", "x", int64(0), int64(0), 0)
 	f.Fuzz(func(t *testing.T, a, b string, early, late int64, kind int) {
-		odd := forward(a, "2", b)
+		odd := routeEgressEvent(a, "2", b)
 		odd.Kind = trace.Kind(kind)
-		first := message(a, "", time.Duration(early), came(trace.Client), client(a, b), client("", ""), forward(b, "1", ""), odd,
+		first := message(a, "", time.Duration(early), ingressEvent(trace.Client), clientEgressEvent(a, b), clientEgressEvent("", ""), routeEgressEvent(b, "1", ""), odd,
 			trace.Event{Type: trace.JetStreamType, Stream: a, StoredSubject: b}, trace.Event{Type: trace.ServiceImportType, Account: a, To: b})
 		first.Server.Cluster = b
 		first.Request.Header = map[string][]string{a: {b}, "Authorization": {"hunter2"}}
 		first.Events[2].Time = time.Unix(0, late)
-		r := report(t, first, message(b, "1", time.Duration(late), came(trace.Route), client(b, a)))
+		r := report(t, first, message(b, "1", time.Duration(late), ingressEvent(trace.Route), clientEgressEvent(b, a)))
 		r.Subject = a
 		r.ReturnTimes = map[string]time.Duration{"1": time.Duration(early)}
-		page, _ := pageOf(t, r)
+		page, _ := renderPage(t, r)
 		if strings.Count(page, "<script") != 1 || strings.Contains(page, "hunter2") || strings.ContainsAny(page, "\x00\x1b\u202e") {
 			t.Fatalf("the page has what it should not:\n%s", page)
 		}
@@ -237,7 +237,7 @@ func FuzzPage(f *testing.F) {
 		}
 		checkXML(t, picture.Bytes())
 		// The same where only a stream hears of the message.
-		pageOf(t, report(t, message(a, "", 0, came(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: a, Error: b})))
+		renderPage(t, report(t, message(a, "", 0, ingressEvent(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: a, Error: b})))
 	})
 }
 
@@ -246,7 +246,7 @@ func TestEveryHopIsOnTheDrawing(t *testing.T) {
 	from, to := testutil.Seeds(50)
 	for seed := from; seed < to; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		all, servers := []*trace.Message{message("S0", "", 0, came(trace.Client))}, map[string]bool{"S0": true}
+		all, servers := []*trace.Message{message("S0", "", 0, ingressEvent(trace.Client))}, map[string]bool{"S0": true}
 		for range rnd.IntN(40) {
 			sender := all[rnd.IntN(len(all))]
 			name := fmt.Sprint("S", rnd.IntN(30))
@@ -254,8 +254,8 @@ func TestEveryHopIsOnTheDrawing(t *testing.T) {
 			if strings.Count(hop, ".") > 10 {
 				continue
 			}
-			sender.Events = append(sender.Events, forward(name, hop, ""))
-			m := message(name, hop, time.Duration(rnd.IntN(1000)), came(trace.Route))
+			sender.Events = append(sender.Events, routeEgressEvent(name, hop, ""))
+			m := message(name, hop, time.Duration(rnd.IntN(1000)), ingressEvent(trace.Route))
 			m.Server.Cluster = fmt.Sprint("C", name[len(name)-1:])
 			all, servers[name] = append(all, m), true
 		}
@@ -271,9 +271,9 @@ func TestEveryHopIsOnTheDrawing(t *testing.T) {
 
 // Pages have a limit, which the error names.
 func TestLimits(t *testing.T) {
-	first := message("S1", "", 0, came(trace.Client))
+	first := message("S1", "", 0, ingressEvent(trace.Client))
 	for i := range MaxServers {
-		first.Events = append(first.Events, forward(fmt.Sprint("S", i+2), fmt.Sprint(i+1), ""))
+		first.Events = append(first.Events, routeEgressEvent(fmt.Sprint("S", i+2), fmt.Sprint(i+1), ""))
 	}
 	if err := HTML(io.Discard, report(t, first)); err == nil || !strings.Contains(err.Error(), "passed 301 servers, and a page shows 300 at most") {
 		t.Errorf("301 servers: %v", err)
@@ -284,7 +284,7 @@ func TestLimits(t *testing.T) {
 	}
 	first.Events = first.Events[:1]
 	for range MaxSteps {
-		first.Events = append(first.Events, client("c", ""))
+		first.Events = append(first.Events, clientEgressEvent("c", ""))
 	}
 	if err := SVG(io.Discard, report(t, first)); err == nil || !strings.Contains(err.Error(), "5001 events") {
 		t.Errorf("too many events: %v", err)

@@ -15,7 +15,7 @@ func TestVerdictCountsOnlyStreamsThatStore(t *testing.T) {
 		"Stream S had not decided yet.":                    {},
 	} {
 		e.Type, e.Stream = trace.JetStreamType, "S"
-		if _, text := pageOf(t, report(t, message("N1", "", 0, came(trace.Client), e))); !strings.Contains(text, want) {
+		if _, text := renderPage(t, report(t, message("N1", "", 0, ingressEvent(trace.Client), e))); !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}

@@ -53,8 +53,8 @@ type archivedPending struct {
 	Timestamp int64  // nanoseconds
 }
 
-// archived converts the consumer to its form in an archive.
-func (c *Consumer) archived() *archivedConsumer {
+// toArchived converts the consumer to its form in an archive.
+func (c *Consumer) toArchived() *archivedConsumer {
 	st := c.State
 	a := &archivedConsumer{Created: c.Created, Start: c.StartSeq, Resume: c.ResumeSeq, Config: c.Config}
 	p := &a.State
@@ -75,8 +75,8 @@ func (c *Consumer) archived() *archivedConsumer {
 	return a
 }
 
-// state converts the archived state to a store.ConsumerState.
-func (p *archivedState) state() *store.ConsumerState {
+// toConsumerState converts the archived state to a store.ConsumerState.
+func (p *archivedState) toConsumerState() *store.ConsumerState {
 	pending := make([]store.Pending, 0, len(p.Pending))
 	for seq, w := range p.Pending {
 		pending = append(pending, store.Pending{StreamSeq: seq, ConsumerSeq: w.Sequence, Time: w.Timestamp})
@@ -123,5 +123,5 @@ func readConsumer(name string, text []byte, decodeConfig ConfigDecoder) (*Consum
 	if err != nil {
 		return nil, err
 	}
-	return &Consumer{Name: name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: cfg, State: a.State.state()}, nil
+	return &Consumer{Name: name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: cfg, State: a.State.toConsumerState()}, nil
 }

@@ -46,7 +46,7 @@ func Write(to io.Writer, c *Contents) error {
 		return err
 	}
 	for i := range c.Consumers {
-		if err := putJSON(consumerEntryPrefix+c.Consumers[i].Name, c.Consumers[i].archived()); err != nil {
+		if err := putJSON(consumerEntryPrefix+c.Consumers[i].Name, c.Consumers[i].toArchived()); err != nil {
 			return err
 		}
 	}

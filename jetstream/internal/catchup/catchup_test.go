@@ -22,23 +22,23 @@ import (
 // world simulates a stream that is replicated on three servers. It runs on one goroutine, and a seeded random generator
 // chooses each step.
 type world struct {
-	rng     *rand.Rand
-	servers [replicas]*server
-	links   [replicas][replicas][][]byte // frames in transit, indexed by sender and then by receiver
-	cut     [replicas][replicas]bool
-	calm    bool
-	busy    bool  // the leader is too busy to serve snapshots
-	err     error // the first error that a state machine found
+	rng          *rand.Rand
+	servers      [replicas]*server
+	links        [replicas][replicas][][]byte // frames in transit, indexed by sender and then by receiver
+	partitioned  [replicas][replicas]bool
+	faultsPaused bool
+	leaderBusy   bool  // the leader is too busy to serve snapshots
+	err          error // the first error that a state machine found
 
 	proposals []*storetest.Model // the expected content of the stream after each proposal of any leader
 	committed []committedTurn    // in order of log index
 
-	// damaged is the server whose disk damages files of the stream, nil for none.
-	damaged *server
-	all     bool  // damage checkpoints and indexes as well as segments
-	failure error // the last error with which the damaged server's store failed
+	// damagedServer is the server whose disk damages files of the stream, nil for none.
+	damagedServer    *server
+	damageAllFiles   bool  // damage checkpoints and indexes as well as segments
+	lastStoreFailure error // the last error with which the damaged server's store failed
 
-	installed, fromFollowers, rolledBack, stopped, flipped, fetched int
+	snapshotsInstalled, snapshotsFromFollowers, turnsRolledBack, serverStops, filesDamaged, piecesFetched int
 }
 
 const replicas = 3
@@ -48,7 +48,7 @@ type committedTurn struct{ index, proposal uint64 }
 
 type server struct {
 	world   *world
-	n       int
+	index   int
 	name    string
 	disk    *vfs.Mem
 	host    *raft.Host
@@ -59,8 +59,8 @@ type server struct {
 // Send implements [raft.Transport].
 func (s *server) Send(to string, frame []byte) {
 	for i, o := range s.world.servers {
-		if o.name == to && !s.world.cut[s.n][i] {
-			s.world.links[s.n][i] = append(s.world.links[s.n][i], slices.Clone(frame))
+		if o.name == to && !s.world.partitioned[s.index][i] {
+			s.world.links[s.index][i] = append(s.world.links[s.index][i], slices.Clone(frame))
 		}
 	}
 }
@@ -72,17 +72,17 @@ type machine struct {
 	sender   Sender
 	receiver Receiver
 
-	runner      *storetest.Runner // makes random changes; nil unless this replica leads
-	uncommitted []uint64          // this leader's uncommitted proposals, as indexes into world.proposals
-	staged      bool              // the store has changes that have not been proposed yet
-	// unsure is the log index from which the store can be compared with the model. Before that index, an installed
+	runner           *storetest.Runner // makes random changes; nil unless this replica leads
+	uncommitted      []uint64          // this leader's uncommitted proposals, as indexes into world.proposals
+	hasStagedChanges bool              // the store has changes that have not been proposed yet
+	// comparableFromIndex is the log index from which the store can be compared with the model. Before that index, an installed
 	// snapshot may already include the removals of later entries.
-	unsure uint64
-	failed bool
+	comparableFromIndex uint64
+	failed              bool
 }
 
-// top returns the last index that any replica has applied.
-func (w *world) top() uint64 {
+// lastCommittedIndex returns the last index that any replica has applied.
+func (w *world) lastCommittedIndex() uint64 {
 	if len(w.committed) == 0 {
 		return 0
 	}
@@ -99,11 +99,11 @@ func (w *world) modelAt(index uint64) *storetest.Model {
 	return storetest.NewModel(1, store.FileMsgBytes)
 }
 
-// problem records err, if it is not nil, as the error of the simulation. A failed store on the damaged server is
+// recordError records err, if it is not nil, as the error of the simulation. A failed store on the damaged server is
 // expected, and only makes that server restart.
-func (m *machine) problem(err error) {
-	if d := m.world.damaged; err != nil && d != nil && d.machine == m && errors.Is(errors.Join(err, m.store.Sync()), store.ErrFailed) {
-		m.failed, m.world.failure = true, err // step restarts the server
+func (m *machine) recordError(err error) {
+	if d := m.world.damagedServer; err != nil && d != nil && d.machine == m && errors.Is(errors.Join(err, m.store.Sync()), store.ErrFailed) {
+		m.failed, m.world.lastStoreFailure = true, err // step restarts the server
 		return
 	}
 	if err != nil && m.world.err == nil {
@@ -111,30 +111,30 @@ func (m *machine) problem(err error) {
 	}
 }
 
-// commit records that a proposal was committed at index, and checks that no other replica has a different proposal at
+// recordCommit records that a proposal was committed at index, and checks that no other replica has a different proposal at
 // that index.
-func (m *machine) commit(index, proposal uint64) {
+func (m *machine) recordCommit(index, proposal uint64) {
 	w := m.world
-	if index > w.top() {
+	if index > w.lastCommittedIndex() {
 		w.committed = append(w.committed, committedTurn{index, proposal})
 	}
 	for i := len(w.committed) - 1; i >= 0 && w.committed[i].index >= index; i-- {
 		if w.committed[i].index == index && w.committed[i].proposal != proposal {
-			m.problem(fmt.Errorf("entry %d is turn %d here, and %d elsewhere", index, proposal, w.committed[i].proposal))
+			m.recordError(fmt.Errorf("entry %d is turn %d here, and %d elsewhere", index, proposal, w.committed[i].proposal))
 		}
 	}
 }
 
-func (m *machine) compare() {
+func (m *machine) compareWithModel() {
 	at := m.store.State().Applied
-	if m.failed || at == 0 || at < m.unsure || len(m.uncommitted) > 0 || m.staged {
+	if m.failed || at == 0 || at < m.comparableFromIndex || len(m.uncommitted) > 0 || m.hasStagedChanges {
 		return
 	}
-	if d := m.world.damaged; d != nil && d.machine == m && !m.repair(m.world.modelAt(at)) {
+	if d := m.world.damagedServer; d != nil && d.machine == m && !m.repair(m.world.modelAt(at)) {
 		return
 	}
 	if err := m.world.modelAt(at).Check(m.store); err != nil {
-		m.problem(fmt.Errorf("after entry %d: %w", at, err))
+		m.recordError(fmt.Errorf("after entry %d: %w", at, err))
 	}
 }
 
@@ -151,7 +151,7 @@ func (m *machine) repair(model *storetest.Model) bool {
 	if errors.Is(err, store.ErrReplicasUnavailable) {
 		return false
 	}
-	m.problem(err)
+	m.recordError(err)
 	return m.store.State().Lost.Count == 0
 }
 
@@ -159,7 +159,7 @@ func (m *machine) repair(model *storetest.Model) bool {
 // replicas have removed it in the meantime.
 func (m *machine) readAll(model *storetest.Model) error {
 	s, later := m.store, map[uint64]bool{}
-	for _, x := range m.world.modelAt(m.world.top()).Msgs {
+	for _, x := range m.world.modelAt(m.world.lastCommittedIndex()).Msgs {
 		later[x.Seq] = true
 	}
 	if st := s.State(); st.Messages != uint64(len(model.Msgs)) {
@@ -180,11 +180,11 @@ func (m *machine) readAll(model *storetest.Model) error {
 	return nil
 }
 
-// flip damages one of the stream's files on a server. It either flips a few bits or truncates the file.
-func (s *server) flip() {
+// damageRandomFile damages one of the stream's files on a server. It either flips a few bits or truncates the file.
+func (s *server) damageRandomFile() {
 	var names []string
 	for _, name := range s.disk.Files() {
-		if strings.HasPrefix(name, "stream/") && (strings.HasSuffix(name, ".seg") || s.world.all) && len(s.disk.Bytes(name)) > 0 {
+		if strings.HasPrefix(name, "stream/") && (strings.HasSuffix(name, ".seg") || s.world.damageAllFiles) && len(s.disk.Bytes(name)) > 0 {
 			names = append(names, name)
 		}
 	}
@@ -194,10 +194,10 @@ func (s *server) flip() {
 	rng := s.world.rng
 	name := names[rng.IntN(len(names))]
 	b := s.disk.Bytes(name)
-	s.world.flipped++
+	s.world.filesDamaged++
 	switch rng.IntN(10) {
 	case 0:
-		s.disk.Cut(name, int64(rng.IntN(len(b))))
+		s.disk.TruncateDurably(name, int64(rng.IntN(len(b))))
 	default:
 		for range 1 + rng.IntN(3) {
 			b[rng.IntN(len(b))] ^= 1 << rng.IntN(8)
@@ -207,28 +207,28 @@ func (s *server) flip() {
 
 // isIntact reports whether no replica is damaged any more.
 func (w *world) isIntact() bool {
-	return w.damaged == nil || w.damaged.machine.repair(w.modelAt(w.top())) && !w.damaged.machine.failed
+	return w.damagedServer == nil || w.damagedServer.machine.repair(w.modelAt(w.lastCommittedIndex())) && !w.damagedServer.machine.failed
 }
 
 func (m *machine) Applied() uint64 { return m.store.State().Applied }
 
 func (m *machine) Apply(index uint64, entry []byte) error {
-	m.commit(index, binary.LittleEndian.Uint64(entry))
+	m.recordCommit(index, binary.LittleEndian.Uint64(entry))
 	if err := m.store.Apply(index, entry[8:], func(*store.Record) {}); err != nil {
 		return err
 	}
-	m.compare()
+	m.compareWithModel()
 	return nil
 }
 
 func (m *machine) Committed(index uint64) error {
 	proposal := m.uncommitted[0]
 	m.uncommitted = m.uncommitted[1:]
-	m.commit(index, proposal)
+	m.recordCommit(index, proposal)
 	if err := m.store.WriteCommitted(index); err != nil {
 		return err
 	}
-	m.compare()
+	m.compareWithModel()
 	return nil
 }
 
@@ -236,18 +236,18 @@ func (m *machine) Lead(uint64) {
 	model := m.world.modelAt(m.store.State().Applied)
 	m.runner = storetest.NewRunner(m.world.rng.Uint64(), m.store, model)
 	m.runner.Clock = max(m.runner.Clock, model.LastTime)
-	m.problem(m.store.SetLimits(model.Limits))
+	m.recordError(m.store.SetLimits(model.Limits))
 }
 
 func (m *machine) Follow(string) {
-	m.world.rolledBack += len(m.uncommitted)
-	m.runner, m.uncommitted, m.staged = nil, nil, false
-	m.problem(m.store.Rollback())
-	m.compare()
+	m.world.turnsRolledBack += len(m.uncommitted)
+	m.runner, m.uncommitted, m.hasStagedChanges = nil, nil, false
+	m.recordError(m.store.Rollback())
+	m.compareWithModel()
 }
 
 func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
-	if m.world.busy && m.runner != nil {
+	if m.world.leaderBusy && m.runner != nil {
 		return nil, store.ErrUncommitted
 	}
 	return m.sender.Snapshot(m.store, index, ask)
@@ -256,34 +256,34 @@ func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	ask, err := m.receiver.InstallSnapshot(m.store, index, part, first, func(*store.Record) {})
 	if ask == nil && err == nil {
-		m.world.installed++
-		if m.world.busy {
-			m.world.fromFollowers++
+		m.world.snapshotsInstalled++
+		if m.world.leaderBusy {
+			m.world.snapshotsFromFollowers++
 		}
-		m.unsure = m.world.top()
+		m.comparableFromIndex = m.world.lastCommittedIndex()
 	}
 	return ask, err
 }
 
-func (m *machine) End(err error) { m.problem(fmt.Errorf("the group has ended: %w", err)) }
+func (m *machine) End(err error) { m.recordError(fmt.Errorf("the group has ended: %w", err)) }
 
-// turn makes a random change on a leader and proposes it.
-func (s *server) turn(g *raft.Group) error {
+// proposeRandomChange makes a random change on a leader and proposes it.
+func (s *server) proposeRandomChange(g *raft.Group) error {
 	m := s.machine
 	if m.runner == nil || len(m.uncommitted) > 2 {
 		return nil
 	}
-	damaged := s == s.world.damaged && !m.repair(m.runner.Model)
-	if damaged && !m.staged { // make no changes: the store can only estimate the sizes of damaged messages
+	damaged := s == s.world.damagedServer && !m.repair(m.runner.Model)
+	if damaged && !m.hasStagedChanges { // make no changes: the store can only estimate the sizes of damaged messages
 		return nil
 	}
-	m.staged = true
+	m.hasStagedChanges = true
 	for range 1 + s.world.rng.IntN(3) {
-		if s.world.calm || damaged { // propose only the staged changes, which repairs have to wait for
+		if s.world.faultsPaused || damaged { // propose only the staged changes, which repairs have to wait for
 			break
 		}
 		err := m.runner.Step()
-		if st, want := m.store.State(), m.runner.Model.Totals(); s == s.world.damaged && (st.Messages != want.Messages || st.Bytes != want.Bytes) {
+		if st, want := m.store.State(), m.runner.Model.Totals(); s == s.world.damagedServer && (st.Messages != want.Messages || st.Bytes != want.Bytes) {
 			return store.ErrUncommitted // a limit removed messages based on the estimated size of newly found damage
 		}
 		if err != nil {
@@ -293,7 +293,7 @@ func (s *server) turn(g *raft.Group) error {
 	var err error
 	perr := g.Propose(func(index uint64) (changes []byte) {
 		changes, err = m.store.Changes(index)
-		m.staged = false
+		m.hasStagedChanges = false
 		if err != nil || changes == nil {
 			return nil
 		}
@@ -313,24 +313,24 @@ var _ [raft.MaxPartBytes - maxPieceBytes]struct{} // compile-time check that a p
 func (s *server) newMachine() (*machine, error) {
 	st, err := file.Open(file.Options{
 		FS: s.disk, Dir: "stream", Identity: 7, Sync: file.SyncInterval, Replicated: true,
-		SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000, Compress: s.n == 1,
+		SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000, Compress: s.index == 1,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if d := st.Recovery().Damage; len(d) > 0 && s.world.damaged != s {
+	if d := st.Recovery().Damage; len(d) > 0 && s.world.damagedServer != s {
 		return nil, fmt.Errorf("damage: %v", d)
 	}
 	st.RepairFrom(s.fetcher().Fetch)
 	unsure := uint64(0)
 	if s.machine != nil {
-		unsure = s.machine.unsure
+		unsure = s.machine.comparableFromIndex
 	}
-	if s == s.world.damaged { // its applied index may be older than removals that a compaction has already made
-		unsure = s.world.top()
+	if s == s.world.damagedServer { // its applied index may be older than removals that a compaction has already made
+		unsure = s.world.lastCommittedIndex()
 	}
-	s.machine = &machine{world: s.world, store: st, unsure: unsure}
-	s.machine.compare()
+	s.machine = &machine{world: s.world, store: st, comparableFromIndex: unsure}
+	s.machine.compareWithModel()
 	return s.machine, nil
 }
 
@@ -348,9 +348,9 @@ func (s *server) fetcher() *Fetcher {
 		},
 		SendRequest: func(name string, q *Request, a *Response) error {
 			for i, o := range s.world.servers {
-				if o.name == name && o.host != nil && !s.world.cut[s.n][i] {
+				if o.name == name && o.host != nil && !s.world.partitioned[s.index][i] {
 					*a = *Serve(o.machine.store, q)
-					s.world.fetched += min(1, len(a.Piece))
+					s.world.piecesFetched += min(1, len(a.Piece))
 					return nil
 				}
 			}
@@ -383,7 +383,7 @@ func (s *server) start() error {
 // stop simulates kill -9 or, if power is set, a power loss.
 func (s *server) stop(power bool) {
 	w := s.world
-	w.stopped++
+	w.serverStops++
 	if power {
 		s.disk = s.disk.Crash(w.rng)
 	} else {
@@ -391,7 +391,7 @@ func (s *server) stop(power bool) {
 	}
 	s.host, s.batch = nil, nil
 	for i := range w.servers {
-		w.links[s.n][i], w.links[i][s.n] = nil, nil
+		w.links[s.index][i], w.links[i][s.index] = nil, nil
 	}
 }
 
@@ -399,7 +399,7 @@ func (s *server) stop(power bool) {
 func (w *world) step() error {
 	s := w.servers[w.rng.IntN(replicas)]
 	if s.host == nil {
-		if w.calm || w.rng.IntN(100) == 0 {
+		if w.faultsPaused || w.rng.IntN(100) == 0 {
 			return s.start()
 		}
 		return nil
@@ -415,8 +415,8 @@ func (w *world) step() error {
 		s.host.Tick()
 	case k < 700:
 		from := w.rng.IntN(replicas)
-		if q := w.links[from][s.n]; len(q) > 0 {
-			w.links[from][s.n] = q[1:]
+		if q := w.links[from][s.index]; len(q) > 0 {
+			w.links[from][s.index] = q[1:]
 			err = s.host.Receive(w.servers[from].name, q[0])
 		}
 	case k < 850:
@@ -425,8 +425,8 @@ func (w *world) step() error {
 			s.host.FinishWrite(b, b.Write())
 		}
 	case k < 900:
-		if g != nil && g.Leads() && (!w.calm || s.machine.staged) {
-			err = s.turn(g)
+		if g != nil && g.Leads() && (!w.faultsPaused || s.machine.hasStagedChanges) {
+			err = s.proposeRandomChange(g)
 		}
 	case k < 920: // compact the log up to the entry that the store has applied
 		if g != nil && len(s.machine.uncommitted) == 0 {
@@ -436,8 +436,8 @@ func (w *world) step() error {
 		}
 	case k < 925:
 		_, merr := s.machine.store.Maintain(0)
-		s.machine.problem(merr)
-	case k < 930 && !w.calm:
+		s.machine.recordError(merr)
+	case k < 930 && !w.faultsPaused:
 		w.injectFault(s)
 		return nil
 	}
@@ -445,7 +445,7 @@ func (w *world) step() error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrTooManyUncommitted), errors.Is(err, raft.ErrTransferring):
 		err = nil
 	case errors.Is(err, store.ErrUncommitted), // the model has the change, the store does not
-		s == w.damaged && errors.Is(err, store.ErrFailed): // once reopened, the store ends before the damage
+		s == w.damagedServer && errors.Is(err, store.ErrFailed): // once reopened, the store ends before the damage
 		s.stop(false)
 		return nil
 	}
@@ -466,18 +466,18 @@ func (w *world) injectFault(s *server) {
 		s.stop(true)
 	case k < 6:
 		to := w.rng.IntN(replicas)
-		w.cut[s.n][to] = !w.cut[s.n][to]
-		w.cut[to][s.n] = w.cut[s.n][to]
+		w.partitioned[s.index][to] = !w.partitioned[s.index][to]
+		w.partitioned[to][s.index] = w.partitioned[s.index][to]
 	case k < 9:
-		w.cut = [replicas][replicas]bool{}
+		w.partitioned = [replicas][replicas]bool{}
 	case k == 9:
 		if g := s.host.Group(group); g != nil {
 			_ = g.TransferLeadership("") // without a successor it keeps leading
 		}
-	case k < 20 && s == w.damaged:
+	case k < 20 && s == w.damagedServer:
 		g := s.host.Group(group)
 		if g != nil && !slices.ContainsFunc(g.Members(), func(m raft.Member) bool { return m.Role&raft.Voter == 0 }) {
-			s.flip() // all members are voters, so the others have every committed entry
+			s.damageRandomFile() // all members are voters, so the others have every committed entry
 		}
 	}
 }
@@ -485,7 +485,7 @@ func (w *world) injectFault(s *server) {
 // String describes the state of every replica.
 func (w *world) String() (text string) {
 	for _, s := range w.servers {
-		text += fmt.Sprintf("; %s: applied %d of %d, %d uncommitted", s.name, s.machine.store.State().Applied, w.top(), len(s.machine.uncommitted))
+		text += fmt.Sprintf("; %s: applied %d of %d, %d uncommitted", s.name, s.machine.store.State().Applied, w.lastCommittedIndex(), len(s.machine.uncommitted))
 		if s.host != nil && s.host.Group(group) != nil {
 			text += fmt.Sprintf(", leader %q, members %v", s.host.Group(group).Leader(), s.host.Group(group).Members())
 		}
@@ -493,12 +493,12 @@ func (w *world) String() (text string) {
 	return text
 }
 
-// settled reports whether all servers are running members, have applied every committed entry, and have no uncommitted
+// hasConverged reports whether all servers are running members, have applied every committed entry, and have no uncommitted
 // changes.
-func (w *world) settled() bool {
+func (w *world) hasConverged() bool {
 	for _, s := range w.servers {
 		if s.host == nil || s.host.Group(group) == nil || len(s.host.Group(group).Members()) != replicas ||
-			s.machine.store.State().Applied < w.top() || len(s.machine.uncommitted) > 0 || s.machine.staged {
+			s.machine.store.State().Applied < w.lastCommittedIndex() || len(s.machine.uncommitted) > 0 || s.machine.hasStagedChanges {
 			return false
 		}
 	}
@@ -507,14 +507,14 @@ func (w *world) settled() bool {
 
 // simulate runs the simulation for one seed. It begins to inject faults once the group has three replicas.
 func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 4)), calm: true}
+	w := &world{rng: rand.New(rand.NewPCG(seed, 4)), faultsPaused: true}
 	names := []string{}
 	for i := range w.servers {
-		w.servers[i] = &server{world: w, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
+		w.servers[i] = &server{world: w, index: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
 		names = append(names, w.servers[i].name)
 	}
 	if damaged {
-		w.damaged, w.all = w.servers[seed%replicas], seed%2 == 0
+		w.damagedServer, w.damageAllFiles = w.servers[seed%replicas], seed%2 == 0
 	}
 	for _, s := range w.servers {
 		if err := s.start(); err != nil {
@@ -524,14 +524,14 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	if _, err := w.servers[0].host.Bootstrap(group, w.servers[0].machine); err != nil {
 		return w, err
 	}
-	for n := 0; n < steps || !w.settled() || !w.isIntact(); n++ {
+	for n := 0; n < steps || !w.hasConverged() || !w.isIntact(); n++ {
 		switch {
 		case n == steps:
-			w.calm, w.busy, w.cut = true, false, [replicas][replicas]bool{}
+			w.faultsPaused, w.leaderBusy, w.partitioned = true, false, [replicas][replicas]bool{}
 		case n > steps+500_000:
-			return w, fmt.Errorf("it does not settle: %v%s", w.failure, w)
-		case w.calm && n < steps && w.settled():
-			w.calm, w.busy = false, busy
+			return w, fmt.Errorf("it does not settle: %v%s", w.lastStoreFailure, w)
+		case w.faultsPaused && n < steps && w.hasConverged():
+			w.faultsPaused, w.leaderBusy = false, busy
 		}
 		if n%50 == 0 {
 			for _, s := range w.servers {
@@ -546,7 +546,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	}
 	for _, s := range w.servers {
 		s.machine.store.RepairFrom(nil) // check only what is on the server's own disk
-		if err := w.modelAt(w.top()).Check(s.machine.store); err != nil {
+		if err := w.modelAt(w.lastCommittedIndex()).Check(s.machine.store); err != nil {
 			return w, fmt.Errorf("%s in the end: %w", s.name, err)
 		}
 	}
@@ -566,12 +566,12 @@ func TestReplicasStayEqual(t *testing.T) {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 		turns += len(w.committed)
-		total.installed, total.fromFollowers = total.installed+w.installed, total.fromFollowers+w.fromFollowers
-		total.rolledBack, total.stopped = total.rolledBack+w.rolledBack, total.stopped+w.stopped
+		total.snapshotsInstalled, total.snapshotsFromFollowers = total.snapshotsInstalled+w.snapshotsInstalled, total.snapshotsFromFollowers+w.snapshotsFromFollowers
+		total.turnsRolledBack, total.serverStops = total.turnsRolledBack+w.turnsRolledBack, total.serverStops+w.serverStops
 	}
 	t.Logf("seeds %d to %d: %d turns committed, %d rolled back; %d snapshots installed, %d of them from followers; %d stops",
-		from, to-1, turns, total.rolledBack, total.installed, total.fromFollowers, total.stopped)
-	if to-from >= 10 && total.fromFollowers == 0 {
+		from, to-1, turns, total.turnsRolledBack, total.snapshotsInstalled, total.snapshotsFromFollowers, total.serverStops)
+	if to-from >= 10 && total.snapshotsFromFollowers == 0 {
 		t.Error("nobody got a snapshot while the leader was busy")
 	}
 }
@@ -594,7 +594,7 @@ func TestDamagedReplicaIsRepaired(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
-		flipped, fetched = flipped+w.flipped, fetched+w.fetched
+		flipped, fetched = flipped+w.filesDamaged, fetched+w.piecesFetched
 	}
 	t.Logf("seeds %d to %d: %d files damaged, %d responses from other replicas", from, to-1, flipped, fetched)
 	if to-from >= 5 && fetched == 0 {

@@ -107,7 +107,7 @@ func (node *Node) manageMembers() {
 	// Only the leader computes the voters and observers. On a follower they stay empty, because they would be outdated
 	// by the time the follower became the leader.
 	if node.group.Leads() {
-		present := node.describePresent()
+		present := node.presentMemberships()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
 		node.recordMembers(present)
 	}
@@ -115,9 +115,9 @@ func (node *Node) manageMembers() {
 	node.group.SetDesiredObservers(observers)
 }
 
-// describePresent returns a membership record for this server and for each other server that is online. It skips
+// presentMemberships returns a membership record for this server and for each other server that is online. It skips
 // servers that belong to another meta group. A record's Disk is 0 if the server's disk ID is not known yet.
-func (node *Node) describePresent() Memberships {
+func (node *Node) presentMemberships() Memberships {
 	present := make(Memberships)
 	for _, o := range append(node.otherServers.present(time.Now()), &node.self) {
 		if o.MetaGroup != "" && o.MetaGroup != node.self.MetaGroup {

@@ -53,7 +53,7 @@ func startCluster(t *testing.T, size int, names ...string) (n *network, leader s
 	return n, n.expectMembers(names...)
 }
 
-func (n *network) check(err error) {
+func (n *network) failOnError(err error) {
 	n.t.Helper()
 	if err != nil {
 		n.t.Fatal(err)
@@ -62,14 +62,14 @@ func (n *network) check(err error) {
 
 // A removed server stays removed while it keeps running, after it restarts, and after all servers restart. It also
 // stays removed under a leader that received the membership record in a snapshot. [JC-37]
-func TestRemovalSticks(t *testing.T) {
+func TestRemovedServerStaysRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := []string{"N1", "N2", "N3", "N4", "N5"}
 		n, first := startCluster(t, 5, all...)
 		rest := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == first })
 		second, rest := rest[0], rest[1:]
-		n.check(n.nodes[first].Remove(second))
-		n.check(n.nodes[first].Remove(first))
+		n.failOnError(n.nodes[first].Remove(second))
+		n.failOnError(n.nodes[first].Remove(first))
 		leader := n.expectMembers(rest...)
 		if err := n.nodes[leader].Remove(first); !errors.Is(err, ErrNotMember) {
 			t.Errorf("the second removal: %v", err)
@@ -86,15 +86,15 @@ func TestRemovalSticks(t *testing.T) {
 
 		n.start("N6")
 		rest = append(rest, "N6")
-		n.check(n.nodes[n.expectMembers(rest...)].TransferLeadership("N6"))
+		n.failOnError(n.nodes[n.expectMembers(rest...)].TransferLeadership("N6"))
 		if leader = n.expectMembers(rest...); leader != "N6" {
 			t.Fatalf("%s leads", leader)
 		}
-		n.check(n.add(leader, "S"))
+		n.failOnError(n.assignStream(leader, "S"))
 		n.wait(time.Second)
 		n.expectStreams(all, "S") // removed servers follow, and no membership record is mistaken for a stream
 
-		n.check(n.nodes[leader].ReadmitServer(first))
+		n.failOnError(n.nodes[leader].ReadmitServer(first))
 		rest = append(rest, first)
 		n.expectMembers(rest...)
 		n.stop(second)
@@ -113,8 +113,8 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 		if err := n.nodes[leader].Remove("N2"); !errors.Is(err, ErrNoMajority) {
 			t.Errorf("removing one of the two that run: %v", err)
 		}
-		n.check(n.nodes[leader].Remove("N3"))
-		n.check(n.nodes[leader].Remove("N2"))
+		n.failOnError(n.nodes[leader].Remove("N3"))
+		n.failOnError(n.nodes[leader].Remove("N2"))
 		n.expectMembers("N1")
 		if err := n.nodes["N1"].Remove("N1"); !errors.Is(err, ErrNoMajority) {
 			t.Errorf("removing the last one: %v", err)
@@ -129,7 +129,7 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 func TestRenamedServersStayMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, leader := startCluster(t, 3, "A1", "A2", "A3")
-		n.check(n.add(leader, "S"))
+		n.failOnError(n.assignStream(leader, "S"))
 
 		n.kill("A1")
 		n.rename("A1", "B1")
@@ -158,10 +158,10 @@ func TestRenamedServersStayMembers(t *testing.T) {
 }
 
 // A removed server stays removed under a new name, even after a new server has taken its former name. [JC-37]
-func TestRemovalSticksThroughRenames(t *testing.T) {
+func TestRemovedServerStaysRemovedWhenRenamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, leader := startCluster(t, 3, "N1", "N2", "N3", "N4")
-		n.check(n.nodes[leader].Remove("N4"))
+		n.failOnError(n.nodes[leader].Remove("N4"))
 		n.expectMembers("N1", "N2", "N3")
 		n.stop("N4")
 		n.expectMembers("N1", "N2", "N3")
@@ -174,7 +174,7 @@ func TestRemovalSticksThroughRenames(t *testing.T) {
 		n.start("X")
 		n.expectMembers("N1", "N2", "N3", "X")
 		n.start("Y")
-		n.check(n.nodes[n.expectMembers("N1", "N2", "N3", "X")].ReadmitServer("Y"))
+		n.failOnError(n.nodes[n.expectMembers("N1", "N2", "N3", "X")].ReadmitServer("Y"))
 		n.expectMembers("N1", "N2", "N3", "X", "Y")
 	})
 }
@@ -198,7 +198,7 @@ func TestRenamedServerIsLost(t *testing.T) {
 					n.start("X")
 					n.expectMembers("N1", "N2", "X")
 				} else {
-					n.check(n.nodes[leader].Remove("X"))
+					n.failOnError(n.nodes[leader].Remove("X"))
 					n.expectMembers("N1", "N2")
 				}
 			})
@@ -236,7 +236,7 @@ func TestRenameToAnUnknownMember(t *testing.T) {
 
 // A server can assign a replica to an offline member even if it has received no announcement from that member since it
 // started.
-func TestPlaceOfAMemberNeverHeard(t *testing.T) {
+func TestPlacementOnMemberOfflineSinceStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := startCluster(t, 3, "N1", "N2", "N3")
 		n.stopAll()

@@ -24,14 +24,14 @@ func TestOldMetaGroupDoesNotEndTheNewOne(t *testing.T) {
 			n.disks["N2"], n.disks["N3"] = vfs.NewMem(), vfs.NewMem()
 			n.start("N2", "N3")
 			n.wait(5 * time.Second)
-			if err := n.add(n.leader("N2", "N3"), "NEW"); err != nil {
+			if err := n.assignStream(n.leader("N2", "N3"), "NEW"); err != nil {
 				t.Fatal(err)
 			}
-			n.move(1, "N1")
+			n.moveToPartition(1, "N1")
 			n.wait(450 * time.Millisecond) // so that the servers do not announce themselves at the same moments
 			n.start("N1")
 			n.wait(time.Second + tenths*time.Second/10)
-			n.move(0, "N1")
+			n.moveToPartition(0, "N1")
 			n.wait(10 * time.Second)
 			if log := n.logs["N2"].String(); strings.Contains(log, errLargerMetaExists.Error()) {
 				t.Fatalf("N2 has left the working meta group:\n%s", log)
@@ -47,15 +47,15 @@ func TestLargerMetaGroupSurvives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
-		n.move(1, "N4", "N5")
+		n.moveToPartition(1, "N4", "N5")
 		all := []string{"N1", "N2", "N3", "N4", "N5"}
 		n.start(all...)
 		n.wait(5 * time.Second)
 		n.leader("N4", "N5")
-		if err := n.add(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
+		if err := n.assignStream(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
 			t.Fatal(err)
 		}
-		n.move(0, "N4", "N5")
+		n.moveToPartition(0, "N4", "N5")
 		n.wait(10 * time.Second)
 		n.leader(all...)
 		n.expectStreams(all, "ONE")

@@ -21,23 +21,23 @@ import (
 
 // network is a simulated network of nodes. Servers in different partitions cannot reach each other.
 type network struct {
-	t         *testing.T
-	size      int
-	nodes     map[string]*Node
-	disks     map[string]*vfs.Mem
-	logs      map[string]*testutil.Log
-	committed map[string]map[meta.Key]string // the committed stream IDs that each server has seen
+	t           *testing.T
+	clusterSize int
+	nodes       map[string]*Node
+	disks       map[string]*vfs.Mem
+	logs        map[string]*testutil.Log
+	committed   map[string]map[meta.Key]string // the committed stream IDs that each server has seen
 
-	frames  atomic.Int64 // frames sent
-	setBack chan string  // servers that have found out that their disk is an old copy
+	framesSent      atomic.Int64 // frames sent
+	revertedServers chan string  // servers that have found out that their disk is an old copy
 
-	mu        sync.Mutex // guards the fields below
-	wired     map[string]*Node
-	partition map[string]int
+	mu             sync.Mutex // guards the fields below
+	connectedNodes map[string]*Node
+	partition      map[string]int
 }
 
-// move moves servers into a partition.
-func (n *network) move(part int, names ...string) {
+// moveToPartition moves servers into a partition.
+func (n *network) moveToPartition(part int, names ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, name := range names {
@@ -45,20 +45,20 @@ func (n *network) move(part int, names ...string) {
 	}
 }
 
-// wire connects a server, or disconnects it if node is nil.
-func (n *network) wire(name string, node *Node) {
+// setNode connects a server, or disconnects it if node is nil.
+func (n *network) setNode(name string, node *Node) {
 	n.nodes[name] = node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.wired[name] = node
+	n.connectedNodes[name] = node
 }
 
-// reach calls f for each other server that the server named from can reach.
-func (n *network) reach(from string, f func(to string, node *Node)) {
+// eachReachable calls f for each other server that the server named from can reach.
+func (n *network) eachReachable(from string, f func(to string, node *Node)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for to, node := range n.wired {
-		if to != from && node != nil && n.wired[from] != nil && n.partition[from] == n.partition[to] {
+	for to, node := range n.connectedNodes {
+		if to != from && node != nil && n.connectedNodes[from] != nil && n.partition[from] == n.partition[to] {
 			f(to, node)
 		}
 	}
@@ -66,9 +66,9 @@ func (n *network) reach(from string, f func(to string, node *Node)) {
 
 func newNetwork(t *testing.T, size int) *network {
 	return &network{
-		t: t, size: size, nodes: map[string]*Node{}, disks: map[string]*vfs.Mem{}, logs: map[string]*testutil.Log{},
-		committed: map[string]map[meta.Key]string{}, wired: map[string]*Node{}, partition: map[string]int{},
-		setBack: make(chan string, size),
+		t: t, clusterSize: size, nodes: map[string]*Node{}, disks: map[string]*vfs.Mem{}, logs: map[string]*testutil.Log{},
+		committed: map[string]map[meta.Key]string{}, connectedNodes: map[string]*Node{}, partition: map[string]int{},
+		revertedServers: make(chan string, size),
 	}
 }
 
@@ -82,11 +82,11 @@ func (n *network) start(names ...string) {
 		heard := make(map[meta.Key]string)
 		n.committed[name] = heard
 		node, err := Open(Options{
-			Server: name, ClusterSize: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
+			Server: name, ClusterSize: n.clusterSize, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
 			Place: func() PlacementInfo { return PlacementInfo{Cluster: "C"} },
 			Send: func(server string, m []byte) {
-				n.frames.Add(1)
-				n.reach(name, func(to string, node *Node) {
+				n.framesSent.Add(1)
+				n.eachReachable(name, func(to string, node *Node) {
 					if to != server {
 						return
 					}
@@ -96,19 +96,19 @@ func (n *network) start(names ...string) {
 				})
 			},
 			Broadcast: func(m []byte) {
-				n.reach(name, func(_ string, node *Node) {
+				n.eachReachable(name, func(_ string, node *Node) {
 					if err := node.HandleAnnouncement(m); err != nil {
 						n.t.Error(err)
 					}
 				})
 			},
 			OnCommitted:    func(k meta.Key, rec *meta.Record) { heard[k] = rec.ID },
-			OnDiskReverted: func() { n.setBack <- name },
+			OnDiskReverted: func() { n.revertedServers <- name },
 		})
 		if err != nil {
 			n.t.Fatal(err)
 		}
-		n.wire(name, node)
+		n.setNode(name, node)
 	}
 }
 
@@ -120,22 +120,22 @@ func (n *network) stop(names ...string) {
 		if err := node.Close(); err != nil {
 			n.t.Errorf("close %s: %v", name, err)
 		}
-		n.wire(name, nil)
+		n.setNode(name, nil)
 	}
 }
 
 // kill ends a server as kill -9 does: what it was about to write is lost.
 func (n *network) kill(name string) {
 	node := n.nodes[name]
-	n.wire(name, nil) // it neither receives nor sends any more
+	n.setNode(name, nil) // it neither receives nor sends any more
 	n.disks[name] = n.disks[name].Kill()
 	if err := node.Close(); err != nil {
 		n.t.Errorf("close %s: %v", name, err)
 	}
 }
 
-// assigned returns the streams in a server's meta store.
-func (n *network) assigned(name string) (streams []string) {
+// assignedStreams returns the streams in a server's meta store.
+func (n *network) assignedStreams(name string) (streams []string) {
 	n.t.Helper()
 	err := n.nodes[name].driver.call(func() {
 		n.nodes[name].meta.Each(func(k meta.Key, _ *meta.Record) { streams = append(streams, k.Stream) })
@@ -175,8 +175,8 @@ func (n *network) leader(names ...string) string {
 	return leader
 }
 
-// add assigns a stream, with server as the meta leader.
-func (n *network) add(server, stream string) error {
+// assignStream assigns a stream, with server as the meta leader.
+func (n *network) assignStream(server, stream string) error {
 	return n.nodes[server].Change(func(sm *meta.StateMachine) error {
 		return sm.Put(meta.Key{Account: "A", Stream: stream}, &meta.Record{ID: "id of " + stream})
 	})
@@ -208,13 +208,13 @@ func TestMetaGroupOfThreeServers(t *testing.T) {
 		if st := n.nodes["N1"].State(); st.Usable || st.Leader != "" {
 			t.Fatalf("one of three servers has a meta group: %+v", st)
 		}
-		if err := n.add("N1", "EARLY"); !errors.Is(err, ErrNoLeader) {
+		if err := n.assignStream("N1", "EARLY"); !errors.Is(err, ErrNoLeader) {
 			t.Fatalf("it accepts streams: %v", err)
 		}
 		n.start("N2")
 		n.wait(5 * time.Second)
 		leader := n.leader("N1", "N2")
-		if err := n.add(leader, "ONE"); err != nil {
+		if err := n.assignStream(leader, "ONE"); err != nil {
 			t.Fatal(err)
 		}
 		n.start("N3")
@@ -223,25 +223,25 @@ func TestMetaGroupOfThreeServers(t *testing.T) {
 		leader = n.leader(all...)
 		n.expectStreams(all, "ONE")
 		others := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == leader })
-		if err := n.add(others[0], "TWO"); !errors.Is(err, ErrNoLeader) {
+		if err := n.assignStream(others[0], "TWO"); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("a server that does not lead changes the assignments: %v", err)
 		}
 		n.stop(leader)
 		n.wait(100 * time.Millisecond)
-		if err := n.add(n.leader(others...), "TWO"); err != nil {
+		if err := n.assignStream(n.leader(others...), "TWO"); err != nil {
 			t.Fatal(err)
 		}
 		n.stopAll()
 		n.start(all...)
 		n.wait(5 * time.Second)
-		if err := n.add(n.leader(all...), "THREE"); err != nil {
+		if err := n.assignStream(n.leader(all...), "THREE"); err != nil {
 			t.Fatal(err)
 		}
 		n.wait(time.Second)
 		n.stopAll()
 		for _, name := range all {
 			n.start(name)
-			if got := n.assigned(name); !slices.Equal(got, []string{"ONE", "THREE", "TWO"}) {
+			if got := n.assignedStreams(name); !slices.Equal(got, []string{"ONE", "THREE", "TWO"}) {
 				t.Errorf("%s has %q after all", name, got)
 			}
 		}
@@ -254,28 +254,28 @@ func (n *network) expectRejoin(name string, streams ...string) {
 	n.start(name)
 	n.wait(10 * time.Second)
 	n.leader("N1", "N2", "N3")
-	if got := n.assigned(name); !slices.Equal(got, streams) {
+	if got := n.assignedStreams(name); !slices.Equal(got, streams) {
 		n.t.Errorf("%s has %q", name, got)
 	}
 }
 
 // A server whose disk is an outdated copy detects that, and rejoins as a new member with the assignments of
 // the others. [JC-97]
-func TestOldCopyOfADisk(t *testing.T) {
+func TestServerWithOutdatedDiskRejoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
 		all := []string{"N1", "N2", "N3"}
 		n.start(all...)
 		n.wait(5 * time.Second)
-		if err := n.add(n.leader(all...), "ONE"); err != nil {
+		if err := n.assignStream(n.leader(all...), "ONE"); err != nil {
 			t.Fatal(err)
 		}
 		n.stop("N3")
 		old := n.disks["N3"].Clone()
 		n.start("N3")
 		n.wait(5 * time.Second)
-		if err := n.add(n.leader(all...), "TWO"); err != nil {
+		if err := n.assignStream(n.leader(all...), "TWO"); err != nil {
 			t.Fatal(err)
 		}
 		n.wait(5 * time.Second)
@@ -284,7 +284,7 @@ func TestOldCopyOfADisk(t *testing.T) {
 		n.start("N3")
 		n.wait(5 * time.Second)
 		select {
-		case name := <-n.setBack:
+		case name := <-n.revertedServers:
 			if name != "N3" {
 				t.Errorf("%s is taken for an old copy", name)
 			}
@@ -305,7 +305,7 @@ func TestDamagedMetaStore(t *testing.T) {
 		n.start(all...)
 		n.wait(5 * time.Second)
 		for _, name := range []string{"ONE", "TWO"} {
-			if err := n.add(n.leader(all...), name); err != nil {
+			if err := n.assignStream(n.leader(all...), name); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -329,21 +329,21 @@ func TestDamagedMetaStore(t *testing.T) {
 
 // When servers start in two partitions, only the partition with a majority forms a meta group. After the partition
 // heals, all servers are in a single meta group.
-func TestHalvesThatMeet(t *testing.T) {
+func TestBootstrapDuringPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 5)
 		defer n.stopAll()
-		n.move(1, "N4", "N5")
+		n.moveToPartition(1, "N4", "N5")
 		all := []string{"N1", "N2", "N3", "N4", "N5"}
 		n.start(all...)
 		n.wait(20 * time.Second)
-		if err := n.add(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
+		if err := n.assignStream(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
 			t.Fatal(err)
 		}
 		if st := n.nodes["N4"].State(); st.Usable {
 			t.Errorf("two of five have a meta group: %+v", st)
 		}
-		n.move(0, "N4", "N5")
+		n.moveToPartition(0, "N4", "N5")
 		n.wait(10 * time.Second)
 		n.leader(all...)
 		n.expectStreams(all, "ONE")
@@ -360,13 +360,13 @@ func TestLostBootstrapServer(t *testing.T) {
 		for n.nodes["N1"].State().Members == nil {
 			n.wait(raft.TickInterval)
 		}
-		n.move(1, "N1")
+		n.moveToPartition(1, "N1")
 		n.start("N3")
 		n.wait(30 * time.Second)
-		if err := n.add(n.leader("N2", "N3"), "ONE"); err != nil {
+		if err := n.assignStream(n.leader("N2", "N3"), "ONE"); err != nil {
 			t.Fatal(err)
 		}
-		n.move(0, "N1")
+		n.moveToPartition(0, "N1")
 		n.wait(30 * time.Second)
 		n.leader("N1", "N2", "N3")
 		n.expectStreams([]string{"N1", "N2", "N3"}, "ONE")
@@ -374,12 +374,12 @@ func TestLostBootstrapServer(t *testing.T) {
 }
 
 // Servers with different cluster sizes log an error.
-func TestDifferentSizes(t *testing.T) {
+func TestClusterSizeMismatchIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 2)
 		defer n.stopAll()
 		n.start("N1")
-		n.size = 3
+		n.clusterSize = 3
 		n.start("N2")
 		n.wait(5 * time.Second)
 		want := `JetStream cluster: server "N2" has cluster_size 3, this one 2: they form no cluster before that is the same`
@@ -439,8 +439,8 @@ func TestChangeFinishesDuringAProposal(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		node, calls := n.nodes["A"], 0
 		earlier := make(chan error, 1)
-		n.check(node.Call(func() { node.pendingChanges = append(node.pendingChanges, &pendingChange{index: 1, result: earlier}) }))
-		n.check(node.Change(func(sm *meta.StateMachine) error {
+		n.failOnError(node.Call(func() { node.pendingChanges = append(node.pendingChanges, &pendingChange{index: 1, result: earlier}) }))
+		n.failOnError(node.Change(func(sm *meta.StateMachine) error {
 			calls++
 			node.finishChanges(1, nil)
 			return sm.Put(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1"})

@@ -14,7 +14,7 @@ import (
 
 // A create request that is sent twice goes to the same server. A new server is chosen if the first has left, the
 // placement requirements have changed, or the stream was deleted in between. [JC-30]
-func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
+func TestRepeatedCreateGetsSameServers(t *testing.T) {
 	a := Peer{Server: "A", Place: PlacementInfo{Cluster: "EAST", Tags: []string{"ssd"}}}
 	b := Peer{Server: "B", Place: PlacementInfo{Cluster: "WEST", Tags: []string{"hdd"}}}
 	both := &State{Members: []string{"A", "B"}, Present: []Peer{a, b}}
@@ -164,7 +164,7 @@ func TestStepDownRefusals(t *testing.T) {
 
 // Servers that `midge js rescue` has dropped from the meta group are listed until they are removed, and do not count
 // toward the majority. [JC-100]
-func TestMetaGroupListsLeftOutServers(t *testing.T) {
+func TestMetaGroupListsServersDroppedByRescue(t *testing.T) {
 	st := newState("BCDE", "", "C")
 	st.Members = []string{"A"}
 	st.Memberships["D"] = meta.Membership{Server: "D", RenamedTo: "E"}

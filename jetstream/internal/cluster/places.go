@@ -8,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// placesFileName is the name of the file that stores the last announced PlacementInfo of each member of the meta group. Without
+// placementInfoFileName is the name of the file that stores the last announced PlacementInfo of each member of the meta group. Without
 // it, a server that restarts while another server is offline could not assign replicas to the offline server.
-const placesFileName = "places"
+const placementInfoFileName = "places"
 
 // LoadPlacementInfo reads the file that SavePlacementInfo has written. Call it before any other method of the Placer. The file is
 // only a hint, so it is ignored if it is missing or damaged.
 func (p *Placer) LoadPlacementInfo(node *Node) {
-	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesFileName)
+	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placementInfoFileName)
 	var known map[string]PlacementInfo
 	if err != nil || json.Unmarshal(m.Data, &known) != nil {
 		return
@@ -38,7 +38,7 @@ func (p *Placer) SavePlacementInfo(node *Node) {
 	}
 	text, err := json.Marshal(known)
 	if err == nil {
-		err = metafile.WriteUnsynced(node.opt.Store.FS, node.opt.Store.Dir, placesFileName, text)
+		err = metafile.WriteUnsynced(node.opt.Store.FS, node.opt.Store.Dir, placementInfoFileName, text)
 	}
 	// After an error the information does not count as saved, so the next call retries the write.
 	if err == nil {

@@ -23,9 +23,9 @@ func TestQuiescedServersSendLess(t *testing.T) {
 		defer n.stopAll()
 		leader := n.leader(all...)
 		countFrames := func(d time.Duration) int64 {
-			n.frames.Store(0)
+			n.framesSent.Store(0)
 			n.wait(d)
-			return n.frames.Load()
+			return n.framesSent.Load()
 		}
 		const links = 6
 		if got := countFrames(time.Minute); got != links*200 {
@@ -34,7 +34,7 @@ func TestQuiescedServersSendLess(t *testing.T) {
 		if now := n.leader(all...); now != leader {
 			t.Errorf("%s leads instead of %s", now, leader)
 		}
-		if err := n.add(leader, "S"); err != nil {
+		if err := n.assignStream(leader, "S"); err != nil {
 			t.Fatal(err)
 		}
 		if got := countFrames(time.Second); got < links*8 {
@@ -45,21 +45,21 @@ func TestQuiescedServersSendLess(t *testing.T) {
 
 // A quiesced leader keeps leading after a short partition, and is replaced after a long one. This holds no matter when
 // between two heartbeats the partition begins.
-func TestQuiescedLeaderFallsSilent(t *testing.T) {
+func TestQuiescedLeaderIsPartitioned(t *testing.T) {
 	for offset := time.Duration(0); offset < 300*time.Millisecond; offset += 50 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			n, all := startQuiesced(t)
 			defer n.stopAll()
 			n.wait(offset)
 			leader := n.leader(all...)
-			n.move(1, leader)
+			n.moveToPartition(1, leader)
 			n.wait(800 * time.Millisecond)
-			n.move(0, leader)
+			n.moveToPartition(0, leader)
 			n.wait(9 * time.Second)
 			if now := n.leader(all...); now != leader {
 				t.Errorf("at %v: a short silence has made %s the leader instead of %s", offset, now, leader)
 			}
-			n.move(1, leader)
+			n.moveToPartition(1, leader)
 			n.wait(2 * time.Second)
 			others := slices.DeleteFunc(all, func(name string) bool { return name == leader })
 			if n.leader(others...) == leader {

@@ -46,18 +46,18 @@ func runBootstrap(t *testing.T, rng *rand.Rand) {
 				n.kill(name)
 			}
 		case 4:
-			n.move(rng.IntN(3), name)
+			n.moveToPartition(rng.IntN(3), name)
 		case 5:
-			n.move(0, all...)
+			n.moveToPartition(0, all...)
 		default:
 			stream := fmt.Sprint("S", step)
-			if up && n.nodes[name].State().Leads && n.add(name, stream) == nil {
+			if up && n.nodes[name].State().Leads && n.assignStream(name, stream) == nil {
 				confirmed = append(confirmed, stream)
 			}
 		}
 		n.wait(time.Duration(rng.IntN(8000)) * time.Millisecond)
 	}
-	n.move(0, all...)
+	n.moveToPartition(0, all...)
 	for _, name := range all {
 		if n.nodes[name] == nil {
 			n.start(name)
@@ -65,12 +65,12 @@ func runBootstrap(t *testing.T, rng *rand.Rand) {
 	}
 	n.wait(time.Minute)
 	leader := n.leader(all...)
-	if err := n.add(leader, "LAST"); err != nil {
+	if err := n.assignStream(leader, "LAST"); err != nil {
 		t.Errorf("%s: %v", leader, err)
 	}
 	n.wait(time.Second)
 	for _, name := range all {
-		got := n.assigned(name)
+		got := n.assignedStreams(name)
 		for _, s := range append(slices.Clone(confirmed), "LAST") {
 			if !slices.Contains(got, s) {
 				t.Errorf("%s has %q and lacks %s, which was confirmed", name, got, s)

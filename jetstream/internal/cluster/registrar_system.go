@@ -28,10 +28,10 @@ func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
 	if err := r.membershipError(r.Node.Remove(server)); err != nil {
 		return err
 	}
-	r.await(func(st *State) bool { return st.Memberships[server].Removed })
+	r.awaitState(func(st *State) bool { return st.Memberships[server].Removed })
 	r.reassignAll()
 	// Wait until the server has lost its vote, because the caller may shut it down next.
-	r.await(func(st *State) bool { return !slices.Contains(st.Members, server) })
+	r.awaitState(func(st *State) bool { return !slices.Contains(st.Members, server) })
 	return nil
 }
 
@@ -60,8 +60,8 @@ func (r *Registrar) membershipError(err error) *api.Error {
 	return r.toAPIError(err)
 }
 
-// await waits until done returns true, for ElectionTimeout at most.
-func (r *Registrar) await(done func(st *State) bool) {
+// awaitState waits until done returns true, for ElectionTimeout at most.
+func (r *Registrar) awaitState(done func(st *State) bool) {
 	for deadline := time.Now().Add(ElectionTimeout); !done(r.Node.State()) && time.Now().Before(deadline); {
 		<-time.After(raft.TickInterval / 10)
 	}

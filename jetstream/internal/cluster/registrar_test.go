@@ -64,9 +64,9 @@ func startRegistrar(t *testing.T) (*Registrar, *api.StreamConfig) {
 		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
 		BlockedByMigration: func(meta.Key, string) bool { return false }, CheckLimits: func(string, *api.StreamConfig) *api.Error { return nil },
 	}
-	n.check(r.Node.driver.call(func() { r.Node.opt.OnCommitted = r.Streams.Apply }))
+	n.failOnError(r.Node.driver.call(func() { r.Node.opt.OnCommitted = r.Streams.Apply }))
 	config := new(api.StreamConfig)
-	n.check(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
+	n.failOnError(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
 	return r, config
 }
 
@@ -167,7 +167,7 @@ func TestUnknownServerIsReplaced(t *testing.T) {
 
 // A server that has not applied a deletion yet cannot bring the stream back by requesting the assignment of the copy on
 // its disk.
-func TestDeletedStreamIsNotOffered(t *testing.T) {
+func TestDeletedStreamFoundOnDiskIsNotAssigned(t *testing.T) {
 	r := &Registrar{Streams: new(meta.Assignments), BlockedByMigration: func(meta.Key, string) bool { return true }}
 	r.Streams.Apply(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1", Deleted: time.Now()})
 	q := &assignRequest{Account: "APP", Stream: "S", Record: meta.Record{ID: "1", Config: []byte(`{"name":"S"}`)}, FoundOnDisk: true}
@@ -176,7 +176,7 @@ func TestDeletedStreamIsNotOffered(t *testing.T) {
 	}
 }
 
-func TestCanConfirm(t *testing.T) {
+func TestSupportsForming(t *testing.T) {
 	st := &State{Present: []Peer{{Server: "A", SupportsForming: true}, {Server: "B", SupportsForming: true}}}
 	if !st.SupportsForming([]string{"A", "B"}) || st.SupportsForming([]string{"A", "B", "C"}) {
 		t.Error("a stream is forming exactly if its servers are online")

@@ -31,23 +31,23 @@ var errMalformedMessage = errors.New("malformed Raft message from another server
 
 // flowControl is the flow control state for the messages between this server and one other server.
 type flowControl struct {
-	sent     uint64 // bytes of frames sent
-	acked    uint64 // how many of the sent bytes were acknowledged
-	theirRun uint64 // the other server's run ID
-	received uint64 // bytes from the other server since it started, including lost ones
+	sentBytes     uint64 // bytes of frames sent
+	ackedBytes    uint64 // how many of the sent bytes were acknowledged
+	peerRunID     uint64 // the other server's run ID
+	receivedBytes uint64 // bytes from the other server since it started, including lost ones
 }
 
 // wrapFrame appends to b a message for the other server, consisting of a header and the given frame of Raft messages.
 // It returns nil if the flow control window is full.
 func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
 	size := uint64(len(frame))
-	if size > smallFrameBytes && w.sent-w.acked > windowBytes {
+	if size > smallFrameBytes && w.sentBytes-w.ackedBytes > windowBytes {
 		return nil
 	}
-	w.sent += size
+	w.sentBytes += size
 	b = slices.Grow(b, messageHeaderBytes+len(server)+len(frame))
 	b = append(append(b, messageVersion, byte(len(server))), server...)
-	for _, x := range [...]uint64{run, w.sent, w.theirRun, w.received} {
+	for _, x := range [...]uint64{run, w.sentBytes, w.peerRunID, w.receivedBytes} {
 		b = binary.LittleEndian.AppendUint64(b, x)
 	}
 	return append(b, frame...)
@@ -80,8 +80,8 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 // applyHeader updates the counters from a received header. runID identifies this run of the server; an acknowledgement
 // that is meant for an earlier run is ignored.
 func (w *flowControl) applyHeader(h *header, runID uint64) {
-	w.theirRun, w.received = h.run, h.sent
-	if h.theirRun == runID && h.received <= w.sent {
-		w.acked = max(w.acked, h.received)
+	w.peerRunID, w.receivedBytes = h.run, h.sent
+	if h.theirRun == runID && h.received <= w.sentBytes {
+		w.ackedBytes = max(w.ackedBytes, h.received)
 	}
 }

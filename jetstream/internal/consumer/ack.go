@@ -89,7 +89,7 @@ func (c *Consumer) handleAck(m *Message) {
 			c.confirmIfRemoved(t.StreamSeq, m.Reply)
 			return
 		}
-		c.term(t, string(bytes.TrimSpace(p[len(ackTerm):])))
+		c.handleTerm(t, string(bytes.TrimSpace(p[len(ackTerm):])))
 	case bytes.HasPrefix(p, ackNext):
 		if !undelivered {
 			c.ack(t)
@@ -144,7 +144,7 @@ func (c *Consumer) ack(t AckTokens) {
 		}
 	}
 	if n := c.propose(Change{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
-		c.ackLate(t.StreamSeq)
+		c.ackNotPending(t.StreamSeq)
 		return
 	}
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
@@ -163,11 +163,11 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 }
 
-// ackLate handles the acknowledgement of a message that is not pending. For example, the message may have reached
+// ackNotPending handles the acknowledgement of a message that is not pending. For example, the message may have reached
 // max_deliver, or a reset may have skipped it. The consumer still releases the message, because a work queue stream
 // must not keep processed messages. On an interest stream, it does not release messages before its start sequence:
 // those belong to other consumers.
-func (c *Consumer) ackLate(seq uint64) {
+func (c *Consumer) ackNotPending(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
 		return
@@ -239,14 +239,14 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))))
 }
 
-// term handles +TERM. With AckAll it also acknowledges the earlier messages.
+// handleTerm handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
-func (c *Consumer) term(t AckTokens, reason string) {
+func (c *Consumer) handleTerm(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
 		c.adviseTerminated(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
 		c.propose(Change{Kind: Ack, Seq: t.StreamSeq})
-		c.ackLate(t.StreamSeq)
+		c.ackNotPending(t.StreamSeq)
 		return
 	}
 	c.Terminate(t.StreamSeq, reason)

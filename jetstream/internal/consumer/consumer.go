@@ -20,7 +20,7 @@ type Consumer struct {
 	created           time.Time
 	startSeq          uint64 // the first stream sequence that the consumer may deliver
 	lastPerSubjectEnd uint64 // a last_per_subject consumer delivers every message after this sequence
-	address           string // the tokens that identify the consumer in ack and flow control subjects
+	ackAddress        string // the tokens that identify the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig
 	state         store.Consumer
@@ -77,7 +77,7 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 // were rolled back are repeated.
 func (c *Consumer) Rewind() {
 	c.resumeFromState()
-	c.redelivery.recover(c)
+	c.redelivery.resumeAckWaits(c)
 	c.stream.Wake(c)
 }
 

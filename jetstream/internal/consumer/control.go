@@ -17,8 +17,8 @@ func (c *Consumer) Paused() bool {
 	return c.cfg.PauseUntil != nil && c.env.Clock.FromWallTime(*c.cfg.PauseUntil) > c.env.Clock.Now()
 }
 
-// armPause sets the timer that ends a pause.
-func (c *Consumer) armPause() {
+// setPauseTimer sets the timer that ends a pause.
+func (c *Consumer) setPauseTimer() {
 	if c.Paused() {
 		c.env.Clock.Set(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
 		c.advisePause(true)
@@ -61,7 +61,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 		return err
 	}
 	if c.Paused() {
-		c.armPause()
+		c.setPauseTimer()
 		c.pulls.endNoWait(c)
 	} else if changed {
 		c.env.Clock.Stop(&c.pauseTimer)

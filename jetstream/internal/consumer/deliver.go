@@ -82,7 +82,7 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 // canDeliver reports whether a client is ready to receive the consumer's next message.
 func (c *Consumer) canDeliver() bool {
 	if c.cfg.Push() {
-		return c.push.ready()
+		return c.push.canSend()
 	}
 	return c.pulls.ready(c)
 }
@@ -203,7 +203,7 @@ func (c *Consumer) advance(d delivery) {
 //
 //	$JS.ACK.<address>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
 func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
-	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), c.address...)
+	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), c.ackAddress...)
 	for _, n := range [...]uint64{d.count, d.seq, consumerSeq} {
 		b = strconv.AppendUint(append(b, '.'), n, 10)
 	}
@@ -213,9 +213,9 @@ func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
 	return b
 }
 
-// body returns the header block and the payload to deliver for the message in c.record. [jetstream-consumers.md 7:
+// deliveryHeaderAndPayload returns the header block and the payload to deliver for the message in c.record. [jetstream-consumers.md 7:
 // headers_only]
-func (c *Consumer) body() (header, payload []byte) {
+func (c *Consumer) deliveryHeaderAndPayload() (header, payload []byte) {
 	h := c.record.Header
 	if !FeedsStream(c.cfg) {
 		h = events.StripLifecycleHeaders(h)

@@ -38,7 +38,7 @@ func FuzzAckSubject(f *testing.F) {
 		c := &Consumer{env: &Env{Stream: in, Account: account}, name: name}
 		c.record.Time = max(at, 0)
 		plain, full := c.ackAddresses()
-		for _, c.address = range []string{plain, full} {
+		for _, c.ackAddress = range []string{plain, full} {
 			got, ok := ParseAck(c.ackSubject(delivery{seq: seq, count: count}, consumerSeq, pending))
 			if want := (AckTokens{count, seq, consumerSeq}); !ok || got != want {
 				t.Errorf("%+v came back as %+v, %v", want, got, ok)

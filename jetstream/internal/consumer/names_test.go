@@ -6,7 +6,7 @@ import (
 )
 
 // MayHave is true for every name that was added, even after the set is full.
-func TestNamesDenyNoAddedName(t *testing.T) {
+func TestNameSetHasNoFalseNegatives(t *testing.T) {
 	var names NameSet
 	for i := range 2 * maxNames {
 		name := strconv.Itoa(i)

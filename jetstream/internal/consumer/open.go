@@ -16,7 +16,7 @@ import (
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stateInStore: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
 	c.startSeq = c.findStartSeq(cfg, &c.lastPerSubjectEnd)
-	if err := c.prepare(cfg); err != nil {
+	if err := c.configureAndOpenState(cfg); err != nil {
 		return nil, err
 	}
 	if err := c.saveInitialState(stateBefore(c.startSeq)); err != nil {
@@ -30,7 +30,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, lastPerSubjectEnd: meta.Resume, stateInStore: meta.Stored}
-	if err := c.prepare(meta.Config); err != nil {
+	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}
 	st := c.state.State()
@@ -46,7 +46,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 // Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), lastPerSubjectEnd: meta.Resume}
-	if err := c.prepare(meta.Config); err != nil {
+	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}
 	if err := c.saveInitialState(&st); err != nil {
@@ -55,8 +55,8 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 	return c, c.resumeAndBegin()
 }
 
-// prepare installs a configuration and opens the consumer's delivery state.
-func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
+// configureAndOpenState installs a configuration and opens the consumer's delivery state.
+func (c *Consumer) configureAndOpenState(cfg *api.ConsumerConfig) error {
 	if err := c.configure(cfg); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (c *Consumer) resumeAndBegin() error {
 	if err := c.begin(); err != nil {
 		return err
 	}
-	c.redelivery.recover(c)
+	c.redelivery.resumeAckWaits(c)
 	return nil
 }
 
@@ -95,7 +95,7 @@ func (c *Consumer) begin() error {
 		return err
 	}
 	c.push.watch()
-	c.armPause()
+	c.setPauseTimer()
 	c.resetIdleTimer()
 	c.stream.Wake(c)
 	return nil
@@ -121,8 +121,8 @@ type Message struct {
 // subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.
 func (c *Consumer) subscribe() error {
 	plain, full := c.ackAddresses()
-	if c.address = plain; c.env.FullAckSubjects {
-		c.address = full
+	if c.ackAddress = plain; c.env.FullAckSubjects {
+		c.ackAddress = full
 	}
 	listen := func(subj string, kind MessageKind) error {
 		sub, err := c.env.Account.Handle(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -139,7 +139,7 @@ func (c *Consumer) subscribe() error {
 		}
 	}
 	if c.cfg.FlowControl {
-		if err := listen(api.FlowPrefix+c.address+".*", flowMessage); err != nil {
+		if err := listen(api.FlowPrefix+c.ackAddress+".*", flowMessage); err != nil {
 			return err
 		}
 	}

@@ -59,8 +59,8 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 	return ""
 }
 
-// eligible reports whether a pull may be served now.
-func (q *pullQueue) eligible(c *Consumer, p *pull) bool {
+// isEligible reports whether a pull may be served now.
+func (q *pullQueue) isEligible(c *Consumer, p *pull) bool {
 	switch c.cfg.PriorityPolicy {
 	case api.PriorityOverflow:
 		if p.MinPending == 0 && p.MinAckPending == 0 {

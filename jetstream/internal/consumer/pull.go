@@ -207,7 +207,7 @@ func (q *pullQueue) ready(c *Consumer) bool {
 func (q *pullQueue) nextToServe(c *Consumer) int {
 	best := -1
 	for i, p := range q.list {
-		if !q.eligible(c, p) {
+		if !q.isEligible(c, p) {
 			continue
 		}
 		if c.cfg.PriorityPolicy != api.PriorityPrioritized {
@@ -235,7 +235,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	if d.count == 1 && pending > 0 {
 		pending--
 	}
-	header, payload := c.body()
+	header, payload := c.deliveryHeaderAndPayload()
 	id, header := q.pin.addPinHeader(c, p, header)
 	reply := c.ackSubject(d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)

@@ -11,8 +11,8 @@ import (
 
 // The initial and the maximum size of the flow control window, in bytes. [jetstream-consumers.md 8]
 const (
-	initialWindow = 2 << 20
-	maxWindow     = 32 << 20
+	initialWindowBytes = 2 << 20
+	maxWindowBytes     = 32 << 20
 )
 
 // pushState is the delivery state of a push consumer. [J-46]
@@ -28,7 +28,7 @@ type pushState struct {
 	rateUsedUntil int64
 
 	// Flow control.
-	window           int    // maximum bytes in flight without a flow control response
+	windowBytes      int    // maximum bytes in flight without a flow control response
 	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
 	flowReplySubject string // reply subject of the outstanding flow control request, or "" if there is none
 	flowRequestBytes int    // bytes that will count as confirmed when the flow control request gets its response
@@ -37,8 +37,8 @@ type pushState struct {
 
 // begin initializes p for the consumer c.
 func (p *pushState) begin(c *Consumer) {
-	p.c, p.subject, p.window = c, []byte(c.cfg.DeliverSubject), initialWindow
-	p.heartbeatTimer.Fire = func(int64) { p.heartbeat() }
+	p.c, p.subject, p.windowBytes = c, []byte(c.cfg.DeliverSubject), initialWindowBytes
+	p.heartbeatTimer.Fire = func(int64) { p.sendIdleHeartbeat() }
 	p.rateTimer.Fire = func(int64) { c.stream.Wake(c) }
 }
 
@@ -88,8 +88,8 @@ func (p *pushState) armHeartbeat() {
 	}
 }
 
-// heartbeat sends an idle heartbeat. It is called when nothing was delivered for the heartbeat interval.
-func (p *pushState) heartbeat() {
+// sendIdleHeartbeat sends an idle heartbeat. It is called when nothing was delivered for the heartbeat interval.
+func (p *pushState) sendIdleHeartbeat() {
 	p.armHeartbeat()
 	if !p.hasInterest {
 		return
@@ -106,7 +106,9 @@ func (p *pushState) heartbeat() {
 }
 
 // isWindowFull reports whether delivery must wait for a flow control response, because too many bytes are in flight.
-func (p *pushState) isWindowFull() bool { return p.c.cfg.FlowControl && p.unconfirmedBytes >= p.window }
+func (p *pushState) isWindowFull() bool {
+	return p.c.cfg.FlowControl && p.unconfirmedBytes >= p.windowBytes
+}
 
 // responsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.
 // [J-106]
@@ -122,8 +124,8 @@ func (p *pushState) requestAcks() {
 	}
 }
 
-// ready reports whether a message may be sent now.
-func (p *pushState) ready() bool { return p.hasInterest && !p.isWindowFull() }
+// canSend reports whether a message may be sent now.
+func (p *pushState) canSend() bool { return p.hasInterest && !p.isWindowFull() }
 
 // isRateLimited reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
 // timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
@@ -163,7 +165,7 @@ func (p *pushState) send(d delivery) bool {
 	if d.count == 1 && pending > 0 {
 		pending--
 	}
-	header, payload := c.body()
+	header, payload := c.deliveryHeaderAndPayload()
 	reply := c.ackSubject(d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
 	if p.isRateLimited(size) {
@@ -188,7 +190,7 @@ func (p *pushState) send(d delivery) bool {
 // is due.
 func (p *pushState) countSent(size int) {
 	p.unconfirmedBytes += size
-	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.window/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
+	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
 		p.sendFlowRequest()
 	}
 }
@@ -200,7 +202,7 @@ func (p *pushState) sendFlowRequest() {
 	for i := range id {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
-	p.flowReplySubject = api.FlowPrefix + p.c.address + "." + string(id[:])
+	p.flowReplySubject = api.FlowPrefix + p.c.ackAddress + "." + string(id[:])
 	p.flowRequestBytes, p.flowRequestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
 	p.c.stream.Send(p.subject, []byte(p.flowReplySubject), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
 }
@@ -216,6 +218,6 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 	}
 	p.flowReplySubject = ""
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)
-	p.window = min(2*p.window, maxWindow)
+	p.windowBytes = min(2*p.windowBytes, maxWindowBytes)
 	c.stream.Wake(c)
 }

@@ -27,8 +27,8 @@ func (r *redeliveryState) begin(c *Consumer) {
 
 func (r *redeliveryState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
-// recover resumes the ack waits of messages delivered before a restart.
-func (r *redeliveryState) recover(c *Consumer) {
+// resumeAckWaits resumes the ack waits of messages delivered before a restart.
+func (r *redeliveryState) resumeAckWaits(c *Consumer) {
 	if c.state.State().NumPending() > 0 {
 		r.queueExpired(c, c.env.Clock.Now())
 	}

@@ -37,7 +37,7 @@ func (p IntervalSchedule) Next(t time.Time) time.Time { return t.Add(p.every) }
 func (p cronSchedule) Next(t time.Time) time.Time { return p.cron.Next(t) }
 
 var (
-	errPattern = errors.New("schedule pattern is invalid")
+	errInvalidPattern = errors.New("schedule pattern is invalid")
 
 	// ErrTimeZone reports an unknown time zone.
 	ErrTimeZone = errors.New("schedule time zone is invalid")
@@ -61,19 +61,19 @@ func ParseSchedule(text string, zone []byte) (Schedule, error) {
 	}
 	kind, arg, _ := strings.Cut(text, " ")
 	if zone != nil && (kind == "@at" || kind == "@every") {
-		return nil, errPattern
+		return nil, errInvalidPattern
 	}
 	switch kind {
 	case "@at":
 		at, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(arg))
 		if err != nil {
-			return nil, errPattern
+			return nil, errInvalidPattern
 		}
 		return OnceSchedule{at}, nil
 	case "@every":
 		d, err := time.ParseDuration(strings.TrimSpace(arg))
 		if err != nil || d < minPeriod {
-			return nil, errPattern
+			return nil, errInvalidPattern
 		}
 		return IntervalSchedule{d}, nil
 	}
@@ -82,18 +82,18 @@ func ParseSchedule(text string, zone []byte) (Schedule, error) {
 
 func parseCron(text string, location *time.Location) (Schedule, error) {
 	if strings.HasPrefix(text, "TZ=") || strings.HasPrefix(text, "CRON_TZ=") {
-		return nil, errPattern
+		return nil, errInvalidPattern
 	}
 	c, err := cronParser.Parse(text)
 	if err != nil {
-		return nil, errPattern
+		return nil, errInvalidPattern
 	}
 	if spec, ok := c.(*cron.SpecSchedule); ok {
 		spec.Location = location
 	}
 	if c.Next(time.Now()).IsZero() {
 		// The expression matches no date, such as February 30.
-		return nil, errPattern
+		return nil, errInvalidPattern
 	}
 	return cronSchedule{c}, nil
 }

@@ -84,7 +84,7 @@ func TestPlace(t *testing.T) {
 }
 
 // If max_ha_assets prevents scaling up a stream, the error differs from the one for a new stream. [JC-31]
-func TestGrowingOntoFullServers(t *testing.T) {
+func TestScalingUpBeyondMaxHAAssets(t *testing.T) {
 	servers := twoClusters()
 	for i := range servers {
 		servers[i].TooManyGroups = true
@@ -97,7 +97,7 @@ func TestGrowingOntoFullServers(t *testing.T) {
 
 // The placement of a step-down request matches the cluster exactly, and tags in any letter case. [JC-30]
 // [JC-41]
-func TestSuits(t *testing.T) {
+func TestMatchesPlacement(t *testing.T) {
 	tags := []string{"disk:ssd"}
 	if !MatchesPlacement("EAST", tags, &api.Placement{Cluster: "EAST", Tags: []string{"DISK:ssd"}}) {
 		t.Error("a tag in another case does not suit")

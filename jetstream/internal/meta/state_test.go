@@ -20,8 +20,8 @@ import (
 // server is one replica of the meta group, with the changes reported to it.
 type server struct {
 	*StateMachine
-	disk     *vfs.Mem
-	reported map[Key]string // IDs of the live streams
+	disk        *vfs.Mem
+	reportedIDs map[Key]string // IDs of the live streams
 }
 
 func (s *server) open(t *testing.T) {
@@ -30,8 +30,8 @@ func (s *server) open(t *testing.T) {
 	s.StateMachine, err = Open(Options{
 		Store: file.Options{FS: s.disk, Dir: "list"},
 		OnCommitted: func(k Key, x *Record) {
-			if delete(s.reported, k); x.Deleted.IsZero() {
-				s.reported[k] = x.ID
+			if delete(s.reportedIDs, k); x.Deleted.IsZero() {
+				s.reportedIDs[k] = x.ID
 			}
 		},
 	})
@@ -40,31 +40,31 @@ func (s *server) open(t *testing.T) {
 	}
 }
 
-// ids returns the IDs of the live streams.
-func (s *server) ids() map[Key]string {
+// liveIDs returns the IDs of the live streams.
+func (s *server) liveIDs() map[Key]string {
 	all := make(map[Key]string)
 	s.Each(func(k Key, x *Record) { all[k] = x.ID })
 	return all
 }
 
-// system holds the replicas of a meta group and their committed log.
-type system struct {
+// testGroup holds the replicas of a meta group and their committed log.
+type testGroup struct {
 	t       *testing.T
 	servers []*server
 	log     [][]byte
 }
 
-func newSystem(t *testing.T, n int) *system {
-	y := &system{t: t}
+func newTestGroup(t *testing.T, n int) *testGroup {
+	y := &testGroup{t: t}
 	for range n {
-		s := &server{disk: vfs.NewMem(), reported: map[Key]string{}}
+		s := &server{disk: vfs.NewMem(), reportedIDs: map[Key]string{}}
 		s.open(t)
 		y.servers = append(y.servers, s)
 	}
 	return y
 }
 
-func (y *system) must(err error) {
+func (y *testGroup) must(err error) {
 	y.t.Helper()
 	if err != nil {
 		y.t.Fatal(err)
@@ -72,7 +72,7 @@ func (y *system) must(err error) {
 }
 
 // commit commits the leader's changes, and applies them on the other servers.
-func (y *system) commit(leader *server) {
+func (y *testGroup) commit(leader *server) {
 	y.t.Helper()
 	index := uint64(len(y.log) + 1)
 	entry, err := leader.Changes(index)
@@ -89,7 +89,7 @@ func (y *system) commit(leader *server) {
 	}
 }
 
-func (y *system) catchUp(s *server) {
+func (y *testGroup) catchUp(s *server) {
 	y.t.Helper()
 	for i := s.Applied(); i < uint64(len(y.log)); i++ {
 		y.must(s.Apply(i+1, y.log[i]))
@@ -102,7 +102,7 @@ func TestMetaReplicasConverge(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 2))
-		y := newSystem(t, 3)
+		y := newTestGroup(t, 3)
 		leader := y.servers[0]
 		leader.Lead(1)
 		for n := range 200 {
@@ -128,10 +128,10 @@ func TestMetaReplicasConverge(t *testing.T) {
 			}
 		}
 		y.commit(leader)
-		want := leader.ids()
+		want := leader.liveIDs()
 		for i, s := range y.servers {
-			if got := s.ids(); !maps.Equal(got, want) || !maps.Equal(s.reported, want) {
-				t.Fatalf("seed %d: server %d has %v and reported %v, want %v (MIDGE_SEED=%d runs it alone)", seed, i, got, s.reported, want, seed)
+			if got := s.liveIDs(); !maps.Equal(got, want) || !maps.Equal(s.reportedIDs, want) {
+				t.Fatalf("seed %d: server %d has %v and reported %v, want %v (MIDGE_SEED=%d runs it alone)", seed, i, got, s.reportedIDs, want, seed)
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func TestMetaReplicasConverge(t *testing.T) {
 // A server that was offline for a long time gets a snapshot. It recognizes deleted streams by their IDs, so it does not
 // mistake a later stream of the same name for the deleted one. [JC-97]
 func TestSnapshotForOfflineServer(t *testing.T) {
-	y := newSystem(t, 2)
+	y := newTestGroup(t, 2)
 	leader, offline := y.servers[0], y.servers[1]
 	leader.Lead(1)
 	orders, jobs, kept := Key{"A", "ORDERS"}, Key{"A", "JOBS"}, Key{"A", "KEPT"}
@@ -164,20 +164,20 @@ func TestSnapshotForOfflineServer(t *testing.T) {
 		y.must(err)
 	}
 	if offline.Applied() != index || offline.Get(orders) != nil || offline.Get(jobs).ID != "second" || offline.Get(kept).ID != "first" {
-		t.Errorf("after %d of %d entries it has %v", offline.Applied(), index, offline.ids())
+		t.Errorf("after %d of %d entries it has %v", offline.Applied(), index, offline.liveIDs())
 	}
 	if !offline.IsDeleted(orders, "first") || offline.IsDeleted(orders, "other") || offline.IsDeleted(jobs, "second") {
 		t.Error("what was deleted is not known by its id")
 	}
-	if want := map[Key]string{jobs: "second", kept: "first"}; !maps.Equal(offline.reported, want) {
-		t.Errorf("it reported %v, want %v", offline.reported, want)
+	if want := map[Key]string{jobs: "second", kept: "first"}; !maps.Equal(offline.reportedIDs, want) {
+		t.Errorf("it reported %v, want %v", offline.reportedIDs, want)
 	}
 }
 
 // A tombstone that is more than a month old is removed when the next stream is deleted.
 func TestDeletedStreamsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		y := newSystem(t, 2)
+		y := newTestGroup(t, 2)
 		leader := y.servers[0]
 		leader.Lead(1)
 		old, late := Key{"A", "OLD"}, Key{"A", "LATE"}
@@ -200,7 +200,7 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 
 // Only the leader may change the state, and a malformed entry does not crash a follower.
 func TestFollowerRefusesBadChanges(t *testing.T) {
-	y := newSystem(t, 2)
+	y := newTestGroup(t, 2)
 	if err := y.servers[1].Put(Key{"A", "S"}, &Record{}); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("a follower accepts a stream: %v", err)
 	}
@@ -211,7 +211,7 @@ func TestFollowerRefusesBadChanges(t *testing.T) {
 	y.must(err)
 	for i := range entry {
 		for _, bad := range [][]byte{entry[:i], slices.Concat(entry[:i], []byte{entry[i] ^ 0x55}, entry[i+1:])} {
-			s := newSystem(t, 1).servers[0]
+			s := newTestGroup(t, 1).servers[0]
 			_ = s.Apply(1, bad) // may fail or change the state, but must not panic
 		}
 	}

@@ -24,9 +24,9 @@ import (
 
 const ordersConfig = `{"name":"ORDERS","subjects":["orders"],"retention":"limits","discard":"old","storage":"file","num_replicas":3,"Created":"2024-01-02T03:04:05Z"}`
 
-// original returns the nats-server files of a stream with 600 messages in 20 blocks. Each block deletes a message of
+// ordersOriginals returns the nats-server files of a stream with 600 messages in 20 blocks. Each block deletes a message of
 // the previous block.
-func original() fstest.MapFS {
+func ordersOriginals() fstest.MapFS {
 	var blocks [][]byte
 	for n := range uint64(20) {
 		var b []byte
@@ -98,7 +98,7 @@ func TestImportOfManyStreams(t *testing.T) {
 // An undetected nats-server writes to a stream that is already copied, while another one is still being
 // copied. The result has a note about it.
 func TestImportNoticesLaterWrites(t *testing.T) {
-	root, disk := original(), vfs.NewMem()
+	root, disk := ordersOriginals(), vfs.NewMem()
 	samples.AddStream(root, "A", "REST", `{"name":"REST","subjects":["rest"],"storage":"file"}`, samples.AppendRecord(nil, "REST-1", 1, 1, "rest", "", "hat"))
 	if err := disk.MkdirAll("/data"); err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func checkCopy(t *testing.T, disk vfs.FS) (there bool) {
 
 // A power cut at any point leaves no partial stream, and the next start finishes the migration.
 func TestImportSurvivesCrashes(t *testing.T) {
-	root := original()
+	root := ordersOriginals()
 	counted := &vfs.Faults{FS: vfs.NewMem()}
 	if r := importFrom(t, counted, root, Options{}); r.Err != nil || !checkCopy(t, counted.FS) {
 		t.Fatal(r.Err)
@@ -176,13 +176,13 @@ func powerCut(from int) func(int, vfs.Op, string) error {
 // countingFS counts how often blocks are opened.
 type countingFS struct {
 	fs.FS
-	opened atomic.Int64
-	hook   func(opened int64)
+	blocksOpened atomic.Int64
+	hook         func(opened int64)
 }
 
 func (c *countingFS) Open(name string) (fs.File, error) {
 	if path.Ext(name) == ".blk" {
-		n := c.opened.Add(1)
+		n := c.blocksOpened.Add(1)
 		if c.hook != nil {
 			c.hook(n)
 		}
@@ -197,7 +197,7 @@ func TestImportResumesAfterAStop(t *testing.T) {
 	attempts := 0
 	for ; attempts < 50; attempts++ {
 		stop := make(chan struct{})
-		root := &countingFS{FS: original()}
+		root := &countingFS{FS: ordersOriginals()}
 		root.hook = func(n int64) { // each block is first opened to compute the fingerprint and the size
 			if n == 50 {
 				close(stop)
@@ -221,7 +221,7 @@ func TestImportResumesAfterAStop(t *testing.T) {
 
 // A stream is migrated only once, even if it is deleted in midge afterwards.
 func TestImportHappensOnce(t *testing.T) {
-	disk, root := vfs.NewMem(), original()
+	disk, root := vfs.NewMem(), ordersOriginals()
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || r.Before || r.Messages != 581 || len(r.Notes) != 1 {
 		t.Fatalf("%+v", r)
 	}
@@ -243,7 +243,7 @@ func TestImportHappensOnce(t *testing.T) {
 
 // The migration keeps files that midge did not create, even if they are in the directory for the copy. Empty
 // directories that a crash has left do not block the migration.
-func TestImportRemovesOnlyItsOwn(t *testing.T) {
+func TestImportKeepsForeignFiles(t *testing.T) {
 	const half, target = ".importing-ORDERS", "ORDERS"
 	for _, c := range []struct {
 		files map[string]string // before the import, in the account's directory
@@ -269,7 +269,7 @@ func TestImportRemovesOnlyItsOwn(t *testing.T) {
 		if c.begun {
 			must(t, metafile.Write(disk, path.Join(account, half), checkpointFile, []byte(`{"original":"another"}`)))
 		}
-		list, err := Import(Options{FS: disk, Dir: dir, Originals: original()})
+		list, err := Import(Options{FS: disk, Dir: dir, Originals: ordersOriginals()})
 		if err != nil || len(list) != 1 || list[0].Done != c.taken {
 			t.Errorf("%v, %q: %+v, %v", c.files, c.dirs, list, err)
 		}
@@ -285,7 +285,7 @@ func TestImportRemovesOnlyItsOwn(t *testing.T) {
 // an interest stream keeps for it. A position is lost, for example, if nats-server dies while it writes the state file
 // and leaves the file empty.
 func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
-	root := original()
+	root := ordersOriginals()
 	for name, c := range map[string]struct{ config, state string }{
 		"cut":     {`"deliver_policy":"all"`, ""},
 		"damaged": {`"deliver_policy":"by_start_sequence","opt_start_seq":100`, "damaged"},
@@ -319,7 +319,7 @@ func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 // The disk has space for only one of two streams. A dry run has the same result as the migration, and the stream that
 // does not fit leaves no partial copy behind.
 func TestImportNeedsSpaceForAllStreams(t *testing.T) {
-	root := original()
+	root := ordersOriginals()
 	samples.AddStream(root, "A", "SECOND", `{"name":"SECOND","subjects":["second"],"storage":"file"}`,
 		samples.AppendRecord(nil, "SECOND-1", 1, 1, "second", "", strings.Repeat("x", 20_000)))
 	for _, dry := range []bool{true, false} {
@@ -347,7 +347,7 @@ func TestImportNeedsSpaceForAllStreams(t *testing.T) {
 }
 
 // A stream that cannot be migrated safely stays where it is, and the result gives the reason.
-func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
+func TestImportSkipsStreamsItCannotMigrateSafely(t *testing.T) {
 	own := vfs.NewMem()
 	if err := own.MkdirAll(ordersDir); err != nil {
 		t.Fatal(err)
@@ -372,9 +372,9 @@ func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 		root fs.FS
 		why  string
 	}{
-		"a stream of midge's own":  {own, original(), "has a stream of that name already"},
-		"a full disk":              {full, original(), "no space for a copy"},
-		"another user's directory": {locked, original(), "user has to be allowed to read and write there"},
+		"a stream of midge's own":  {own, ordersOriginals(), "has a stream of that name already"},
+		"a full disk":              {full, ordersOriginals(), "no space for a copy"},
+		"another user's directory": {locked, ordersOriginals(), "user has to be allowed to read and write there"},
 		"an unknown setting":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`},
 		"another stream's name":    {vfs.NewMem(), config(`{"name":"OTHER","subjects":["a"],"storage":"file"}`), `that of stream "OTHER"`},
 		"memory storage":           {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"memory"}`), "a stream in memory"},
@@ -397,7 +397,7 @@ func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 
 // An unknown setting that is empty or zero changes nothing, so it does not prevent the migration.
 func TestImportIgnoresEmptyUnknownSettings(t *testing.T) {
-	root, disk := original(), vfs.NewMem()
+	root, disk := ordersOriginals(), vfs.NewMem()
 	samples.AddStream(root, "A", "ORDERS", `{"a":null,"b":false,"c":0,"d":"","e":[],"f":{},`+ordersConfig[1:])
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || !checkCopy(t, disk) {
 		t.Errorf("%+v", r)
@@ -409,7 +409,7 @@ func TestImportRefusesOverlappingSubjects(t *testing.T) {
 	first, disk := fstest.MapFS{}, vfs.NewMem()
 	samples.AddStream(first, "A", "WORDS", `{"name":"WORDS","subjects":["orders","words"],"storage":"file"}`)
 	must(t, importFrom(t, disk, first, Options{}).Err)
-	r := importFrom(t, disk, original(), Options{})
+	r := importFrom(t, disk, ordersOriginals(), Options{})
 	if r.Err == nil || !strings.Contains(r.Err.Error(), `"WORDS" has its subject "orders"`) || checkCopy(t, disk) {
 		t.Errorf("%+v", r)
 	}
@@ -418,7 +418,7 @@ func TestImportRefusesOverlappingSubjects(t *testing.T) {
 // A consumer whose configuration cannot be used is left out with a note. The stream and its other consumers are
 // migrated.
 func TestImportLeavesOutUnusableConsumers(t *testing.T) {
-	root, disk := original(), vfs.NewMem()
+	root, disk := ordersOriginals(), vfs.NewMem()
 	for name, setting := range map[string]string{
 		"good":     `"max_deliver":3`,
 		"damaged":  `"max_deliver":3`,

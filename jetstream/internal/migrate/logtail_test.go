@@ -20,14 +20,14 @@ import (
 // history builds the files that a clustered nats-server has written for the stream ORDERS: its Raft log and its message
 // block.
 type history struct {
-	flags    string // appended to each message entry in the log; empty before nats-server 2.11
-	settings string
-	snapshot string
-	log      []string
-	block    []byte
-	number   uint64 // counts the messages in the log, including refused ones
-	seq      uint64
-	time     int64
+	flags           string // appended to each message entry in the log; empty before nats-server 2.11
+	extraConfigJSON string
+	snapshot        string
+	log             []string
+	block           []byte
+	numLogged       uint64 // counts the messages in the log, including refused ones
+	seq             uint64
+	time            int64
 }
 
 // logMessage returns the log entry and the header block of the next message. line holds the message's header lines, or
@@ -36,23 +36,23 @@ func (h *history) logMessage(subject, line, payload string) (entry, header strin
 	if line != "" {
 		header = "NATS/1.0\r\n" + line + "\r\n\r\n"
 	}
-	h.number++
-	return samples.MessageEntry(h.number-1, h.time, subject, header, payload) + h.flags, header
+	h.numLogged++
+	return samples.MessageEntry(h.numLogged-1, h.time, subject, header, payload) + h.flags, header
 }
 
-func (h *history) write(subject, header, payload string) {
+func (h *history) appendToBlock(subject, header, payload string) {
 	h.seq++
 	h.block = samples.AppendRecord(h.block, "ORDERS-1", h.seq, h.time, subject, header, payload)
 }
 
-func (h *history) store(subject, line, payload string) {
+func (h *history) logAndStore(subject, line, payload string) {
 	h.time++
 	entry, header := h.logMessage(subject, line, payload)
 	h.log = append(h.log, entry)
-	h.write(subject, header, payload)
+	h.appendToBlock(subject, header, payload)
 }
 
-func (h *history) refuse(subject, line string) {
+func (h *history) logRefusedMessage(subject, line string) {
 	h.time++
 	entry, _ := h.logMessage(subject, line, "refused")
 	h.log = append(h.log, entry)
@@ -66,7 +66,7 @@ func (h *history) storeBatch(count byte, committed bool, payload string) {
 		entry, _ := h.logMessage("batch", "", payload)
 		h.log = append(h.log, samples.BatchMessageEntry(place, committed && place == count, entry))
 		if committed {
-			h.write("batch", "", payload)
+			h.appendToBlock("batch", "", payload)
 		}
 	}
 }
@@ -81,9 +81,9 @@ func (h *history) remove(entry string, seqs ...uint64) {
 	}
 }
 
-func (h *history) skip(count uint64) {
+func (h *history) skipSequences(count uint64) {
 	for range count {
-		if h.number++; h.flags == "" {
+		if h.numLogged++; h.flags == "" {
 			h.log = append(h.log, samples.MessageEntry(h.seq, 0, "", "", ""))
 		}
 		h.seq++
@@ -98,7 +98,7 @@ func (h *history) skip(count uint64) {
 // damage the block.
 func (h *history) originals(block []byte) fstest.MapFS {
 	root := fstest.MapFS{}
-	samples.AddStream(root, "A", "ORDERS", `{"name":"ORDERS","storage":"file","num_replicas":3,"duplicate_window":120000000000`+h.settings+`}`, block)
+	samples.AddStream(root, "A", "ORDERS", `{"name":"ORDERS","storage":"file","num_replicas":3,"duplicate_window":120000000000`+h.extraConfigJSON+`}`, block)
 	samples.AddLog(root, "A", "ORDERS", h.snapshot, h.log...)
 	return root
 }
@@ -133,8 +133,8 @@ func importAndDescribe(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 }
 
 const (
-	before211 = ""
-	since211  = "\x00"
+	flagsBefore211 = ""
+	flagsSince211  = "\x00"
 )
 
 var histories = []struct {
@@ -142,77 +142,77 @@ var histories = []struct {
 	play                  func(h *history)
 	want                  string
 }{
-	{"messages", since211, "", func(h *history) {
-		h.store("a", "", "one")
-		h.store("b", "Nats-Expected-Last-Subject-Sequence: 1\r\nNats-Expected-Last-Subject-Sequence-Subject: a", "two")
-		h.store("b", "Nats-Expected-Last-Sequence: 2", "three")
-		h.store("b", "Nats-Expected-Last-Subject-Sequence: 0", "after the others have expired")
+	{"messages", flagsSince211, "", func(h *history) {
+		h.logAndStore("a", "", "one")
+		h.logAndStore("b", "Nats-Expected-Last-Subject-Sequence: 1\r\nNats-Expected-Last-Subject-Sequence-Subject: a", "two")
+		h.logAndStore("b", "Nats-Expected-Last-Sequence: 2", "three")
+		h.logAndStore("b", "Nats-Expected-Last-Subject-Sequence: 0", "after the others have expired")
 	}, "1:one 2:two 3:three 4:after the others have expired last 4"},
-	{"batches", since211, "", func(h *history) {
+	{"batches", flagsSince211, "", func(h *history) {
 		h.storeBatch(3, true, "first")
 		h.storeBatch(2, false, "given up")
-		h.number -= 2
-		h.store("a", "", "single")
+		h.numLogged -= 2
+		h.logAndStore("a", "", "single")
 		h.storeBatch(2, true, "second")
 		h.storeBatch(2, false, "open")
 	}, "1:first 2:first 3:first 4:single 5:second 6:second last 6"},
-	{"removals", since211, `,"allow_rollup_hdrs":true`, func(h *history) {
-		h.store("a", "", "purged")
+	{"removals", flagsSince211, `,"allow_rollup_hdrs":true`, func(h *history) {
+		h.logAndStore("a", "", "purged")
 		h.remove("\x05"+`{"last_seq":1}`, 1)
 		h.remove("\x06" + `{"seq":4}`) // message 4 does not exist yet
-		h.store("a", "", "deleted")
-		h.store("b", "", "purged")
-		h.store("b", "", "kept")
+		h.logAndStore("a", "", "deleted")
+		h.logAndStore("b", "", "purged")
+		h.logAndStore("b", "", "kept")
 		h.remove("\x06"+`{"seq":2}`, 2)
 		h.remove("\x05"+`{"last_seq":4,"request":{"filter":"b","keep":1}}`, 3)
-		h.store("c", "", "replaced")
-		h.store("c", "Nats-Rollup: sub", "sum")
+		h.logAndStore("c", "", "replaced")
+		h.logAndStore("c", "Nats-Rollup: sub", "sum")
 		h.remove("", 5)
 	}, "4:kept 6:sum last 6"},
-	{"a schedule", since211, `,"allow_msg_schedules":true,"allow_rollup_hdrs":true`, func(h *history) {
-		h.store("later", "Nats-Schedule: @at 2020-01-01T00:00:00Z\r\nNats-Schedule-Target: now", "job")
-		h.store("now", "Nats-Scheduler: later\r\nNats-Schedule-Next: purge", "job")
+	{"a schedule", flagsSince211, `,"allow_msg_schedules":true,"allow_rollup_hdrs":true`, func(h *history) {
+		h.logAndStore("later", "Nats-Schedule: @at 2020-01-01T00:00:00Z\r\nNats-Schedule-Target: now", "job")
+		h.logAndStore("now", "Nats-Scheduler: later\r\nNats-Schedule-Next: purge", "job")
 		h.remove("", 1)
 	}, "2:job last 2"},
-	{"refusals", before211, "", func(h *history) {
-		h.store("a", "Nats-Msg-Id: x", "one")
-		h.refuse("a", "Nats-Msg-Id: x")
-		h.refuse("a", "Nats-Expected-Last-Sequence: 7")
-		h.store("a", "Nats-Expected-Last-Subject-Sequence: 1", "two")
-		h.refuse("a", "Nats-Expected-Last-Subject-Sequence: 1")
-		h.store("b", "Nats-Expected-Last-Subject-Sequence-Subject: a\r\nNats-Expected-Last-Subject-Sequence: 2", "three")
-		h.refuse("a", "Nats-Msg-Id: x")
+	{"refusals", flagsBefore211, "", func(h *history) {
+		h.logAndStore("a", "Nats-Msg-Id: x", "one")
+		h.logRefusedMessage("a", "Nats-Msg-Id: x")
+		h.logRefusedMessage("a", "Nats-Expected-Last-Sequence: 7")
+		h.logAndStore("a", "Nats-Expected-Last-Subject-Sequence: 1", "two")
+		h.logRefusedMessage("a", "Nats-Expected-Last-Subject-Sequence: 1")
+		h.logAndStore("b", "Nats-Expected-Last-Subject-Sequence-Subject: a\r\nNats-Expected-Last-Subject-Sequence: 2", "three")
+		h.logRefusedMessage("a", "Nats-Msg-Id: x")
 	}, "1:one 2:two 3:three last 3"},
-	{"a full stream", before211, `,"max_msgs":2,"discard":"new"`, func(h *history) {
-		h.store("a", "", "one")
-		h.store("a", "", "two")
+	{"a full stream", flagsBefore211, `,"max_msgs":2,"discard":"new"`, func(h *history) {
+		h.logAndStore("a", "", "one")
+		h.logAndStore("a", "", "two")
 		h.remove("\x06"+`{"seq":1}`, 1)
-		h.store("a", "", "three")
-		h.refuse("a", "")
-		h.refuse("a", "")
+		h.logAndStore("a", "", "three")
+		h.logRefusedMessage("a", "")
+		h.logRefusedMessage("a", "")
 	}, "2:two 3:three last 3"},
-	{"a mirror", since211, `,"mirror":{"name":"O"}`, playMirror, "3:three 7:seven last 8"},
-	{"an old mirror", before211, `,"mirror":{"name":"O"}`, playMirror, "3:three 7:seven last 8"},
-	{"a source", since211, `,"sources":[{"name":"O"}]`, func(h *history) {
-		h.store("a", "Nats-Stream-Source: O 11 > > a", "one")
-		h.store("a", "Nats-Stream-Source: O 15 > > a", "two")
+	{"a mirror", flagsSince211, `,"mirror":{"name":"O"}`, buildMirrorHistory, "3:three 7:seven last 8"},
+	{"an old mirror", flagsBefore211, `,"mirror":{"name":"O"}`, buildMirrorHistory, "3:three 7:seven last 8"},
+	{"a source", flagsSince211, `,"sources":[{"name":"O"}]`, func(h *history) {
+		h.logAndStore("a", "Nats-Stream-Source: O 11 > > a", "one")
+		h.logAndStore("a", "Nats-Stream-Source: O 15 > > a", "two")
 	}, "1:one 2:two last 2 sourced 15"},
 }
 
-func playMirror(h *history) {
-	h.skip(2)
-	h.store("a", "Nats-Msg-Id: x", "three")
-	h.skip(3)
-	h.store("a", "Nats-Msg-Id: x\r\nNats-Expected-Last-Sequence: 1", "seven")
-	h.skip(1)
+func buildMirrorHistory(h *history) {
+	h.skipSequences(2)
+	h.logAndStore("a", "Nats-Msg-Id: x", "three")
+	h.skipSequences(3)
+	h.logAndStore("a", "Nats-Msg-Id: x\r\nNats-Expected-Last-Sequence: 1", "seven")
+	h.skipSequences(1)
 }
 
 // No matter where the message block of a killed server ends, the missing messages are restored from the stream's Raft
 // log. Each message has the sequence that was acknowledged to its publisher.
-func TestLogMakesUpForTheBlock(t *testing.T) {
+func TestTruncatedBlockIsCompletedFromLog(t *testing.T) {
 	for _, c := range histories {
 		t.Run(c.name, func(t *testing.T) {
-			h := &history{flags: c.flags, settings: c.settings}
+			h := &history{flags: c.flags, extraConfigJSON: c.settings}
 			c.play(h)
 			for end := range len(h.block) + 1 {
 				if got := importAndDescribe(t, vfs.NewMem(), h.originals(h.block[:end])); got != c.want {
@@ -226,7 +226,7 @@ func TestLogMakesUpForTheBlock(t *testing.T) {
 // After a crash while the log is applied, no entry is applied twice.
 func TestLogIsAppliedOnce(t *testing.T) {
 	for _, c := range histories {
-		h := &history{flags: c.flags, settings: c.settings}
+		h := &history{flags: c.flags, extraConfigJSON: c.settings}
 		c.play(h)
 		root := h.originals(h.block[:len(h.block)/3])
 		counted := &vfs.Faults{FS: vfs.NewMem()}
@@ -246,9 +246,9 @@ func TestLogIsAppliedOnce(t *testing.T) {
 // Messages that are neither in the block nor in the log are counted, so that another replica can be chosen.
 // The others keep their sequences.
 func TestMissingMessagesAreCounted(t *testing.T) {
-	h := &history{flags: since211}
+	h := &history{flags: flagsSince211}
 	for _, text := range []string{"a", "b", "c", "d", "e"} {
-		h.store("s", "", text)
+		h.logAndStore("s", "", text)
 	}
 	size, log := len(h.block)/5, h.log
 	rotten := []byte(string(h.block))
@@ -276,24 +276,24 @@ func TestMissingMessagesAreCounted(t *testing.T) {
 
 // Refused messages are logged but get no sequence, so the message numbers in the log run ahead of the sequences. Purged
 // messages still do not come back, even if only a tombstone shows the stream's last sequence.
-func TestPurgedMessagesStayAway(t *testing.T) {
+func TestPurgedMessagesDoNotReappear(t *testing.T) {
 	h := new(history)
-	h.refuse("a", "Nats-Expected-Last-Sequence: 7")
-	h.store("a", "", "one")
-	h.store("a", "", "two")
+	h.logRefusedMessage("a", "Nats-Expected-Last-Sequence: 7")
+	h.logAndStore("a", "", "one")
+	h.logAndStore("a", "", "two")
 	h.remove("\x05" + `{"last_seq":2}`)
 	purged := samples.AppendRecord(nil, "ORDERS-1", 2|samples.Tombstone, h.time, "", "", "")
-	h.store("a", "", "three")
+	h.logAndStore("a", "", "three")
 	if got, want := importAndDescribe(t, vfs.NewMem(), h.originals(purged)), "3:three last 3"; got != want {
 		t.Errorf("the copy has %q, want %q", got, want)
 	}
 }
 
 // After a power cut an index can list messages that the block has lost. They are restored from the log.
-func TestLogMakesUpForWhatTheIndexKnows(t *testing.T) {
+func TestMessagesMissingFromIndexedBlockAreRestoredFromLog(t *testing.T) {
 	h := new(history)
 	for _, text := range []string{"a", "b", "c"} {
-		h.store("s", "", text)
+		h.logAndStore("s", "", text)
 	}
 	for entries, want := range map[int]string{3: "1:a 2:b 3:c last 3", 2: "1:a 2:b last 3 missing 1"} {
 		short := *h

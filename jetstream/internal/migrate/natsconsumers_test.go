@@ -16,8 +16,8 @@ import (
 
 // SetConsumers gives a migrated replica the newer consumer states from other servers. The consumers continue from those
 // states, and a deleted consumer is removed.
-func TestConsumersOfOthers(t *testing.T) {
-	root, disk := original(), vfs.NewMem()
+func TestSetConsumersFromOtherServers(t *testing.T) {
+	root, disk := ordersOriginals(), vfs.NewMem()
 	position := func(n byte) []byte { return []byte{22, 2, n, n, n, n, 0, 0} }
 	for name, at := range map[string]byte{"OLDER": 3, "GONE": 4, "KEPT": 5} {
 		samples.AddConsumer(root, "A", "ORDERS", name, `{"ack_policy":"explicit"}`, position(at))

@@ -141,7 +141,7 @@ func (imp *importer) saveRecord(ref natsstore.Ref, fingerprint string) error {
 
 // checkSubjects returns an error if a subject in cfg overlaps a subject of an existing midge stream in the account.
 func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) error {
-	others, err := imp.configs(ref.Account)
+	others, err := imp.loadStreamConfigs(ref.Account)
 	if err != nil {
 		return err
 	}
@@ -157,9 +157,9 @@ func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) err
 	return nil
 }
 
-// configs returns the configurations of midge's streams in an account. The result is cached: with thousands of
+// loadStreamConfigs returns the configurations of midge's streams in an account. The result is cached: with thousands of
 // streams, rereading the configurations for each stream would take longer than copying the messages.
-func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
+func (imp *importer) loadStreamConfigs(account string) ([]*api.StreamConfig, error) {
 	if list, ok := imp.configsByAccount[account]; ok {
 		return list, nil
 	}

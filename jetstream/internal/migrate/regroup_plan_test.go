@@ -45,7 +45,7 @@ func TestNewestMetaNeedsAMajority(t *testing.T) {
 }
 
 // Each consumer gets its newest position, whichever server has it, and a deleted one does not come back.
-func TestNewestConsumersCount(t *testing.T) {
+func TestNewestConsumerStatesAreChosen(t *testing.T) {
 	of := func(id, name string, term, index uint64) NATSConsumer {
 		return NATSConsumer{ID: id, Name: name, Term: term, Index: index}
 	}
@@ -69,7 +69,7 @@ func TestNewestConsumersCount(t *testing.T) {
 
 // If the newest replica has lost messages to damage, a replica with more intact messages is chosen instead. A replica
 // that is far behind is not.
-func TestDamagedReplicaIsPassedOver(t *testing.T) {
+func TestIntactReplicaIsPreferredToDamaged(t *testing.T) {
 	on := func(server string, index, last, missing uint64) replicaOffer {
 		return replicaOffer{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
 	}

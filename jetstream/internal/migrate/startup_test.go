@@ -18,7 +18,7 @@ import (
 // An undetected nats-server that keeps writing to a migrated stream is reported in the log and by monitoring.
 // Originals that were removed are not reported.
 func TestWritesToOriginalsAreReported(t *testing.T) {
-	root := original()
+	root := ordersOriginals()
 	before, err := natsstore.Fingerprint(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
 	must(t, err)
 	var log testutil.Log

@@ -12,11 +12,11 @@ import (
 // group can still lose a server. [JC-38]
 func TestOldReplicaStaysUntilNewOneCatchesUp(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
 	w.tickUntil(t, "known to N4", func() bool { _, ok := leader.host.diskOf("N4"); return ok })
-	w.cut[0][3] = true
-	w.wants[0] = []string{"N1", "N2", "N4"}
+	w.partitioned[0][3] = true
+	w.desiredServers[0] = []string{"N1", "N2", "N4"}
 	ticks := 0
 	w.tickUntil(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
 	if members := leader.host.Group(groupName(0)).Members(); len(members) != 4 {
@@ -26,27 +26,27 @@ func TestOldReplicaStaysUntilNewOneCatchesUp(t *testing.T) {
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	if w.exchange(t); w.stats.acked != 1 {
+	if w.deliverUntilIdle(t); w.stats.acked != 1 {
 		t.Fatal("without N2 nothing is acknowledged")
 	}
-	w.cut[0][3] = false
+	w.partitioned[0][3] = false
 	if err := w.start(1); err != nil {
 		t.Fatal(err)
 	}
-	w.tickUntil(t, "moved", w.settled)
+	w.tickUntil(t, "moved", w.hasConverged)
 }
 
 // A group grows from one member to three, and one of the new servers is reachable but never responds. The other new
 // server becomes a voter anyway, whichever of the two is added first. The silent server becomes a voter once it
 // responds.
-func TestGrowthPassesASilentLearner(t *testing.T) {
+func TestGrowthDoesNotWaitForSilentLearner(t *testing.T) {
 	for silent := 1; silent <= 2; silent++ {
 		w := newCluster(t)
-		w.wants[0] = []string{"N1"}
-		w.tickUntil(t, "alone", w.settled)
+		w.desiredServers[0] = []string{"N1"}
+		w.tickUntil(t, "alone", w.hasConverged)
 		g := w.servers[0].host.Group(groupName(0))
-		w.cut[0][silent] = true
-		w.wants[0] = []string{"N1", "N2", "N3"}
+		w.partitioned[0][silent] = true
+		w.desiredServers[0] = []string{"N1", "N2", "N3"}
 		ticks := w.tickUntil(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
 		if ticks > 2*learnerTimeoutTicks {
 			t.Errorf("with N%d silent it took %d ticks", silent+1, ticks)
@@ -54,11 +54,11 @@ func TestGrowthPassesASilentLearner(t *testing.T) {
 		if err := w.propose(w.servers[0], 0); err != nil {
 			t.Fatal(err)
 		}
-		if w.exchange(t); w.stats.acked != 1 {
+		if w.deliverUntilIdle(t); w.stats.acked != 1 {
 			t.Fatalf("with N%d silent nothing is acknowledged:%s", silent+1, w)
 		}
-		w.cut[0][silent] = false
-		w.tickUntil(t, "three voters", func() bool { return w.settled() && g.members.countVoters() == 3 })
+		w.partitioned[0][silent] = false
+		w.tickUntil(t, "three voters", func() bool { return w.hasConverged() && g.members.countVoters() == 3 })
 	}
 }
 
@@ -66,12 +66,12 @@ func TestGrowthPassesASilentLearner(t *testing.T) {
 // alone is a majority of the new members but not of the old ones, so it acknowledges nothing until the partition heals.
 func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
 	g := leader.host.Group(groupName(0))
 	before := g.Members()
-	w.wants[0] = []string{leader.name}
-	w.tell()
+	w.desiredServers[0] = []string{leader.name}
+	w.applyDesiredServers()
 	leader.host.Tick()
 	for round := 0; slices.Equal(g.Members(), before); round++ {
 		if round == 10 {
@@ -79,17 +79,17 @@ func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 		}
 		w.deliverOnce(t)
 	}
-	w.forgetFrames(leader)
+	w.dropFrames(leader)
 	for i := range w.servers {
-		w.cut[0][i], w.cut[i][0] = true, true
+		w.partitioned[0][i], w.partitioned[i][0] = true, true
 	}
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	if w.exchange(t); w.stats.acked != 0 {
+	if w.deliverUntilIdle(t); w.stats.acked != 0 {
 		t.Fatalf("the leader has acknowledged an entry alone, with the members %v", g.Members())
 	}
-	w.cut = [simServers][simServers]bool{}
+	w.partitioned = [simServers][simServers]bool{}
 	w.tickUntil(t, "acknowledged", func() bool { return w.stats.acked == 1 && len(g.Members()) == 1 })
 }
 
@@ -98,15 +98,15 @@ func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 // candidate.
 func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader, removed := w.leader(0), w.servers[2]
 	g, id := leader.host.Group(groupName(0)), removed.host.Group(groupName(0)).id
-	w.wants[0] = []string{"N1", "N2", "N4"}
-	w.tickUntil(t, "moved", w.settled)
+	w.desiredServers[0] = []string{"N1", "N2", "N4"}
+	w.tickUntil(t, "moved", w.hasConverged)
 	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term)}
 	leader.host.send(leader.host.peer(removed.name), &framePart{kind: partMessage, group: g.name, to: id, from: g.id, message: heartbeat})
-	w.cut[2][0] = true // so that the leader gets no response, and cannot report the removal again
-	w.exchange(t)
+	w.partitioned[2][0] = true // so that the leader gets no response, and cannot report the removal again
+	w.deliverUntilIdle(t)
 	if back := removed.host.Group(g.name); back != nil {
 		t.Errorf("member %d is back", back.id)
 	}
@@ -115,11 +115,11 @@ func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 // A read index request is confirmed even if the members that were to acknowledge it are removed meanwhile.
 func TestReadIndexWhileShrinkingToOneMember(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
 	g := leader.host.Group(groupName(0))
-	w.wants[0] = []string{leader.name}
-	g.SetDesiredServers(w.wants[0])
+	w.desiredServers[0] = []string{leader.name}
+	g.SetDesiredServers(w.desiredServers[0])
 	g.advanceMembership()
 	// Request a read index at every step, so that one is pending when the last change is applied.
 	send := leader.host.opt.Transport

@@ -111,18 +111,18 @@ type framePart struct {
 	// known is a flag whose meaning depends on the part's kind. In partRecovering, it means that the sender already
 	// accepts the receiver as its leader. In partLogEnd, it means that the sender's log has the recovering member's
 	// last committed entry.
-	known   bool
-	number  uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
-	members members         // for partSnapshot
-	data    []byte          // for partSnapshotRequest and partSnapshot
-	mark    journalPosition // the position to verify, for partVerifyPosition and partPositionVerified
+	known            bool
+	number           uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
+	members          members         // for partSnapshot
+	data             []byte          // for partSnapshotRequest and partSnapshot
+	positionToVerify journalPosition // the position to verify, for partVerifyPosition and partPositionVerified
 }
 
 func appendPart(b []byte, p *framePart) []byte {
 	u := binary.AppendUvarint
 	b = append(b, byte(p.kind))
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
-		return appendJournalPosition(b, p.mark)
+		return appendJournalPosition(b, p.positionToVerify)
 	}
 	b = append(u(b, uint64(len(p.group))), p.group...)
 	b = u(u(b, p.to), p.from)
@@ -154,7 +154,7 @@ func appendPart(b []byte, p *framePart) []byte {
 func readPart(v *store.Varints) (p framePart, err error) {
 	p.kind = partKind(v.Byte())
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
-		p.mark = readJournalPosition(v)
+		p.positionToVerify = readJournalPosition(v)
 		return p, checkPart(v, true)
 	}
 	p.group = string(v.Bytes(v.Count(1)))

@@ -36,8 +36,8 @@ func (w *world) tickUntil(t *testing.T, what string, done func() bool) int {
 				s.host.Tick()
 			}
 		}
-		w.tell()
-		w.exchange(t)
+		w.applyDesiredServers()
+		w.deliverUntilIdle(t)
 		if len(w.errs) > 0 {
 			t.Fatal(w.errs[0])
 		}
@@ -46,8 +46,8 @@ func (w *world) tickUntil(t *testing.T, what string, done func() bool) int {
 	return 0
 }
 
-// exchange delivers frames and writes batches until none are left.
-func (w *world) exchange(t *testing.T) {
+// deliverUntilIdle delivers frames and writes batches until none are left.
+func (w *world) deliverUntilIdle(t *testing.T) {
 	t.Helper()
 	for busy := true; busy; {
 		busy = false
@@ -97,7 +97,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.exchange(t)
+	w.deliverUntilIdle(t)
 	acked := w.stats.acked
 	w.stop(first, false)
 	for _, s := range w.servers {
@@ -109,8 +109,8 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	if ticks > 10 {
 		t.Errorf("it took %d tenths of a second", ticks)
 	}
-	if s := w.leader(0).machines[0]; s.now.sum.count != uint64(acked) || acked != 10 {
-		t.Errorf("new leader has %d entries, %d were acknowledged", s.now.sum.count, acked)
+	if s := w.leader(0).machines[0]; s.committedState.sum.count != uint64(acked) || acked != 10 {
+		t.Errorf("new leader has %d entries, %d were acknowledged", s.committedState.sum.count, acked)
 	}
 }
 
@@ -118,15 +118,15 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 // entry, which saves one message per follower. [JC-83]
 func TestWhenFollowersLearnTheCommitIndex(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	for i, read := range []bool{true, false} {
 		leader := w.leader(i)
 		if err := w.propose(leader, i); err != nil {
 			t.Fatal(err)
 		}
-		w.exchange(t)
+		w.deliverUntilIdle(t)
 		follow := func() bool {
-			return !slices.ContainsFunc(w.servers[:3], func(s *server) bool { return s.machines[i].now != leader.machines[i].now })
+			return !slices.ContainsFunc(w.servers[:3], func(s *server) bool { return s.machines[i].committedState != leader.machines[i].committedState })
 		}
 		if follow() != read {
 			t.Errorf("%s: replicas have the entry at once: %v, want %v", groupName(i), !read, read)
@@ -140,44 +140,44 @@ func TestWhenFollowersLearnTheCommitIndex(t *testing.T) {
 // A replica rejects a snapshot that is older than its log: entries would be missing between the two.
 func TestStaleSnapshotIsRejected(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
 	for range 5 {
 		if err := w.propose(leader, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.tickUntil(t, "quiesced again", w.settled)
+	w.tickUntil(t, "quiesced again", w.hasConverged)
 	for _, s := range w.servers[:3] {
 		g := s.host.Group(groupName(0))
 		if s == leader {
 			continue
 		}
 		g.requestSnapshot(g.findPeer(leader.host.Group(groupName(0)).id), leader.host.Group(groupName(0)).id)
-		before := s.machines[0].now
+		before := s.machines[0].committedState
 		old := journal.LogPosition{Index: g.applied - 2, Term: g.log.Last().Term}
 		g.catchUp.needed = true // as during an install
 		g.receiveSnapshot(&framePart{from: g.catchUp.sourceMemberID, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17)})
-		if s.machines[0].now != before {
-			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].now, old.Index)
+		if s.machines[0].committedState != before {
+			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].committedState, old.Index)
 		}
 	}
 }
 
 // When a journal is synced some time after a write, the other servers learn its new position even if no further entry
 // follows. Otherwise they would not notice if the disk were restored from a backup.
-func TestSyncedPlaceIsTold(t *testing.T) {
+func TestSyncedJournalPositionIsAnnounced(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	w, err := newWorld(1, noDefect, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	s := w.leader(0)
 	if err := w.propose(s, 0); err != nil {
 		t.Fatal(err)
 	}
-	w.exchange(t)
+	w.deliverUntilIdle(t)
 	before := s.host.opt.Journal.SyncedSeq() // the entry is not synced yet, so it comes after this sequence
 	w.tickUntil(t, "told", func() bool {
 		return s.host.self.seq > before && !slices.ContainsFunc(w.servers[:3], func(o *server) bool {
@@ -185,7 +185,7 @@ func TestSyncedPlaceIsTold(t *testing.T) {
 		})
 	})
 	told := s.host.self.seq
-	w.tickUntil(t, "quiesced again", w.settled)
+	w.tickUntil(t, "quiesced again", w.hasConverged)
 	for range 50 {
 		w.tickUntil(t, "a tick later", func() bool { s.host.Tick(); return true })
 	}
@@ -200,7 +200,7 @@ func TestSyncedPlaceIsTold(t *testing.T) {
 func TestLeaderIsLostAfterChange(t *testing.T) {
 	for i := range simGroups {
 		w := newCluster(t)
-		w.tickUntil(t, "quiesced", w.settled)
+		w.tickUntil(t, "quiesced", w.hasConverged)
 		leader := w.leader(i)
 		var lost *server
 		for _, s := range w.servers[:3] {
@@ -208,7 +208,7 @@ func TestLeaderIsLostAfterChange(t *testing.T) {
 				lost = s
 			}
 		}
-		w.lose(lost)
+		w.loseDisk(lost)
 		if err := w.start(slices.Index(w.servers, lost)); err != nil {
 			t.Fatal(err)
 		}
@@ -227,7 +227,7 @@ func TestLeaderIsLostAfterChange(t *testing.T) {
 // A group elects a leader without its bootstrap server, also after the other servers have restarted. [JC-44]
 func TestBootstrapServerIsNotNeeded(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	for _, s := range w.servers[:3] {
 		w.stop(s, true)
 	}
@@ -255,7 +255,7 @@ func TestTransferLeadership(t *testing.T) {
 	if err := w.propose(first, 0); !errors.Is(err, ErrTransferring) {
 		t.Errorf("publishing while transferring leadership: %v", err)
 	}
-	w.exchange(t)
+	w.deliverUntilIdle(t)
 	if next := w.leader(0); next == nil || next == first {
 		t.Fatalf("nobody else leads:%s", w)
 	}
@@ -274,7 +274,7 @@ func TestTransferWaitsForReads(t *testing.T) {
 	if err := first.host.Group(groupName(0)).TransferLeadership(""); err != nil {
 		t.Fatal(err)
 	}
-	w.exchange(t)
+	w.deliverUntilIdle(t)
 	if next := w.leader(0); next == nil || next == first {
 		t.Fatalf("nobody else leads:%s", w)
 	}
@@ -290,7 +290,7 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	h := w.leader(0).host
 	for _, size := range []int{100, 2 * maxQuickBatchBytes} {
 		if err := h.Group(groupName(0)).Propose(func(uint64) []byte { return make([]byte, size) }); err != nil {
@@ -307,7 +307,7 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 // Idle groups stop ticking and send no messages. Their servers exchange a single heartbeat for all groups.
 func TestQuiescedGroupsAreSilent(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	for range 50 {
 		for n, s := range w.servers {
 			s.host.Tick()
@@ -333,7 +333,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 	if err := w.propose(s, 1); err != nil {
 		t.Fatal(err)
 	}
-	w.exchange(t)
+	w.deliverUntilIdle(t)
 	if w.stats.acked != 1 {
 		t.Error("a quiesced group did not wake")
 	}
@@ -342,7 +342,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 // If the leader closes a quiesced group while its server keeps running, the group elects another leader.
 func TestLeaderEndsWhileQuiesced(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	first := w.leader(0)
 	first.host.Close(groupName(0))
 	w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil })
@@ -354,10 +354,10 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
 	var invitation []byte
-	for _, frame := range capture(w, t, "N3") {
+	for _, frame := range captureFrames(w, t, "N3") {
 		invitation = frame
 	}
-	w.wants[0] = []string{"N1", "N2", "N4"}
+	w.desiredServers[0] = []string{"N1", "N2", "N4"}
 	gone := func() bool { return w.healthy() && w.servers[2].host.Group(groupName(0)) == nil }
 	w.tickUntil(t, "moved", gone)
 	if err := w.servers[2].host.Receive("N1", slices.Clone(invitation)); err != nil {
@@ -366,7 +366,7 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 	if g := w.servers[2].host.Group(groupName(0)); g != nil {
 		t.Errorf("member %d is back", g.id)
 	}
-	w.wants[0] = []string{"N1", "N2", "N3"}
+	w.desiredServers[0] = []string{"N1", "N2", "N3"}
 	w.tickUntil(t, "moved back", w.healthy)
 	if g := w.servers[2].host.Group(groupName(0)); g.id < 5 {
 		t.Errorf("it came back as member %d", g.id)
@@ -382,10 +382,10 @@ func TestMembershipChangeAfterRollback(t *testing.T) {
 	n := slices.Index(w.servers, first)
 	cut := func(yes bool) {
 		for i := range w.servers {
-			w.cut[n][i], w.cut[i][n] = yes, yes
+			w.partitioned[n][i], w.partitioned[i][n] = yes, yes
 		}
 	}
-	before := w.wants[0]
+	before := w.desiredServers[0]
 	others := slices.DeleteFunc(slices.Clone(before), func(name string) bool { return name == first.name })
 	w.tickUntil(t, "known to N4", func() bool { _, ok := first.host.diskOf("N4"); return ok })
 	cut(true)
@@ -394,7 +394,7 @@ func TestMembershipChangeAfterRollback(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.wants[0] = []string{first.name, others[0], "N4"}
+	w.desiredServers[0] = []string{first.name, others[0], "N4"}
 	w.tickUntil(t, "led by another", func() bool { l := w.leader(0); return l != nil && l != first })
 	cut(false)
 	w.tickUntil(t, "changed", w.healthy)
@@ -402,12 +402,12 @@ func TestMembershipChangeAfterRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.tickUntil(t, "led by the first one again", func() bool { return w.leader(0) == first })
-	w.wants[0] = before
+	w.desiredServers[0] = before
 	w.tickUntil(t, "changed back", w.healthy)
 }
 
-// capture proposes an entry on N1, which must be the leader, and returns the frames that N1 sends to the named server.
-func capture(w *world, t *testing.T, to string) [][]byte {
+// captureFrames proposes an entry on N1, which must be the leader, and returns the frames that N1 sends to the named server.
+func captureFrames(w *world, t *testing.T, to string) [][]byte {
 	t.Helper()
 	s := w.servers[0]
 	if w.leader(0) != s {
@@ -427,7 +427,7 @@ func capture(w *world, t *testing.T, to string) [][]byte {
 func TestHostileFrames(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
-	frames := capture(w, t, "N3")
+	frames := captureFrames(w, t, "N3")
 	rng := rand.New(rand.NewPCG(1, 1))
 	host := w.servers[2].host
 	refused := 0
@@ -477,18 +477,18 @@ func TestDamagedJournal(t *testing.T) {
 
 // A disk that is restored from a backup lacks entries that its server has acknowledged. The other servers ignore that
 // server until it has rejoined as a new member. [JC-44] [JC-95]
-func TestDiskThatWasSetBack(t *testing.T) {
+func TestDiskRestoredFromBackup(t *testing.T) {
 	for _, trusted := range []bool{false, true} {
 		w := newCluster(t)
 		w.tickUntil(t, "complete", w.healthy)
 		leader, late, old := w.servers[0], w.servers[1], w.servers[2]
-		w.save(old)
+		w.takeBackup(old)
 		w.stop(late, false)
 		for range 5 { // only the leader and the server with the backup have these entries
 			if err := w.propose(leader, 0); err != nil {
 				t.Fatal(err)
 			}
-			w.exchange(t)
+			w.deliverUntilIdle(t)
 		}
 		if w.stats.acked != 5 {
 			t.Fatalf("%d entries were acknowledged", w.stats.acked)
@@ -506,11 +506,11 @@ func TestDiskThatWasSetBack(t *testing.T) {
 			}
 		}
 		if trusted { // disable the detection on purpose: the test must notice that entries are lost
-			w.trust(old.disk)
+			w.forgetDiskPosition(old.disk)
 			for range 50 {
 				late.host.Tick()
 				old.host.Tick()
-				w.exchange(t)
+				w.deliverUntilIdle(t)
 			}
 			if len(w.errs) == 0 {
 				t.Errorf("nobody noticed that entries were lost:%s", w)
@@ -521,8 +521,8 @@ func TestDiskThatWasSetBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.tickUntil(t, "told", func() bool { return errors.Is(old.host.Err(), ErrJournalReverted) })
-		if s := w.leader(0); s != nil && s.machines[0].now.sum.count != 5 {
-			t.Errorf("%s leads with %d entries", s.name, s.machines[0].now.sum.count)
+		if s := w.leader(0); s != nil && s.machines[0].committedState.sum.count != 5 {
+			t.Errorf("%s leads with %d entries", s.name, s.machines[0].committedState.sum.count)
 		}
 	}
 }
@@ -532,41 +532,41 @@ func TestFailedStateMachine(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
 	s, leader := w.servers[2], w.leader(0)
-	s.machines[0].fails = vfs.ErrNoSpace
+	s.machines[0].applyErr = vfs.ErrNoSpace
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	w.tickUntil(t, "ended", func() bool { return s.machines[0].ended != nil })
-	if err := s.machines[0].ended; !errors.Is(err, vfs.ErrNoSpace) {
+	w.tickUntil(t, "ended", func() bool { return s.machines[0].endErr != nil })
+	if err := s.machines[0].endErr; !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("group has ended: %v", err)
 	}
 	if s.host.Group(groupName(1)) == nil || s.host.Err() != nil {
 		t.Error("it did not end alone")
 	}
-	if _, err := s.host.Restart(groupName(0), w.newMachine(s, 0, s.machines[0].now)); err != nil {
+	if _, err := s.host.Restart(groupName(0), w.newMachine(s, 0, s.machines[0].committedState)); err != nil {
 		t.Fatal(err)
 	}
-	w.tickUntil(t, "quiesced with everything", w.settled)
+	w.tickUntil(t, "quiesced with everything", w.hasConverged)
 }
 
 // The leader keeps log entries for a replica that is behind but reachable, which saves sending it a snapshot. It does
 // not keep them for a replica whose server is unreachable.
 func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
 	g := leader.host.Group(groupName(0))
 	w.tickUntil(t, "done with new replicas", func() bool { return g.compactableIndex() == g.lastIndex })
 	from := slices.Index(w.servers, leader)
 	slow := (from + 1) % 3
 	has := g.lastIndex
-	w.cut[from][slow] = true
+	w.partitioned[from][slow] = true
 	for range 10 {
 		if err := w.propose(leader, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.exchange(t)
+	w.deliverUntilIdle(t)
 	if err := g.CompactLog(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
 		t.Fatalf("the log of %d entries begins behind %d, the replica has %d: %v", g.applied, g.log.Base().Index, has, err)
 	}
@@ -580,11 +580,11 @@ func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 // detect that it is not the same member, elect a leader, and add the server as a new member. [JC-95]
 func TestLeaderReturnsAtOnceWithoutItsDisk(t *testing.T) {
 	w := newCluster(t)
-	w.tickUntil(t, "quiesced", w.settled)
+	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
-	w.lose(leader)
+	w.loseDisk(leader)
 	if err := w.start(slices.Index(w.servers, leader)); err != nil {
 		t.Fatal(err)
 	}
-	w.tickUntil(t, "complete again", w.settled)
+	w.tickUntil(t, "complete again", w.hasConverged)
 }

@@ -291,13 +291,13 @@ func (h *Host) Receive(from string, frame []byte) error {
 		}
 		switch {
 		case x.kind == partVerifyPosition:
-			if !h.containsPosition(x.mark) {
+			if !h.containsPosition(x.positionToVerify) {
 				h.fail(ErrJournalReverted)
 				return nil
 			}
-			h.send(p, &framePart{kind: partPositionVerified, mark: x.mark})
+			h.send(p, &framePart{kind: partPositionVerified, positionToVerify: x.positionToVerify})
 		case x.kind == partPositionVerified:
-			h.confirmPeerJournal(p, now, x.mark)
+			h.confirmPeerJournal(p, now, x.positionToVerify)
 		case accepted:
 			h.dispatch(p, &x)
 		}

@@ -8,22 +8,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// crowd adds many more groups to a simulation. They run on its first three servers.
-type crowd struct {
+// manyGroups adds many more groups to a simulation. They run on its first three servers.
+type manyGroups struct {
 	*world
-	t      *testing.T
-	names  []string
-	truths map[string]*truth
+	t               *testing.T
+	names           []string
+	historiesByName map[string]*commitHistory
 }
 
-// newCrowd bootstraps the given number of groups on N1, and returns when all have three members and are quiesced.
-func newCrowd(t *testing.T, groups int) *crowd {
+// newManyGroups bootstraps the given number of groups on N1, and returns when all have three members and are quiesced.
+func newManyGroups(t *testing.T, groups int) *manyGroups {
 	t.Helper()
-	c := &crowd{world: newCluster(t), t: t, truths: map[string]*truth{}}
+	c := &manyGroups{world: newCluster(t), t: t, historiesByName: map[string]*commitHistory{}}
 	for _, s := range c.servers[1:3] {
 		join := s.host.opt.Join
 		s.host.opt.Join = func(name string) StateMachine {
-			if c.truths[name] == nil {
+			if c.historiesByName[name] == nil {
 				return join(name)
 			}
 			return c.makeMachine(s, name)
@@ -32,7 +32,7 @@ func newCrowd(t *testing.T, groups int) *crowd {
 	first := c.servers[0]
 	for i := range groups {
 		name := fmt.Sprint("stream-", i)
-		c.names, c.truths[name] = append(c.names, name), &truth{name: name, acked: map[uint64]uint64{}}
+		c.names, c.historiesByName[name] = append(c.names, name), &commitHistory{name: name, lastAckedByTerm: map[uint64]uint64{}}
 		g, err := first.host.Bootstrap(name, c.makeMachine(first, name))
 		if err != nil {
 			t.Fatal(err)
@@ -41,17 +41,17 @@ func newCrowd(t *testing.T, groups int) *crowd {
 		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // wait after every second group, because two can catch up at a time
 	}
 	c.tickUntil(t, "quiesced", func() bool {
-		return c.settled() && !slices.ContainsFunc(c.servers, func(s *server) bool { return len(s.host.awake) > 0 })
+		return c.hasConverged() && !slices.ContainsFunc(c.servers, func(s *server) bool { return len(s.host.awake) > 0 })
 	})
 	return c
 }
 
-func (c *crowd) makeMachine(s *server, name string) *machine {
-	return &machine{world: c.world, truth: c.truths[name], at: s.name + " " + name}
+func (c *manyGroups) makeMachine(s *server, name string) *machine {
+	return &machine{world: c.world, history: c.historiesByName[name], label: s.name + " " + name}
 }
 
 // findLeader returns the member that leads a group, nil if none does.
-func (c *crowd) findLeader(name string) *Group {
+func (c *manyGroups) findLeader(name string) *Group {
 	for _, s := range c.servers[:3] {
 		if s.host != nil && s.host.Group(name).Leads() {
 			return s.host.Group(name)
@@ -61,14 +61,14 @@ func (c *crowd) findLeader(name string) *Group {
 }
 
 // proposeAll has each group's leader propose one entry.
-func (c *crowd) proposeAll() {
+func (c *manyGroups) proposeAll() {
 	c.t.Helper()
 	for _, name := range c.names {
 		g := c.findLeader(name)
 		m := g.machine.(*machine)
 		err := g.Propose(func(index uint64) []byte {
 			entry := fmt.Append(nil, "entry ", index)
-			m.uncommitted = append(m.uncommitted, machineState{index, m.now.sum.add(entry)})
+			m.uncommitted = append(m.uncommitted, machineState{index, m.committedState.sum.add(entry)})
 			return entry
 		})
 		if err != nil {
@@ -81,13 +81,13 @@ func (c *crowd) proposeAll() {
 // second, and accept proposals again. [JC-43]
 func TestFailoverOfManyGroups(t *testing.T) {
 	for _, groups := range []int{1, 500} {
-		c := newCrowd(t, groups)
+		c := newManyGroups(t, groups)
 		c.stop(c.servers[0], false)
 		for _, s := range c.servers[1:] {
 			s.host.MarkUnreachable("N1") // its connections are closed
 		}
 		for ticks := 0; ; ticks++ {
-			c.exchange(t)
+			c.deliverUntilIdle(t)
 			waiting := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.findLeader(name) != nil })
 			if len(waiting) == 0 {
 				break
@@ -100,7 +100,7 @@ func TestFailoverOfManyGroups(t *testing.T) {
 			}
 		}
 		c.proposeAll()
-		if c.exchange(t); c.stats.acked != groups || len(c.errs) > 0 {
+		if c.deliverUntilIdle(t); c.stats.acked != groups || len(c.errs) > 0 {
 			t.Errorf("%d groups have acknowledged %d entries: %v", groups, c.stats.acked, c.errs)
 		}
 	}
@@ -148,22 +148,22 @@ func (w *world) deliverOnce(t *testing.T) {
 
 // A server returns over a slow link, and lacks entries that twenty groups have compacted. At most two snapshot parts
 // are in flight at a time, and new entries are committed meanwhile without waiting for that server.
-func TestReturningServerTakesLittleAtATime(t *testing.T) {
-	c := newCrowd(t, 20)
+func TestSnapshotPartsInFlightAreLimited(t *testing.T) {
+	c := newManyGroups(t, 20)
 	const back = 2
-	c.cut[0][back], c.cut[1][back], c.cut[back][0], c.cut[back][1] = true, true, true, true
+	c.partitioned[0][back], c.partitioned[1][back], c.partitioned[back][0], c.partitioned[back][1] = true, true, true, true
 	ticks := 0
 	c.tickUntil(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
 	for range 3 {
 		c.proposeAll()
-		c.exchange(t)
+		c.deliverUntilIdle(t)
 	}
 	for _, name := range c.names {
 		if g := c.findLeader(name); g.CompactLog(g.applied) != nil || g.log.Base().Index != g.applied {
 			t.Fatalf("the log of %s is not compacted", name)
 		}
 	}
-	c.cut = [simServers][simServers]bool{}
+	c.partitioned = [simServers][simServers]bool{}
 	var slow [simServers][][]byte // frames in transit to the returning server, by sender
 	c.stats.installed = 0
 	most := 0

@@ -113,7 +113,7 @@ func (h *Host) checkPeerJournal(p *peer, now journalPosition) bool {
 		h.peerPositions = append(h.peerPositions, now)
 		h.peerPositionsChanged = true
 	case h.peerPositions[i].run != now.run || h.peerPositions[i].seq > now.seq:
-		h.send(p, &framePart{kind: partVerifyPosition, mark: h.peerPositions[i]})
+		h.send(p, &framePart{kind: partVerifyPosition, positionToVerify: h.peerPositions[i]})
 		return false
 	case h.peerPositions[i].seq < now.seq:
 		h.peerPositions[i] = now

@@ -7,29 +7,29 @@ import (
 	"testing"
 )
 
-// fork starts a new commit history for group i, which keeps only the entries up to the index from. The given servers
+// forkHistory starts a new commit history for group i, which keeps only the entries up to the index from. The given servers
 // stay with the old history, so their state machines are no longer compared with those of the other servers.
-func (w *world) fork(i int, from uint64, servers ...*server) {
-	old := w.truths[i]
-	w.truths[i] = &truth{name: old.name, acked: map[uint64]uint64{}}
-	for _, a := range old.sums {
+func (w *world) forkHistory(i int, from uint64, servers ...*server) {
+	old := w.histories[i]
+	w.histories[i] = &commitHistory{name: old.name, lastAckedByTerm: map[uint64]uint64{}}
+	for _, a := range old.states {
 		if a.applied <= from {
-			w.truths[i].sums = append(w.truths[i].sums, a)
+			w.histories[i].states = append(w.histories[i].states, a)
 		}
 	}
 	for _, s := range w.servers {
 		if m := s.machines[i]; m != nil && !slices.Contains(servers, s) {
-			m.truth = w.truths[i]
+			m.history = w.histories[i]
 		}
 	}
 }
 
-// dropEnded calls Host.AbandonMember for each member that a rescue has dropped, as a real server would.
-func (w *world) dropEnded(t *testing.T) {
+// abandonDroppedMembers calls Host.AbandonMember for each member that a rescue has dropped, as a real server would.
+func (w *world) abandonDroppedMembers(t *testing.T) {
 	t.Helper()
 	for i := range simGroups {
 		for _, s := range w.servers {
-			if m := s.machines[i]; s.host != nil && m != nil && errors.Is(m.ended, ErrDroppedByRescue) {
+			if m := s.machines[i]; s.host != nil && m != nil && errors.Is(m.endErr, ErrDroppedByRescue) {
 				s.machines[i] = nil
 				if err := s.host.AbandonMember(groupName(i)); err != nil {
 					t.Fatal(err)
@@ -53,7 +53,7 @@ func TestRescue(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.exchange(t)
+		w.deliverUntilIdle(t)
 	}
 	publish(first, 5)
 	if err := first.host.Rescue(groupName(0)); err == nil || !strings.Contains(err.Error(), "leads it") {
@@ -64,17 +64,17 @@ func TestRescue(t *testing.T) {
 		t.Fatal("N3 leads")
 	}
 	for i := range w.servers { // partition N3 from all other servers
-		w.cut[i][2], w.cut[2][i] = true, true
+		w.partitioned[i][2], w.partitioned[2][i] = true, true
 	}
 	publish(first, 3)
 	rest := slices.DeleteFunc(slices.Clone(w.servers[:3]), func(s *server) bool { return s == last })
-	known := last.machines[0].now.applied
+	known := last.machines[0].committedState.applied
 	for _, s := range rest {
 		w.stop(s, false)
 	}
-	w.cut = [simServers][simServers]bool{}
+	w.partitioned = [simServers][simServers]bool{}
 	w.tickUntil(t, "alone", func() bool { return last.host.Group(groupName(0)).checkRescue() == nil })
-	w.fork(0, known, rest...)
+	w.forkHistory(0, known, rest...)
 	if err := last.host.Rescue(groupName(0)); err != nil {
 		t.Fatal(err)
 	}
@@ -88,9 +88,9 @@ func TestRescue(t *testing.T) {
 	}
 	w.tickUntil(t, "led by N3 again", func() bool { return w.leader(0) == last })
 
-	old := w.truths[0]
+	old := w.histories[0]
 	for _, s := range rest {
-		s.machines[0].truth = &truth{name: "of those who were away", sums: []machineState{s.machines[0].now}, acked: map[uint64]uint64{}}
+		s.machines[0].history = &commitHistory{name: "of those who were away", states: []machineState{s.machines[0].committedState}, lastAckedByTerm: map[uint64]uint64{}}
 		if err := w.start(slices.Index(w.servers, s)); err != nil {
 			t.Fatal(err)
 		}
@@ -109,13 +109,13 @@ func TestRescue(t *testing.T) {
 		if l := w.leader(0); l != nil && l != last {
 			t.Fatalf("%s leads, which was left out", l.name)
 		}
-		w.dropEnded(t)
+		w.abandonDroppedMembers(t)
 		return w.healthy()
 	})
 	publish(last, 1)
-	w.tickUntil(t, "quiesced", w.settled)
-	if w.truths[0] != old || last.machines[0].now.sum.count != 5+20+1 {
-		t.Errorf("there are %d entries in the end", last.machines[0].now.sum.count)
+	w.tickUntil(t, "quiesced", w.hasConverged)
+	if w.histories[0] != old || last.machines[0].committedState.sum.count != 5+20+1 {
+		t.Errorf("there are %d entries in the end", last.machines[0].committedState.sum.count)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestTwoRescues(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)
 	w.stop(w.servers[0], false)
-	w.cut[1][2], w.cut[2][1] = true, true
+	w.partitioned[1][2], w.partitioned[2][1] = true, true
 	for _, s := range w.servers[1:3] {
 		w.tickUntil(t, "alone", func() bool { return s.host.Group(groupName(0)).checkRescue() == nil })
 	}
@@ -136,10 +136,10 @@ func TestTwoRescues(t *testing.T) {
 	}
 	leads := func(s *server) bool { g := s.host.Group(groupName(0)); return g != nil && g.Leads() }
 	w.tickUntil(t, "led twice", func() bool { return leads(w.servers[1]) && leads(w.servers[2]) })
-	w.cut = [simServers][simServers]bool{}
-	w.wants[0] = []string{"N2", "N3"}
+	w.partitioned = [simServers][simServers]bool{}
+	w.desiredServers[0] = []string{"N2", "N3"}
 	w.tickUntil(t, "one group", func() bool {
-		w.dropEnded(t)
+		w.abandonDroppedMembers(t)
 		return leads(w.servers[1]) != leads(w.servers[2]) && w.servers[1].host.Group(groupName(0)) != nil && w.servers[2].host.Group(groupName(0)) != nil &&
 			len(w.leader(0).host.Group(groupName(0)).members.list) == 2
 	})

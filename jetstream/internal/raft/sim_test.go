@@ -28,15 +28,15 @@ const (
 
 // server is one server of the simulation.
 type server struct {
-	name     string
-	disk     *vfs.Mem
-	faults   *vfs.Faults // wraps disk for the running server, to inject errors
-	machines [simGroups]*machine
-	host     *Host // nil while it is down
-	batch    *Batch
-	paused   int // how many more of its steps the server skips
-	backup   *backup
-	setBack  bool // the server runs on a restored backup, and has not detected that yet
+	name         string
+	disk         *vfs.Mem
+	faults       *vfs.Faults // wraps disk for the running server, to inject errors
+	machines     [simGroups]*machine
+	host         *Host // nil while it is down
+	batch        *Batch
+	pausedSteps  int // how many more of its steps the server skips
+	backup       *backup
+	diskReverted bool // the server runs on a restored backup, and has not detected that yet
 }
 
 // backup is a backup of a server's disk and state machines.
@@ -49,30 +49,30 @@ type backup struct {
 type defect int
 
 const (
-	noDefect             defect = iota
-	lyingDisk                   // a sync returns before the data is on disk
-	keepsUncommitted            // a leader does not roll back what was not committed
-	compactsTooMuch             // the log is compacted before the state machines have it on disk
-	keepsID                     // an empty disk keeps the member IDs of the lost one
-	votesWhileRecovering        // a server that may have lost entries votes without recovering first
-	readsUnasked                // a leader serves reads without confirming that it still leads
+	noDefect              defect = iota
+	syncDoesNothing              // a sync returns before the data is on disk
+	keepsUncommitted             // a leader does not roll back what was not committed
+	compactsTooMuch              // the log is compacted before the state machines have it on disk
+	keepsMemberIDs               // an empty disk keeps the member IDs of the lost one
+	votesWhileRecovering         // a server that may have lost entries votes without recovering first
+	readsWithoutReadIndex        // a leader serves reads without confirming that it still leads
 )
 
 type world struct {
-	rng     *rand.Rand
-	servers []*server
-	links   [simServers][simServers][][]byte
-	cut     [simServers][simServers]bool
-	truths  [simGroups]*truth
-	wants   [simGroups][]string
-	plant   defect
-	forgets bool // entries are acknowledged before they are synced
-	calm    bool // no faults are injected, and no random proposals are made
-	slow    bool // state machines sometimes return ErrPending
-	errs    []error
-	steps   int
-	log     []string
-	stats   struct {
+	rng            *rand.Rand
+	servers        []*server
+	links          [simServers][simServers][][]byte
+	partitioned    [simServers][simServers]bool
+	histories      [simGroups]*commitHistory
+	desiredServers [simGroups][]string
+	plantedDefect  defect
+	acksBeforeSync bool // entries are acknowledged before they are synced
+	faultsPaused   bool // no faults are injected, and no random proposals are made
+	slowMachines   bool // state machines sometimes return ErrPending
+	errs           []error
+	steps          int
+	log            []string
+	stats          struct {
 		acked, reads, leaders, rolledBack, installed, kills, powerCuts, blackouts, lostDisks, oldDisks, pauses, moves int
 	}
 }
@@ -84,7 +84,7 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-func (w *world) problem(err error) { w.errs = append(w.errs, err) }
+func (w *world) recordError(err error) { w.errs = append(w.errs, err) }
 
 // groupName returns the name of group i. It avoids allocating for the first simGroups names, which every step uses.
 func groupName(i int) string {
@@ -94,50 +94,50 @@ func groupName(i int) string {
 	return fmt.Sprint("group-", i)
 }
 
-// wire is a server's transport.
-type wire struct {
+// simTransport is a server's transport.
+type simTransport struct {
 	w    *world
 	from int
 }
 
-func (x wire) Send(to string, frame []byte) {
+func (x simTransport) Send(to string, frame []byte) {
 	i := slices.IndexFunc(x.w.servers, func(s *server) bool { return s.name == to })
 	if i == x.from {
-		x.w.problem(fmt.Errorf("%s sends to itself", to))
+		x.w.recordError(fmt.Errorf("%s sends to itself", to))
 	}
-	if x.w.cut[x.from][i] || !x.w.calm && x.w.rng.IntN(40) == 0 {
+	if x.w.partitioned[x.from][i] || !x.w.faultsPaused && x.w.rng.IntN(40) == 0 {
 		return
 	}
 	x.w.links[x.from][i] = append(x.w.links[x.from][i], slices.Clone(frame))
 }
 
-// unsynced is a disk whose Sync does nothing.
-type unsynced struct{ vfs.FS }
+// noSyncFS is a disk whose Sync does nothing.
+type noSyncFS struct{ vfs.FS }
 
-type unsyncedFile struct{ vfs.File }
+type noSyncFile struct{ vfs.File }
 
-func (u unsynced) Open(name string) (vfs.File, error) {
+func (u noSyncFS) Open(name string) (vfs.File, error) {
 	f, err := u.FS.Open(name)
-	return unsyncedFile{f}, err
+	return noSyncFile{f}, err
 }
 
-func (u unsynced) Create(name string) (vfs.File, error) {
+func (u noSyncFS) Create(name string) (vfs.File, error) {
 	f, err := u.FS.Create(name)
-	return unsyncedFile{f}, err
+	return noSyncFile{f}, err
 }
 
-func (unsyncedFile) Sync() error { return nil }
+func (noSyncFile) Sync() error { return nil }
 
 func (w *world) journalOptions(fs vfs.FS) journal.Options {
 	return journal.Options{
-		Unsynced:    w.forgets,
+		Unsynced:    w.acksBeforeSync,
 		Store:       file.Options{FS: fs, Dir: "journal", SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60000},
 		RecentBytes: 4000,
 	}
 }
 
 func (w *world) newMachine(s *server, i int, holds machineState) *machine {
-	m := &machine{world: w, truth: w.truths[i], at: s.name + " " + groupName(i), now: holds, onDisk: holds, forgetful: w.plant == keepsUncommitted}
+	m := &machine{world: w, history: w.histories[i], label: s.name + " " + groupName(i), committedState: holds, onDisk: holds, skipsRollback: w.plantedDefect == keepsUncommitted}
 	s.machines[i] = m
 	return m
 }
@@ -147,8 +147,8 @@ func (w *world) start(n int) error {
 	s := w.servers[n]
 	s.faults = &vfs.Faults{FS: s.disk}
 	fs := vfs.FS(s.faults)
-	if w.plant == lyingDisk {
-		fs = unsynced{fs}
+	if w.plantedDefect == syncDoesNothing {
+		fs = noSyncFS{fs}
 	}
 	j, err := journal.Open(w.journalOptions(fs))
 	if err != nil {
@@ -163,7 +163,7 @@ func (w *world) start(n int) error {
 		return nil
 	}
 	s.host, err = Open(Options{
-		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, PeersAreUpgraded: func() bool { return true },
+		Server: s.name, Journal: j, Transport: simTransport{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.acksBeforeSync, PeersAreUpgraded: func() bool { return true },
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
@@ -174,13 +174,13 @@ func (w *world) start(n int) error {
 			if name == groupName(i) {
 				holds := machineState{}
 				if m := s.machines[i]; m != nil {
-					holds = m.now
+					holds = m.committedState
 				}
 				g, err := s.host.Restart(name, w.newMachine(s, i, holds))
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
-				if w.plant == votesWhileRecovering {
+				if w.plantedDefect == votesWhileRecovering {
 					g.recovery = nil
 				}
 			}
@@ -221,17 +221,17 @@ func (w *world) stop(s *server, power bool) {
 		if m == nil {
 			continue
 		}
-		holds := m.now
+		holds := m.committedState
 		if power {
 			holds = m.onDisk
 		}
 		w.newMachine(s, i, holds)
 	}
-	w.forgetFrames(s)
+	w.dropFrames(s)
 }
 
-// forgetFrames drops the frames that are in transit to and from a server.
-func (w *world) forgetFrames(s *server) {
+// dropFrames drops the frames that are in transit to and from a server.
+func (w *world) dropFrames(s *server) {
 	n := slices.Index(w.servers, s)
 	for i := range w.servers {
 		w.links[n][i], w.links[i][n] = nil, nil
@@ -241,11 +241,11 @@ func (w *world) forgetFrames(s *server) {
 // healthy reports whether each group has a running, voting replica on each of its desired servers, and all replicas
 // agree on the membership. Only then may the simulation destroy a disk.
 func (w *world) healthy() bool {
-	for i, want := range w.wants {
+	for i, want := range w.desiredServers {
 		var list []Member
 		for _, name := range want {
 			s := w.servers[slices.IndexFunc(w.servers, func(s *server) bool { return s.name == name })]
-			if s.host == nil || s.setBack || s.host.Group(groupName(i)) == nil {
+			if s.host == nil || s.diskReverted || s.host.Group(groupName(i)) == nil {
 				return false
 			}
 			g := s.host.Group(groupName(i))
@@ -259,8 +259,8 @@ func (w *world) healthy() bool {
 	return true
 }
 
-// lose stops a server and replaces its disk with an empty one. It does nothing unless all groups are healthy.
-func (w *world) lose(s *server) {
+// loseDisk stops a server and replaces its disk with an empty one. It does nothing unless all groups are healthy.
+func (w *world) loseDisk(s *server) {
 	if !w.healthy() {
 		return
 	}
@@ -268,19 +268,19 @@ func (w *world) lose(s *server) {
 	w.logf("%s loses its disk", s.name)
 	w.stop(s, false)
 	was := s.disk
-	s.disk, s.machines, s.backup, s.setBack = vfs.NewMem(), [simGroups]*machine{}, nil, false
-	if w.plant == keepsID {
-		w.pretend(s, was)
+	s.disk, s.machines, s.backup, s.diskReverted = vfs.NewMem(), [simGroups]*machine{}, nil, false
+	if w.plantedDefect == keepsMemberIDs {
+		w.copyDiskIdentity(s, was)
 	}
 }
 
-// pretend gives the empty disk of s the disk ID and the member IDs of the lost disk was. It implements the defect
-// keepsID.
-func (w *world) pretend(s *server, was *vfs.Mem) {
+// copyDiskIdentity gives the empty disk of s the disk ID and the member IDs of the lost disk was. It implements the defect
+// keepsMemberIDs.
+func (w *world) copyDiskIdentity(s *server, was *vfs.Mem) {
 	old, oerr := journal.Open(w.journalOptions(was))
 	j, err := journal.Open(w.journalOptions(s.disk))
 	if err := errors.Join(oerr, err); err != nil {
-		w.problem(err)
+		w.recordError(err)
 		return
 	}
 	for _, name := range old.Names() {
@@ -293,21 +293,21 @@ func (w *world) pretend(s *server, was *vfs.Mem) {
 			err = errors.Join(err, perr)
 		}
 		if err := errors.Join(err, l.Reset(base, state)); err != nil {
-			w.problem(err)
+			w.recordError(err)
 		}
 	}
 	if err := errors.Join(j.TakeBatch().Write(), j.Close()); err != nil {
-		w.problem(err)
+		w.recordError(err)
 	}
-	w.trust(s.disk)
+	w.forgetDiskPosition(s.disk)
 }
 
-// trust makes all running servers forget the journal position that they have recorded for a disk, so that they cannot
+// forgetDiskPosition makes all running servers forget the journal position that they have recorded for a disk, so that they cannot
 // detect that the disk was reverted.
-func (w *world) trust(disk *vfs.Mem) {
-	old, err := w.marks(disk.Clone())
+func (w *world) forgetDiskPosition(disk *vfs.Mem) {
+	old, err := w.readJournalPositions(disk.Clone())
 	if err != nil {
-		w.problem(err)
+		w.recordError(err)
 		return
 	}
 	for _, o := range w.servers {
@@ -317,9 +317,9 @@ func (w *world) trust(disk *vfs.Mem) {
 	}
 }
 
-// marks reads the journal on a disk. It returns a Host that contains only the journal's own position and runs, and the
+// readJournalPositions reads the journal on a disk. It returns a Host that contains only the journal's own position and runs, and the
 // positions that it has recorded for other servers.
-func (w *world) marks(disk *vfs.Mem) (*Host, error) {
+func (w *world) readJournalPositions(disk *vfs.Mem) (*Host, error) {
 	j, err := journal.Open(w.journalOptions(disk))
 	if err != nil {
 		return nil, err
@@ -336,21 +336,21 @@ func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 	return h, errors.Join(h.readIdentity(own.State()), h.readPeerPositions(others.State()))
 }
 
-// restore replaces a server's disk with its backup. It does so only if the other servers have persisted a journal
+// restoreBackup replaces a server's disk with its backup. It does so only if the other servers have persisted a journal
 // position for that disk that is later than the backup, because the restore could not be detected otherwise.
-func (w *world) restore(s *server) error {
+func (w *world) restoreBackup(s *server) error {
 	if s.backup == nil || !w.healthy() {
 		return nil
 	}
-	old, err := w.marks(s.backup.disk.Clone())
+	old, err := w.readJournalPositions(s.backup.disk.Clone())
 	if err != nil {
 		return err
 	}
 	for _, o := range w.servers {
-		if o == s || !slices.ContainsFunc(w.wants[:], func(want []string) bool { return slices.Contains(want, o.name) }) {
+		if o == s || !slices.ContainsFunc(w.desiredServers[:], func(want []string) bool { return slices.Contains(want, o.name) }) {
 			continue // it has no vote
 		}
-		other, err := w.marks(o.disk.Crash(w.rng))
+		other, err := w.readJournalPositions(o.disk.Crash(w.rng))
 		if err != nil {
 			return err
 		}
@@ -362,18 +362,18 @@ func (w *world) restore(s *server) error {
 	w.stats.oldDisks++
 	w.logf("%s gets an old disk", s.name)
 	w.stop(s, false)
-	s.disk, s.setBack = s.backup.disk.Clone(), true
+	s.disk, s.diskReverted = s.backup.disk.Clone(), true
 	for i := range s.machines {
 		w.newMachine(s, i, s.backup.machines[i])
 	}
 	return nil
 }
 
-func (w *world) save(s *server) {
+func (w *world) takeBackup(s *server) {
 	s.backup = &backup{disk: s.disk.Clone()}
 	for i, m := range s.machines {
 		if m != nil {
-			s.backup.machines[i] = m.now
+			s.backup.machines[i] = m.committedState
 		}
 	}
 }
@@ -389,16 +389,16 @@ func (w *world) work(s *server) error {
 	if err := s.host.Err(); errors.Is(err, ErrJournalReverted) {
 		// The server rejoins as a new member, with an empty journal.
 		w.stop(s, false)
-		s.machines, s.setBack = [simGroups]*machine{}, false
+		s.machines, s.diskReverted = [simGroups]*machine{}, false
 		_, err := journal.Quarantine(s.disk, "journal")
 		return err
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
 	for i, m := range s.machines {
-		if m != nil && m.ended != nil {
-			if !errors.Is(m.ended, ErrRemoved) {
-				return fmt.Errorf("%s: group %d has ended: %w", s.name, i, m.ended)
+		if m != nil && m.endErr != nil {
+			if !errors.Is(m.endErr, ErrRemoved) {
+				return fmt.Errorf("%s: group %d has ended: %w", s.name, i, m.endErr)
 			}
 			s.machines[i] = nil
 		}
@@ -424,7 +424,7 @@ func (w *world) propose(s *server, i int) error {
 		m := s.machines[i]
 		entry := fmt.Appendf(nil, "%d by %s, %d", index, s.name, w.rng.IntN(1000))
 		entry = append(entry, make([]byte, w.rng.IntN(200))...)
-		before := m.now.sum
+		before := m.committedState.sum
 		if n := len(m.uncommitted); n > 0 {
 			before = m.uncommitted[n-1].sum
 		}
@@ -443,11 +443,11 @@ func (w *world) read(s *server, i int) {
 	if err != nil {
 		return
 	}
-	r := read{request: request, has: m.now.applied}
-	for _, index := range m.truth.acked {
-		r.acked = max(r.acked, index)
+	r := pendingRead{request: request, appliedIndex: m.committedState.applied}
+	for _, index := range m.history.lastAckedByTerm {
+		r.ackedIndex = max(r.ackedIndex, index)
 	}
-	if m.reads = append(m.reads, r); w.plant == readsUnasked {
+	if m.reads = append(m.reads, r); w.plantedDefect == readsWithoutReadIndex {
 		m.ReadIndexConfirmed(request)
 	}
 }
@@ -459,11 +459,11 @@ func (w *world) sync(s *server) error {
 		if m == nil || g == nil || g.catchUp.needed {
 			continue
 		}
-		if w.plant != compactsTooMuch {
-			m.onDisk = m.now
+		if w.plantedDefect != compactsTooMuch {
+			m.onDisk = m.committedState
 		}
 		if w.rng.IntN(2) == 0 {
-			if err := g.CompactLog(m.now.applied); err != nil {
+			if err := g.CompactLog(m.committedState.applied); err != nil {
 				return err
 			}
 		}
@@ -480,7 +480,7 @@ func (w *world) deliver(n int) error {
 	}
 	frame := w.links[from][n][0]
 	w.links[from][n] = w.links[from][n][1:]
-	if w.cut[from][n] {
+	if w.partitioned[from][n] {
 		return nil
 	}
 	return s.host.Receive(w.servers[from].name, frame)
@@ -489,12 +489,12 @@ func (w *world) deliver(n int) error {
 func (w *world) step() error {
 	n := w.rng.IntN(simServers)
 	s := w.servers[n]
-	if s.paused > 0 && !w.calm {
-		s.paused--
+	if s.pausedSteps > 0 && !w.faultsPaused {
+		s.pausedSteps--
 		return nil
 	}
 	if s.host == nil {
-		if w.calm || w.rng.IntN(100) == 0 {
+		if w.faultsPaused || w.rng.IntN(100) == 0 {
 			return w.start(n)
 		}
 		return nil
@@ -511,10 +511,10 @@ func (w *world) step() error {
 			s.host.FinishWrite(b, b.Write())
 		}
 	case k < 930:
-		if !w.calm {
+		if !w.faultsPaused {
 			err = w.publish(s)
 		}
-		if !w.calm && k%8 == 0 {
+		if !w.faultsPaused && k%8 == 0 {
 			w.read(s, k/8%simGroups)
 		}
 	case k < 940:
@@ -525,7 +525,7 @@ func (w *world) step() error {
 		for _, g := range slices.Clone(s.host.groups) {
 			g.Retry()
 		}
-	case w.calm:
+	case w.faultsPaused:
 	case k < 954:
 		if w.rng.IntN(4) == 0 {
 			err = w.injectFault(n)
@@ -541,7 +541,7 @@ func (w *world) step() error {
 func (w *world) injectFault(n int) error {
 	s := w.servers[n]
 	k := w.rng.IntN(100)
-	if w.plant == keepsID && w.rng.IntN(3) == 0 {
+	if w.plantedDefect == keepsMemberIDs && w.rng.IntN(3) == 0 {
 		k = 56 // lose the disk more often, because that triggers the defect
 	}
 	switch {
@@ -549,10 +549,10 @@ func (w *world) injectFault(n int) error {
 		w.stats.kills++
 		w.stop(s, false)
 	case k < 14:
-		if w.forgets && !w.healthy() {
+		if w.acksBeforeSync && !w.healthy() {
 			return nil // this server may have the only copy of an acknowledged entry
 		}
-		if w.forgets && w.rng.IntN(3) == 0 { // it shuts down cleanly first
+		if w.acksBeforeSync && w.rng.IntN(3) == 0 { // it shuts down cleanly first
 			if err := s.host.EndRun(); err != nil {
 				return err
 			}
@@ -566,29 +566,29 @@ func (w *world) injectFault(n int) error {
 				w.stop(o, true)
 			}
 		}
-		for _, t := range w.truths {
-			t.forgiven = w.forgets
+		for _, t := range w.histories {
+			t.lossAllowed = w.acksBeforeSync
 		}
 	case k < 36: // cut or restore a link, in one or both directions
 		to := w.rng.IntN(simServers)
-		w.cut[n][to] = !w.cut[n][to]
+		w.partitioned[n][to] = !w.partitioned[n][to]
 		if w.rng.IntN(2) == 0 {
-			w.cut[to][n] = w.cut[n][to]
+			w.partitioned[to][n] = w.partitioned[n][to]
 		}
 	case k < 50:
-		w.cut = [simServers][simServers]bool{}
+		w.partitioned = [simServers][simServers]bool{}
 	case k < 56:
 		w.stats.pauses++
-		s.paused = w.rng.IntN(2000)
+		s.pausedSteps = w.rng.IntN(2000)
 	case k < 60:
-		w.lose(s)
+		w.loseDisk(s)
 	case k < 70:
-		w.save(s)
+		w.takeBackup(s)
 	case k < 78:
-		return w.restore(s)
+		return w.restoreBackup(s)
 	case k < 84:
 		w.stats.moves++
-		w.want(w.rng.IntN(simGroups))
+		w.chooseDesiredServers(w.rng.IntN(simGroups))
 	case k < 90:
 		if g := s.host.Group(groupName(w.rng.IntN(simGroups))); g != nil {
 			_ = g.TransferLeadership("") // without a successor it keeps leading
@@ -599,37 +599,37 @@ func (w *world) injectFault(n int) error {
 	return nil
 }
 
-// want chooses three random servers as the desired servers of group i. It does nothing unless all groups are healthy.
-func (w *world) want(i int) {
+// chooseDesiredServers chooses three random servers as the desired servers of group i. It does nothing unless all groups are healthy.
+func (w *world) chooseDesiredServers(i int) {
 	if !w.healthy() {
 		return
 	}
-	w.wants[i] = nil
+	w.desiredServers[i] = nil
 	for _, n := range w.rng.Perm(simServers)[:3] {
-		w.wants[i] = append(w.wants[i], w.servers[n].name)
+		w.desiredServers[i] = append(w.desiredServers[i], w.servers[n].name)
 	}
 }
 
-// tell passes each group's desired servers to all its replicas, as the meta group does.
-func (w *world) tell() {
+// applyDesiredServers passes each group's desired servers to all its replicas, as the meta group does.
+func (w *world) applyDesiredServers() {
 	for _, s := range w.servers {
 		for i := range simGroups {
 			if s.host == nil {
 				continue
 			}
-			if g := s.host.Group(groupName(i)); g != nil && !slices.Equal(g.desiredServers, w.wants[i]) {
-				g.SetDesiredServers(w.wants[i])
+			if g := s.host.Group(groupName(i)); g != nil && !slices.Equal(g.desiredServers, w.desiredServers[i]) {
+				g.SetDesiredServers(w.desiredServers[i])
 			}
 		}
 	}
 }
 
-// settled reports whether all groups have quiesced with equal replicas.
-func (w *world) settled() bool {
+// hasConverged reports whether all groups have quiesced with equal replicas.
+func (w *world) hasConverged() bool {
 	if !w.healthy() || slices.ContainsFunc(w.servers, func(s *server) bool { return s.host == nil }) {
 		return false
 	}
-	for i, want := range w.wants {
+	for i, want := range w.desiredServers {
 		for _, s := range w.servers {
 			g := s.host.Group(groupName(i))
 			if !slices.Contains(want, s.name) {
@@ -638,7 +638,7 @@ func (w *world) settled() bool {
 				}
 				continue
 			}
-			if !g.quiesced || s.machines[i].now.sum != w.truths[i].at(w.truths[i].top()) {
+			if !g.quiesced || s.machines[i].committedState.sum != w.histories[i].checksumAt(w.histories[i].lastIndex()) {
 				return false
 			}
 		}
@@ -671,14 +671,14 @@ func (w *world) String() string {
 
 // newWorld starts all servers, and bootstraps the groups.
 func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 3)), plant: plant, forgets: forgets, calm: true}
+	w := &world{rng: rand.New(rand.NewPCG(seed, 3)), plantedDefect: plant, acksBeforeSync: forgets, faultsPaused: true}
 	for i := range simServers {
 		w.servers = append(w.servers, &server{name: fmt.Sprint("N", i+1), disk: vfs.NewMem()})
 	}
-	for i := range w.truths {
-		w.truths[i] = &truth{name: groupName(i), acked: map[uint64]uint64{}}
+	for i := range w.histories {
+		w.histories[i] = &commitHistory{name: groupName(i), lastAckedByTerm: map[uint64]uint64{}}
 		for _, s := range w.servers[:3] {
-			w.wants[i] = append(w.wants[i], s.name)
+			w.desiredServers[i] = append(w.desiredServers[i], s.name)
 		}
 	}
 	for i := range w.servers {
@@ -701,19 +701,19 @@ func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error
 	if err != nil {
 		return w, err
 	}
-	w.slow = true
-	for n := 0; n < steps || !w.settled(); n++ {
-		if w.calm && w.healthy() && n < steps {
-			w.calm = false
+	w.slowMachines = true
+	for n := 0; n < steps || !w.hasConverged(); n++ {
+		if w.faultsPaused && w.healthy() && n < steps {
+			w.faultsPaused = false
 		}
 		if n == steps {
-			w.calm, w.cut = true, [simServers][simServers]bool{}
+			w.faultsPaused, w.partitioned = true, [simServers][simServers]bool{}
 		}
 		if n > steps+300_000 {
 			return w, fmt.Errorf("does not settle:%s", w)
 		}
 		if n%50 == 0 {
-			w.tell()
+			w.applyDesiredServers()
 		}
 		w.steps = n
 		if err := w.step(); err != nil {
@@ -728,16 +728,16 @@ func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error
 
 // verify checks that everything acknowledged is in all replicas.
 func (w *world) verify() error {
-	for i, want := range w.wants {
-		t := w.truths[i]
-		for _, index := range t.acked {
-			if index > t.top() {
-				return fmt.Errorf("entry %d was acknowledged, and %s ends at %d", index, t.name, t.top())
+	for i, want := range w.desiredServers {
+		t := w.histories[i]
+		for _, index := range t.lastAckedByTerm {
+			if index > t.lastIndex() {
+				return fmt.Errorf("entry %d was acknowledged, and %s ends at %d", index, t.name, t.lastIndex())
 			}
 		}
 		for _, s := range w.servers {
-			if slices.Contains(want, s.name) && s.machines[i].now.sum != t.at(t.top()) {
-				return fmt.Errorf("%s: %s has %v in the end, want %v", s.name, t.name, s.machines[i].now, t.at(t.top()))
+			if slices.Contains(want, s.name) && s.machines[i].committedState.sum != t.checksumAt(t.lastIndex()) {
+				return fmt.Errorf("%s: %s has %v in the end, want %v", s.name, t.name, s.machines[i].committedState, t.checksumAt(t.lastIndex()))
 			}
 		}
 	}
@@ -753,7 +753,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 
 // Even if entries are acknowledged before they are synced, a power loss on a single server loses nothing. If all
 // servers lose power at once, they agree on the entries that remain.
-func TestServersThatForget(t *testing.T) {
+func TestPowerLossWithUnsyncedAcks(t *testing.T) {
 	from, to := testutil.Seeds(10)
 	runSeeds(t, from, to, true)
 }
@@ -793,11 +793,11 @@ func TestPlantedDefectsAreFound(t *testing.T) {
 		plant defect
 		what  string
 	}{
-		{lyingDisk, "a disk that has not synced what it says"},
+		{syncDoesNothing, "a disk that has not synced what it says"},
 		{keepsUncommitted, "a former leader that keeps what was not committed"},
-		{readsUnasked, "a former leader that serves reads"},
+		{readsWithoutReadIndex, "a former leader that serves reads"},
 		{compactsTooMuch, "a log that is compacted before the state machine is on disk"},
-		{keepsID, "a server that has lost its disk, and votes as who it was"},
+		{keepsMemberIDs, "a server that has lost its disk, and votes as who it was"},
 		{votesWhileRecovering, "a server that has lost power, and votes for whoever has more than is left to it"},
 	} {
 		err := error(nil)

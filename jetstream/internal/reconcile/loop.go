@@ -127,12 +127,12 @@ func (a *accountWork) stopTimer() {
 func (l *Loop) wakeLocked(name string, a *accountWork) {
 	if l.running && !a.hasGoroutine && len(a.queue) > 0 {
 		a.hasGoroutine = true
-		l.Go("jetstream reconcile", func() { l.work(name, a) })
+		l.Go("jetstream reconcile", func() { l.reconcileQueued(name, a) })
 	}
 }
 
-// work reconciles an account's queued streams until there are none.
-func (l *Loop) work(name string, a *accountWork) {
+// reconcileQueued reconciles an account's queued streams until there are none.
+func (l *Loop) reconcileQueued(name string, a *accountWork) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.running && len(a.queue) > 0 {
@@ -143,7 +143,7 @@ func (l *Loop) work(name string, a *accountWork) {
 		l.mu.Lock()
 		a.reconcilingChange = false
 		for i, stream := range streams {
-			a.record(meta.Key{Account: name, Stream: stream}, results[i])
+			a.recordResult(meta.Key{Account: name, Stream: stream}, results[i])
 		}
 		l.scheduleLocked(name, a)
 	}
@@ -152,9 +152,9 @@ func (l *Loop) work(name string, a *accountWork) {
 	}
 }
 
-// record stores the result of reconciling a stream. If the stream is out of sync and its State has changed, record
+// recordResult stores the result of reconciling a stream. If the stream is out of sync and its State has changed, record
 // resets the retry delay, so that the stream is retried soon.
-func (a *accountWork) record(k meta.Key, r Result) {
+func (a *accountWork) recordResult(k meta.Key, r Result) {
 	old, known := a.outOfSync[k.Stream]
 	switch {
 	case r.State == InSync:

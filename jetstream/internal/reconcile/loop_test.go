@@ -55,7 +55,7 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 
 // An account whose reconciliation blocks does not delay other accounts, and a change that is queued meanwhile is not
 // lost.
-func TestLoopKeepsAccountsApart(t *testing.T) {
+func TestBlockedAccountDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var slow, quick atomic.Int32
 		release := make(chan struct{})

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// assign returns an assignment for the stream with the ID "id". If the stream has a group, N2 is its bootstrap server.
-func assign(group string, replicas int, servers []string, with ...func(a *meta.Assignment)) *meta.Assignment {
+// newAssignment returns an assignment for the stream with the ID "id". If the stream has a group, N2 is its bootstrap server.
+func newAssignment(group string, replicas int, servers []string, with ...func(a *meta.Assignment)) *meta.Assignment {
 	a := &meta.Assignment{Record: &meta.Record{ID: "id", Group: group, Members: servers}, StreamConfig: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
 	if group != "" {
 		a.BootstrapServer = "N2"
@@ -34,7 +34,7 @@ func TestNext(t *testing.T) {
 		forming     = func(a *meta.Assignment) { a.Forming = true }
 		unformed    = &Replica{Group: "G", DesiredServers: all, BootstrapServerLost: true}
 		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
-		r1, r3      = assign("", 1, here), assign("G", 3, all)
+		r1, r3      = newAssignment("", 1, here), newAssignment("G", 3, all)
 		nothing     = LocalState{AccountLoaded: true}
 		open        = func(id string) LocalState { return LocalState{AccountLoaded: true, ID: id} }
 		offline     = func(c OfflineCause) LocalState {
@@ -56,79 +56,79 @@ func TestNext(t *testing.T) {
 		{"left over from a create", r3, LocalState{AccountLoaded: true, Unconfirmed: true}, Wait},
 		{"and there is a meta leader", nil, LocalState{AccountLoaded: true, Unconfirmed: true, MetaCurrent: true}, ResolveUnconfirmed},
 		{"its create was given up", r1, LocalState{AccountLoaded: true, CreateAbandoned: true}, Unassign},
-		{"its bootstrap server is lost", assign("G", 3, all, forming), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: unformed}, DeleteHalfCreated},
-		{"and it may have formed since", assign("G", 3, all, forming), replica("id", *unformed), Done},
+		{"its bootstrap server is lost", newAssignment("G", 3, all, forming), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: unformed}, DeleteHalfCreated},
+		{"and it may have formed since", newAssignment("G", 3, all, forming), replica("id", *unformed), Done},
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", DesiredServers: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
 		{"deleted, and written since", deleted, LocalState{AccountLoaded: true, ID: "id", StoredAfterDeletion: true}, QuarantineDeleted},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
 		{"deleted, and quarantined", deleted, LocalState{HasLeftoverFiles: true}, DeleteLeftoverFiles},
-		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
-		{"and it has another one", assign("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
-		{"it was dissolved after a rescue", assign("", 1, other), replica("id", Replica{Group: "former"}), ReplaceReplica},
-		{"it is the one that continues", assign("", 1, here, dissolved), replica("id", Replica{Group: "former"}), Done},
+		{"its group was dissolved", newAssignment("", 1, other, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
+		{"and it has another one", newAssignment("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
+		{"it was dissolved after a rescue", newAssignment("", 1, other), replica("id", Replica{Group: "former"}), ReplaceReplica},
+		{"it is the one that continues", newAssignment("", 1, here, dissolved), replica("id", Replica{Group: "former"}), Done},
 		{"deleted, without the account", deleted, LocalState{ID: "id"}, DeleteFiles},
 		{"deleted and gone needs no account", deleted, LocalState{}, Done},
 		{"another stream of the name was deleted", deleted, open("old"), Done},
-		{"deleted, and the name used again", assign("G", 3, all, replaces), replica("old", Replica{Group: "F"}), Delete},
+		{"deleted, and the name used again", newAssignment("G", 3, all, replaces), replica("old", Replica{Group: "F"}), Delete},
 
 		{"no account", r3, LocalState{}, LoadAccount},
 		{"no account, unreplicated", r1, LocalState{}, LoadAccount},
-		{"no account, assigned elsewhere", assign("G", 3, others), LocalState{}, Done},
+		{"no account, assigned elsewhere", newAssignment("G", 3, others), LocalState{}, Done},
 		{"missing replica", r3, nothing, Create},
-		{"missing, assigned elsewhere", assign("G", 3, others), nothing, Done},
+		{"missing, assigned elsewhere", newAssignment("G", 3, others), nothing, Done},
 		{"the only replica is never created empty", r1, nothing, Wait},
-		{"memory stream", assign("", 1, here, inMemory), LocalState{AccountLoaded: true, MetaCurrent: true}, Recreate},
-		{"memory stream, old assignment", assign("", 1, here, inMemory), nothing, Wait},
+		{"memory stream", newAssignment("", 1, here, inMemory), LocalState{AccountLoaded: true, MetaCurrent: true}, Recreate},
+		{"memory stream, old assignment", newAssignment("", 1, here, inMemory), nothing, Wait},
 		{"damaged", r3, offline(OtherCause), Wait},
 		{"offline before the assignment came", r3, offline(Unassigned), OpenOfflineStream},
 		{"another stream's directory", r3, offline(NameTaken), QuarantineOffline},
 		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), OpenOfflineStream},
-		{"grows, and assigned to a former name before", assign("G", 3, all, bootstraps), taken("id"), OpenOfflineStream},
-		{"moves away, and assigned to a former name before", assign("G", 1, other, bootstraps), taken("id"), OpenOfflineStream},
-		{"another stream's directory on the bootstrap server", assign("G", 3, all, bootstraps), taken("old"), QuarantineOffline},
+		{"grows, and assigned to a former name before", newAssignment("G", 3, all, bootstraps), taken("id"), OpenOfflineStream},
+		{"moves away, and assigned to a former name before", newAssignment("G", 1, other, bootstraps), taken("id"), OpenOfflineStream},
+		{"another stream's directory on the bootstrap server", newAssignment("G", 3, all, bootstraps), taken("old"), QuarantineOffline},
 		{"a former copy on another server", r3, taken("id"), QuarantineOffline},
-		{"another stream's directory, assigned elsewhere", assign("G", 3, others), offline(NameTaken), Done},
-		{"a stale replica, assigned elsewhere", assign("", 1, other), offline(Unassigned), OpenOfflineStream},
+		{"another stream's directory, assigned elsewhere", newAssignment("G", 3, others), offline(NameTaken), Done},
+		{"a stale replica, assigned elsewhere", newAssignment("", 1, other), offline(Unassigned), OpenOfflineStream},
 		{"a stale replica, deleted", deleted, offline(Unassigned), OpenOfflineStream},
 		{"no assignment yet", nil, offline(Unassigned), Done},
-		{"superseded", assign("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Superseded: true}, QuarantineSuperseded},
+		{"superseded", newAssignment("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Superseded: true}, QuarantineSuperseded},
 		{"superseded by its subjects", nil, LocalState{AccountLoaded: true, MetaCurrent: true, OfflineReason: "why", Cause: NameTaken, Superseded: true}, QuarantineSuperseded},
-		{"superseded, old assignment", assign("", 1, other), LocalState{AccountLoaded: true, ID: "old", Superseded: true}, Wait},
+		{"superseded, old assignment", newAssignment("", 1, other), LocalState{AccountLoaded: true, ID: "old", Superseded: true}, Wait},
 		{"migrated, not chosen", r3, LocalState{AccountLoaded: true, HasMigratedReplica: true}, QuarantineMigrated},
-		{"migrated and chosen", assign("G", 3, all, bootstraps), LocalState{AccountLoaded: true, HasMigratedReplica: true}, Done},
+		{"migrated and chosen", newAssignment("G", 3, all, bootstraps), LocalState{AccountLoaded: true, HasMigratedReplica: true}, Done},
 
 		{"unreplicated", r1, open("id"), Done},
-		{"grows", assign("G", 3, all, bootstraps), open("id"), Bootstrap},
-		{"moves away", assign("G", 1, other, bootstraps), open("id"), Bootstrap},
+		{"grows", newAssignment("G", 3, all, bootstraps), open("id"), Bootstrap},
+		{"moves away", newAssignment("G", 1, other, bootstraps), open("id"), Bootstrap},
 		{"only one server bootstraps", r3, open("id"), Wait},
-		{"another stream is open", assign("G", 3, all, bootstraps), open("old"), Wait},
+		{"another stream is open", newAssignment("G", 3, all, bootstraps), open("old"), Wait},
 
 		{"follower", r3, replica("id", Replica{Group: "G", DesiredServers: all}), Done},
 		{"leader", r3, replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), Done},
 		{"new members", r3, replica("id", Replica{Group: "G", DesiredServers: others}), SetDesiredServers},
 		{"failed", r3, replica("id", Replica{Group: "G", DesiredServers: all, Failed: true}), Reopen},
-		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", DesiredServers: others}), Wait},
-		{"leaving, never joined", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, NeverJoined: true}}, DiscardEmptyReplica},
-		{"leaving, journal lost", assign("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, LostRaftState: true}}, QuarantineIfDropped},
+		{"leaving, still a member", newAssignment("G", 3, others), replica("id", Replica{Group: "G", DesiredServers: others}), Wait},
+		{"leaving, never joined", newAssignment("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, NeverJoined: true}}, DiscardEmptyReplica},
+		{"leaving, journal lost", newAssignment("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, LostRaftState: true}}, QuarantineIfDropped},
 		{"staying, journal lost", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, LostRaftState: true}}, Done},
 		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, NeverJoined: true}}, Done},
-		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
+		{"leaving, removed", newAssignment("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", DesiredServers: all, Removed: true}), Done},
-		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, DroppedByRescue: true}), ReplaceReplica},
+		{"left out is kept", newAssignment("G", 3, others), replica("id", Replica{Group: "G", Removed: true, DroppedByRescue: true}), ReplaceReplica},
 		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), ReplaceReplica},
-		{"its group was dissolved elsewhere", assign("", 1, other), replica("id", Replica{Group: "G"}), ReplaceReplica},
-		{"the name is another stream's", assign("", 1, other), replica("old", Replica{Group: "F"}), Wait},
-		{"and its own group is gone", assign("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, ReplaceReplica},
+		{"its group was dissolved elsewhere", newAssignment("", 1, other), replica("id", Replica{Group: "G"}), ReplaceReplica},
+		{"the name is another stream's", newAssignment("", 1, other), replica("old", Replica{Group: "F"}), Wait},
+		{"and its own group is gone", newAssignment("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, ReplaceReplica},
 		{"a learner lags", r3, replica("id", Replica{Group: "G", DesiredServers: all, Leads: true, MembershipDiff: "N3"}), Wait},
-		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
-		{"too few servers, follower", assign("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all}), Done},
-		{"migrated", assign("G", 3, all, migrated), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
-		{"shrinks", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, MembershipDiff: "N2"}), Wait},
-		{"has just shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true}), Wait},
-		{"has shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, AloneFor: time.Second}), Dissolve},
+		{"too few servers", newAssignment("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
+		{"too few servers, follower", newAssignment("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all}), Done},
+		{"migrated", newAssignment("G", 3, all, migrated), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
+		{"shrinks", newAssignment("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, MembershipDiff: "N2"}), Wait},
+		{"has just shrunk", newAssignment("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true}), Wait},
+		{"has shrunk", newAssignment("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, AloneFor: time.Second}), Dissolve},
 		{"half dissolved", r1, replica("id", Replica{Group: "G", Leads: true, AloneFor: time.Second}), Dissolve},
-		{"alone as its move begins", assign("G", 1, other), replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, MembershipDiff: "N2"}), Wait},
+		{"alone as its move begins", newAssignment("G", 1, other), replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, MembershipDiff: "N2"}), Wait},
 	} {
 		c.have.Server = "N1"
 		if got := Next(c.want, &c.have); got.Action != c.next || (got.Reason == "") != (c.next == Done) {
@@ -137,7 +137,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-func TestDifference(t *testing.T) {
+func TestDescribeMembershipDiff(t *testing.T) {
 	obstacle := func(server string) string { return map[string]string{"N3": "offline"}[server] }
 	for _, c := range []struct {
 		members []Member

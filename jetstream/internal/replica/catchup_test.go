@@ -13,7 +13,7 @@ import (
 // which advances only when all goroutines are blocked.
 func TestCatchingUpStallsNoPublish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := (&trio{t: t, responses: make(chan string, 100), perSubject: 1}).begin()
+		x := (&trio{t: t, responses: make(chan string, 100), perSubject: 1}).startAndBootstrap()
 		<-time.After(10 * time.Second) // all replicas have joined
 		x.stop(2)
 		<-time.After(2 * time.Second) // until the leader no longer keeps log entries for the stopped server
@@ -30,7 +30,7 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 		x.start(2)
 		returned, begun := x.brokers[2].stream.Messages, make(chan struct{})
 		noteBegun := sync.OnceFunc(func() { close(begun) })
-		x.setLost(func(string) bool {
+		x.setDropFilter(func(string) bool {
 			if returned.State().LastSeq > 0 {
 				noteBegun()
 			}

@@ -45,12 +45,12 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 					}
 				}
 			}
-			x.old.Store(true)
+			x.lacksComparison.Store(true)
 			before := x.brokers[0].stream.Messages.State().Applied
 			if compare(); x.brokers[0].stream.Messages.State().Applied != before {
 				t.Error("a server that does not understand it is asked to compare")
 			}
-			x.old.Store(false)
+			x.lacksComparison.Store(false)
 			if compare(); replaced != [3]bool{} {
 				t.Fatalf("replicas that are equal are replaced: %v", replaced)
 			}
@@ -61,7 +61,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 			for _, i := range altered {
 				x.stop(i)
 				x.registries[i].Remove(x.replicas[i])
-				x.remove(i, 7)
+				x.removeMessageOnDisk(i, 7)
 				x.start(i)
 				if found, err := x.replicas[i].Restart(); err != nil || !found {
 					t.Fatalf("the replica does not continue: %v", err)
@@ -87,8 +87,8 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 	}
 }
 
-// remove removes a message from a replica whose server is down.
-func (x *trio) remove(i int, seq uint64) {
+// removeMessageOnDisk removes a message from a replica whose server is down.
+func (x *trio) removeMessageOnDisk(i int, seq uint64) {
 	x.t.Helper()
 	s, err := file.Open(file.Options{FS: x.disks[i], Dir: "data/msgs", Identity: 7, Replicated: true, Sync: file.SyncInterval})
 	if err != nil {

@@ -30,7 +30,7 @@ func TestDeposedLeaderDoesNotRespond(t *testing.T) {
 		}
 		<-time.After(10 * time.Second)
 
-		x.setLost(func(to string) bool { return to == "N0" })
+		x.setDropFilter(func(to string) bool { return to == "N0" })
 		x.node(1).MarkUnreachable("N0")
 		x.node(2).MarkUnreachable("N0")
 		<-time.After(500 * time.Millisecond)

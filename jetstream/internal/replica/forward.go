@@ -99,13 +99,13 @@ func (rep *Replica) runBetweenTurnsAndWait(f func()) {
 		defer close(done)
 		once.Do(f)
 	})
-	if queued && !rep.await(done, nil) {
+	if queued && !rep.awaitSignal(done, nil) {
 		once.Do(func() {})
 	}
 }
 
-// await waits to receive from c. It returns false if the timeout channel fires or the stream stops first.
-func (rep *Replica) await(c <-chan struct{}, timeout <-chan time.Time) bool {
+// awaitSignal waits to receive from c. It returns false if the timeout channel fires or the stream stops first.
+func (rep *Replica) awaitSignal(c <-chan struct{}, timeout <-chan time.Time) bool {
 	select {
 	case <-c:
 		return true

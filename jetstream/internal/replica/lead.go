@@ -35,7 +35,7 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 	})
 	broker.AwaitRoutes(routeTimeout)
 	if rep.sendForwardingStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
-		rep.await(r.leaderDecided, time.After(forwardTimeout))
+		rep.awaitSignal(r.leaderDecided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
 	rep.openGate(r, func(held []catchup.Publish) {
@@ -49,7 +49,7 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 		rep.machine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.consume(&p) })...))
 	})
 	broker.AwaitRoutes(duplicateTimeout)
-	rep.await(nil, time.After(duplicateMargin))
+	rep.awaitSignal(nil, time.After(duplicateMargin))
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() {
 			rep.gate.duplicates = slices.DeleteFunc(rep.gate.duplicates, func(x *duplicateFilter) bool { return x == t })
@@ -69,7 +69,7 @@ func (g *publishGate) isSuccessor() (yes bool) {
 // published.
 func (rep *Replica) awaitForwarded(r *forwarding) bool {
 	step := catchup.StepMorePublishes
-	for step == catchup.StepMorePublishes && rep.await(r.stepReceived, time.After(forwardTimeout)) {
+	for step == catchup.StepMorePublishes && rep.awaitSignal(r.stepReceived, time.After(forwardTimeout)) {
 		rep.gate.withLock(func() { step = r.step })
 	}
 	return step == catchup.StepLastPublishes

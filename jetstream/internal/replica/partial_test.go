@@ -46,14 +46,14 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		begun := func(to string) bool { // whether the snapshot transfer has begun
 			return to == "N0" && x.brokers[0].stream.Messages.State().Applied == 0
 		}
-		x.setLost(begun)
+		x.setDropFilter(begun)
 		restart()
 		for !begun("N0") {
 			<-time.After(time.Millisecond)
 		}
 		disk := x.disks[0].Crash(rand.New(rand.NewPCG(1, 1)))
 		x.stop(0)
-		x.setLost(nil)
+		x.setDropFilter(nil)
 		x.disks[0] = disk
 		x.registries[0].Remove(x.replicas[0])
 		restart()

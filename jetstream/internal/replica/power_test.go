@@ -15,7 +15,7 @@ import (
 
 // cutPower simulates a simultaneous power failure on the given servers. Their disks may lose any unsynced data.
 func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
-	x.setLost(func(string) bool { return true }) // drop all messages, so that the other servers do not see the shutdown
+	x.setDropFilter(func(string) bool { return true }) // drop all messages, so that the other servers do not see the shutdown
 	disks := make([]*vfs.Mem, len(servers))
 	for n, i := range servers {
 		disks[n] = x.disks[i].Crash(rng)
@@ -25,7 +25,7 @@ func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
 		x.disks[i] = disks[n]
 		x.registries[i].Remove(x.replicas[i])
 	}
-	x.setLost(nil)
+	x.setDropFilter(nil)
 }
 
 // restart restarts a server and its replica.
@@ -37,8 +37,8 @@ func (x *trio) restart(i int) {
 	}
 }
 
-// texts returns the payloads of the messages in the replica on server i.
-func (x *trio) texts(i int) (list []string) {
+// storedPayloads returns the payloads of the messages in the replica on server i.
+func (x *trio) storedPayloads(i int) (list []string) {
 	var r store.Record
 	for seq := uint64(1); x.brokers[i].stream.Messages.Load(seq, &r) == nil; seq++ {
 		list = append(list, string(r.Payload))
@@ -73,7 +73,7 @@ func TestServerThatLostPower(t *testing.T) {
 				publish(10)
 				<-time.After(20 * time.Second) // all replicas have joined
 				for i := range x.nodes {
-					if got := x.texts(i); !slices.Equal(got, want) {
+					if got := x.storedPayloads(i); !slices.Equal(got, want) {
 						t.Fatalf("seed %d: N%d has %d messages, want %d: %q", seed, i, len(got), len(want), got)
 					}
 				}
@@ -107,12 +107,12 @@ func TestAllServersLosePower(t *testing.T) {
 			}
 			x.publish("after")
 			<-time.After(20 * time.Second)
-			first := x.texts(0)
+			first := x.storedPayloads(0)
 			if len(first) < 31 || first[29] != "old 29" || first[len(first)-1] != "after" {
 				t.Errorf("seed %d: left are %d messages: %q", seed, len(first), first)
 			}
 			for i := range x.nodes {
-				if got := x.texts(i); !slices.Equal(got, first) {
+				if got := x.storedPayloads(i); !slices.Equal(got, first) {
 					t.Errorf("seed %d: N%d has %q, N0 has %q", seed, i, got, first)
 				}
 			}

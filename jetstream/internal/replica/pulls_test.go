@@ -32,11 +32,11 @@ func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
 
 // watchRequests installs f to be called for each request from one replica to another. If f returns false, the request
 // is not delivered and gets an empty response.
-func (x *trio) watchRequests(f func(server string, q *catchup.Request) bool) { x.asked.Store(&f) }
+func (x *trio) watchRequests(f func(server string, q *catchup.Request) bool) { x.requestHook.Store(&f) }
 
-// countEnded returns a counter of the "409 Leadership Change" statuses that the second and third servers send to the
+// countEndedPulls returns a counter of the "409 Leadership Change" statuses that the second and third servers send to the
 // given reply subject. Statuses from the first server are not counted, as if it had been killed.
-func (x *trio) countEnded(reply string) *atomic.Int64 {
+func (x *trio) countEndedPulls(reply string) *atomic.Int64 {
 	x.t.Helper()
 	n := new(atomic.Int64)
 	for _, b := range x.brokers[1:] {
@@ -65,7 +65,7 @@ func TestNextLeaderEndsWaitingPulls(t *testing.T) {
 				return server != deaf || q.Pulls == nil || q.Pulls.Collect
 			})
 			x.addReader("PULL", true)
-			waits, expired := x.countEnded("waits"), x.countEnded("expires")
+			waits, expired := x.countEndedPulls("waits"), x.countEndedPulls("expires")
 			x.send(0, pullSubject, "waits", `{"batch":1}`)
 			x.send(0, pullSubject, "expires", `{"batch":1,"expires":1000000000}`)
 			<-time.After(2 * time.Second)
@@ -83,11 +83,11 @@ func TestNextLeaderEndsWaitingPulls(t *testing.T) {
 func TestFollowersAreRemindedOfPulls(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
-		waits := x.countEnded("waits")
+		waits := x.countEndedPulls("waits")
 		x.watchRequests(func(string, *catchup.Request) bool { return false })
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
 		<-time.After(pullResendInterval + time.Second)
-		x.asked.Store(nil)
+		x.requestHook.Store(nil)
 		x.replicas[0].Maintain()
 		<-time.After(time.Second)
 		x.stop(0)
@@ -101,7 +101,7 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
-		waits := x.countEnded("waits")
+		waits := x.countEndedPulls("waits")
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
 		<-time.After(time.Second)
 		if err := x.replicas[0].TransferLeadership("N1"); err != nil {
@@ -115,7 +115,7 @@ func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 
 // Short-lived pull requests are not reported to followers. Long-waiting requests add nothing to the Raft log, and at
 // most maxPulls of them are reported.
-func TestPullsCostLittle(t *testing.T) {
+func TestPullReportingIsBounded(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		var most atomic.Int64
 		x.watchRequests(func(_ string, q *catchup.Request) bool {

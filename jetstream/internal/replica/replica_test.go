@@ -76,27 +76,27 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<
 
 // trio is three servers with all their goroutines, and a stream that has a replica on each.
 type trio struct {
-	t          *testing.T
-	brokers    [3]*broker
-	replicas   [3]*Replica
-	disks      [3]*vfs.Mem
-	logs       [3]*testutil.Log
-	registries [3]Registry
-	responses  chan string  // to publishers
-	old        atomic.Bool  // some servers do not support comparisons
-	silent     atomic.Bool  // replicas do not respond to each other's requests
-	published  atomic.Int64 // calls of publish
-	// asked is a hook that is called with each request to another replica. If it returns false, the request is
+	t               *testing.T
+	brokers         [3]*broker
+	replicas        [3]*Replica
+	disks           [3]*vfs.Mem
+	logs            [3]*testutil.Log
+	registries      [3]Registry
+	responses       chan string  // to publishers
+	lacksComparison atomic.Bool  // some servers do not support comparisons
+	dropsRequests   atomic.Bool  // replicas do not respond to each other's requests
+	published       atomic.Int64 // calls of publish
+	// requestHook is a hook that is called with each request to another replica. If it returns false, the request is
 	// not delivered and the response is empty.
-	asked atomic.Pointer[func(server string, q *catchup.Request) bool]
+	requestHook atomic.Pointer[func(server string, q *catchup.Request) bool]
 
 	firstSeq   uint64
 	perSubject int64 // max_msgs_per_subject
 	unsynced   bool  // acknowledgements do not wait for the disk
 
-	mu    sync.Mutex // guards the fields below
-	nodes [3]*cluster.Node
-	lost  func(to string) bool // reports whether to drop a Raft message to a server; nil drops none
+	mu         sync.Mutex // guards the fields below
+	nodes      [3]*cluster.Node
+	dropFilter func(to string) bool // reports whether to drop a Raft message to a server; nil drops none
 }
 
 func (x *trio) node(i int) *cluster.Node {
@@ -105,16 +105,16 @@ func (x *trio) node(i int) *cluster.Node {
 	return x.nodes[i]
 }
 
-func (x *trio) setLost(lost func(to string) bool) {
+func (x *trio) setDropFilter(lost func(to string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.lost = lost
+	x.dropFilter = lost
 }
 
-func (x *trio) loses(to string) bool {
+func (x *trio) dropsMessagesTo(to string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.lost != nil && x.lost(to)
+	return x.dropFilter != nil && x.dropFilter(to)
 }
 
 // start starts a server with its replica.
@@ -136,7 +136,7 @@ func (x *trio) start(i int) {
 		Server: fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
 		Place: func() cluster.PlacementInfo { return cluster.PlacementInfo{} }, OnCommitted: func(meta.Key, *meta.Record) {},
 		Send: func(to string, m []byte) {
-			if o := x.node(int(to[1] - '0')); o != nil && !x.loses(to) {
+			if o := x.node(int(to[1] - '0')); o != nil && !x.dropsMessagesTo(to) {
 				_ = o.Receive(slices.Clone(m), false) // Raft tolerates lost messages
 			}
 		},
@@ -154,12 +154,12 @@ func (x *trio) start(i int) {
 	}
 	rep, err := New(b.stream, Options{
 		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
-		CanCompare: func() bool { return !x.old.Load() },
+		CanCompare: func() bool { return !x.lacksComparison.Load() },
 		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
-			if x.silent.Load() {
+			if x.dropsRequests.Load() {
 				return rpc.ErrNoResponse
 			}
-			if f := x.asked.Load(); f != nil && !(*f)(server, q) {
+			if f := x.requestHook.Load(); f != nil && !(*f)(server, q) {
 				return nil
 			}
 			*a = *x.registries[server[1]-'0'].serveRequest(q)
@@ -241,15 +241,15 @@ func (x *trio) publish(text string) (seq uint64) {
 
 // startTrio starts three servers, the first of which leads a stream that is assigned to all.
 func startTrio(t *testing.T) *trio {
-	return (&trio{t: t, responses: make(chan string, 100)}).begin()
+	return (&trio{t: t, responses: make(chan string, 100)}).startAndBootstrap()
 }
 
 // startUnsyncedTrio is startTrio with a sync_interval.
 func startUnsyncedTrio(t *testing.T) *trio {
-	return (&trio{t: t, responses: make(chan string, 100), unsynced: true}).begin()
+	return (&trio{t: t, responses: make(chan string, 100), unsynced: true}).startAndBootstrap()
 }
 
-func (x *trio) begin() *trio {
+func (x *trio) startAndBootstrap() *trio {
 	t := x.t
 	for i := range x.nodes {
 		x.start(i)
@@ -309,7 +309,7 @@ func TestStreamOutlivesItsLeader(t *testing.T) {
 }
 
 // A leader that reaches no other server shuts down without waiting for them.
-func TestServerEndsWhileItLeads(t *testing.T) {
+func TestIsolatedLeaderShutsDownWithoutWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		<-time.After(10 * time.Second) // all replicas have joined
@@ -338,8 +338,8 @@ func TestServerEndsWhileItLeads(t *testing.T) {
 	})
 }
 
-// startRottenTrio starts three servers with 20 messages, of which "text 7" is damaged on the second.
-func startRottenTrio(t *testing.T) *trio {
+// startTrioWithCorruptMessage starts three servers with 20 messages, of which "text 7" is damaged on the second.
+func startTrioWithCorruptMessage(t *testing.T) *trio {
 	x := startTrio(t)
 	for n := range 20 {
 		x.publish(fmt.Sprint("text ", n))
@@ -347,7 +347,7 @@ func startRottenTrio(t *testing.T) *trio {
 	<-time.After(10 * time.Second) // all replicas have joined
 	x.stop(1)
 	x.registries[1].Remove(x.replicas[1])
-	if n := x.rot(1, "text 7"); n != 1 {
+	if n := x.corruptMessage(1, "text 7"); n != 1 {
 		t.Fatalf("the message is on the disk %d times", n)
 	}
 	x.start(1)
@@ -361,7 +361,7 @@ func startRottenTrio(t *testing.T) *trio {
 // An idle replica that could not be repaired is tried again within a minute.
 func TestIdleReplicaIsRepairedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := startRottenTrio(t)
+		x := startTrioWithCorruptMessage(t)
 		s, tick := x.brokers[1].stream, 0
 		lostAfter := func(ticks int) uint64 {
 			for range ticks {
@@ -371,12 +371,12 @@ func TestIdleReplicaIsRepairedLater(t *testing.T) {
 			}
 			return s.Messages.State().Lost.Count
 		}
-		x.silent.Store(true)
+		x.dropsRequests.Store(true)
 		_ = s.Messages.Load(8, new(store.Record)) // finds the damage
 		if n := lostAfter(30); n != 1 {
 			t.Errorf("%d messages are lost while no other replica responds, want 1", n)
 		}
-		x.silent.Store(false)
+		x.dropsRequests.Store(false)
 		if n := lostAfter(60); n != 0 {
 			t.Errorf("%d messages are lost a minute after the others are back", n)
 		}
@@ -388,9 +388,9 @@ func TestIdleReplicaIsRepairedLater(t *testing.T) {
 
 // A message that is corrupted on one server's disk is fetched from another server, and the local copy is repaired.
 // [JC-114]
-func TestRottenMessageComesBack(t *testing.T) {
+func TestCorruptMessageIsRepairedFromReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := startRottenTrio(t)
+		x := startTrioWithCorruptMessage(t)
 		s := x.brokers[1].stream
 		var r store.Record
 		if err := s.Messages.Load(8, &r); err != nil || string(r.Payload) != "text 7" {
@@ -404,7 +404,7 @@ func TestRottenMessageComesBack(t *testing.T) {
 		if st := s.Messages.State(); st.Lost.Count > 0 || st.Messages != 20 {
 			t.Errorf("it has %d messages, lost are %v", st.Messages, st.Lost.Seqs)
 		}
-		if n := x.rot(1, "text 7"); n != 1 {
+		if n := x.corruptMessage(1, "text 7"); n != 1 {
 			t.Errorf("the message is on the disk %d times after that", n)
 		}
 		for i := range x.nodes {
@@ -413,8 +413,8 @@ func TestRottenMessageComesBack(t *testing.T) {
 	})
 }
 
-// rot corrupts a message wherever the stream has it on a server's disk, and returns the number of places.
-func (x *trio) rot(i int, text string) (n int) {
+// corruptMessage corrupts a message wherever the stream has it on a server's disk, and returns the number of places.
+func (x *trio) corruptMessage(i int, text string) (n int) {
 	for _, name := range x.disks[i].Files() {
 		if !strings.HasPrefix(name, "data/") || !strings.HasSuffix(name, ".seg") {
 			continue
@@ -432,7 +432,7 @@ func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 	for _, first := range []uint64{0, 1, 10} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &trio{t: t, responses: make(chan string, 100), firstSeq: first}
-			x.setLost(func(string) bool { return true })
+			x.setDropFilter(func(string) bool { return true })
 			for i := range x.nodes {
 				x.start(i)
 			}
@@ -443,7 +443,7 @@ func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 			if x.replicas[0].AwaitLeading(5 * time.Second) {
 				t.Errorf("with first_seq %d the stream is served by one replica", first)
 			}
-			x.setLost(nil)
+			x.setDropFilter(nil)
 			if !x.replicas[0].AwaitLeading(10 * time.Second) {
 				t.Errorf("with first_seq %d the stream is not served", first)
 			} else if seq := x.publish("text"); seq != max(first, 1) {

@@ -18,9 +18,9 @@ const ackWait = 2 * time.Second
 // leader.
 type reader struct {
 	*trio
-	name  string
-	pulls bool
-	heard chan delivery
+	name       string
+	pulls      bool
+	deliveries chan delivery
 }
 
 type delivery struct{ text, reply string }
@@ -28,11 +28,11 @@ type delivery struct{ text, reply string }
 // addReader makes a consumer on the first server, which leads.
 func (x *trio) addReader(name string, pulls bool) *reader {
 	x.t.Helper()
-	r := &reader{trio: x, name: name, pulls: pulls, heard: make(chan delivery, 100)}
+	r := &reader{trio: x, name: name, pulls: pulls, deliveries: make(chan delivery, 100)}
 	for _, b := range x.brokers {
 		_, err := b.account.Handle(name, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			if _, ok := consumer.ParseAck(m.Reply); ok {
-				r.heard <- delivery{string(m.Payload()), string(m.Reply)}
+				r.deliveries <- delivery{string(m.Payload()), string(m.Reply)}
 			}
 			return true
 		})
@@ -70,7 +70,7 @@ func (r *reader) expect(leader int, text string) delivery {
 		r.send(leader, api.Prefix+api.PullPrefix+"S."+r.name, r.name, `{"batch":1}`)
 	}
 	select {
-	case d := <-r.heard:
+	case d := <-r.deliveries:
 		if d.text != text {
 			r.t.Fatalf("consumer %s delivers %q, want %q", r.name, d.text, text)
 		}

@@ -110,7 +110,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	}
 	err := rep.startRaftTransfer(successor)
 	if result <- err; err == nil {
-		rep.await(r.leaderDecided, nil)
+		rep.awaitSignal(r.leaderDecided, nil)
 	}
 	stays := false
 	if rep.runBetweenTurnsAndWait(func() { stays = rep.streamTerm == term }); stays {
@@ -118,7 +118,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		rep.sendForwardingStep(successor, &catchup.Forwarding{Step: catchup.StepCancel, ID: r.id})
 		return
 	}
-	rep.await(r.stepReceived, time.After(forwardTimeout))
+	rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
 	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
 	rep.unsubscribe(r)
 	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.

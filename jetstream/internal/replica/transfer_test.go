@@ -27,7 +27,7 @@ func (x *trio) transferWith(step func(s catchup.Step) bool) {
 func (x *trio) expectStored(want ...string) {
 	x.t.Helper()
 	<-time.After(10 * time.Second)
-	if got := x.texts(1); !slices.Equal(got, want) {
+	if got := x.storedPayloads(1); !slices.Equal(got, want) {
 		x.t.Errorf("the stream has %q, want %q", got, want)
 	}
 	listeners := 0
@@ -88,7 +88,7 @@ func TestSlowForwardingLosesNothing(t *testing.T) {
 			return true
 		})
 		<-time.After(4 * forwardTimeout)
-		if n := len(x.texts(1)); n != 3 {
+		if n := len(x.storedPayloads(1)); n != 3 {
 			t.Errorf("the stream has %d messages, want 3", n)
 		}
 	})
@@ -112,9 +112,9 @@ func TestTransferToAnEarlierVersion(t *testing.T) {
 // The Raft messages to the successor are lost, so the transfer fails. The leader keeps leading, and stores the
 // publishes that arrived in the meantime. The successor drops the publishes that it has held back, and does not store
 // them when it becomes the leader later.
-func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
+func TestLeaderStoresHeldPublishesAfterFailedTransfer(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.setLost(func(to string) bool { return to == "N1" })
+		x.setDropFilter(func(to string) bool { return to == "N1" })
 		x.transferWith(func(s catchup.Step) bool {
 			if s == catchup.StepReady {
 				x.send(0, "s.x", "", "held")
@@ -123,7 +123,7 @@ func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
 			return s != catchup.StepCancel
 		})
 		<-time.After(5 * time.Second)
-		x.setLost(nil)
+		x.setDropFilter(nil)
 		x.expectStored("held")
 		x.transferWith(func(catchup.Step) bool { return true })
 		x.expectStored("held")
@@ -149,7 +149,7 @@ func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 
 // The duplicate filter ignores the headers that servers add to a traced publish, because they depend on the path that
 // the publish took. Two publishes that differ in a header set by the publisher are not duplicates.
-func TestTwinsOfTracedPublishes(t *testing.T) {
+func TestDuplicateFilterIgnoresTraceHeaders(t *testing.T) {
 	publish := func(header string) catchup.Publish {
 		return catchup.Publish{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}
 	}

@@ -36,18 +36,18 @@ type bench struct {
 	changes      []change   // log entries of the leader's uncommitted turns
 	skipRollback bool       // injected fault: a leader that steps down does not roll back
 
-	watch        func(m *core.Msg) // if not nil, is called with the client's messages, which are then not recorded
-	heard        []string          // the messages that the client has received
-	committing   bool              // the messages that waited for a commit are being sent
-	early        []string          // deliveries that count against max_deliver and were sent uncommitted
-	numCommitted int               // how many of the received messages depend only on committed turns
-	acks         map[string]string
+	watch                 func(m *core.Msg) // if not nil, is called with the client's messages, which are then not recorded
+	received              []string          // the messages that the client has received
+	committing            bool              // the messages that waited for a commit are being sent
+	uncommittedDeliveries []string          // deliveries that count against max_deliver and were sent uncommitted
+	numCommitted          int               // how many of the received messages depend only on committed turns
+	ackSubjects           map[string]string
 
-	from feed
+	origin fakeOrigin
 }
 
-// feed fakes the origin stream FROM, as a mirror or source sees it.
-type feed struct {
+// fakeOrigin fakes the origin stream FROM, as a mirror or source sees it.
+type fakeOrigin struct {
 	messages uint64 // number of messages in the origin
 	deliver  string // the deliver subject of the sourcing consumer
 	next     uint64 // stream sequence of the next message to deliver
@@ -71,7 +71,7 @@ func newBench(t *testing.T, cfg *api.StreamConfig) *bench { return newBenchOn(t,
 // newBenchOn opens a stream on a disk, or creates one.
 func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 	t.Helper()
-	b := &bench{disk: &vfs.Faults{FS: disk}, acks: map[string]string{}}
+	b := &bench{disk: &vfs.Faults{FS: disk}, ackSubjects: map[string]string{}}
 	log := new(testutil.Log)
 	b.broker = core.New(&b.group, log)
 	b.account = b.broker.Account("APP")
@@ -94,7 +94,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for subj, handler := range map[string]core.MsgHandler{"_INBOX.*": b.hear, "push": b.hear, api.Prefix + "CONSUMER.CREATE.FROM": b.beginFeed} {
+	for subj, handler := range map[string]core.MsgHandler{"_INBOX.*": b.recordReceived, "push": b.recordReceived, api.Prefix + "CONSUMER.CREATE.FROM": b.handleOriginConsumerCreate} {
 		if _, err := b.account.Handle(subj, "", handler); err != nil {
 			t.Fatal(err)
 		}
@@ -109,21 +109,21 @@ type noFile struct{}
 func (noFile) Load() ([]byte, error) { return nil, nil }
 func (noFile) Save([]byte) error     { return nil }
 
-// beginFeed handles the consumer create request of a mirror or source.
-func (b *bench) beginFeed(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+// handleOriginConsumerCreate handles the consumer create request of a mirror or source.
+func (b *bench) handleOriginConsumerCreate(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	var q api.ConsumerRequest
 	if err := json.Unmarshal(m.Payload(), &q); err != nil {
 		panic(err) // cannot happen: the server encoded this request itself
 	}
-	b.from.deliver, b.from.next, b.from.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
-	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
+	b.origin.deliver, b.origin.next, b.origin.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
+	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.origin.messages+1-b.origin.next, b.origin.deliver)
 	p.PublishToUserSubject(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
 	return true
 }
 
-// feed sends the messages that the mirror or source lacks, if it is subscribed.
-func (b *bench) feed() {
-	f := &b.from
+// deliverFromOrigin sends the messages that the mirror or source lacks, if it is subscribed.
+func (b *bench) deliverFromOrigin() {
+	f := &b.origin
 	for f.deliver != "" && f.next <= f.messages {
 		reply := fmt.Sprintf("$JS.ACK.FROM.C.1.%d.%d.%d.%d", f.next, f.sent+1, time.Now().UnixNano(), f.messages-f.next)
 		if !b.client.PublishToUserSubject(b.account, []byte(f.deliver), []byte(reply), fmt.Append(nil, "s.", f.next%3), nil, fmt.Append(nil, "from ", f.next)) {
@@ -152,8 +152,8 @@ func (b *bench) stop() {
 	b.group.Wait()
 }
 
-// hear records what the client receives, without the consumer sequences, which depend on the delivery order.
-func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+// recordReceived records what the client receives, without the consumer sequences, which depend on the delivery order.
+func (b *bench) recordReceived(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if b.watch != nil {
 		b.watch(m)
 		return true
@@ -161,18 +161,18 @@ func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool 
 	text := fmt.Sprintf("%s: %q %q", m.Subject, m.Header(), m.Payload())
 	if t, ok := consumer.ParseAck(m.Reply); ok {
 		name := strings.Split(string(m.Reply), ".")[3]
-		b.acks[fmt.Sprintf("%s %06d", name, t.StreamSeq)] = string(m.Reply)
+		b.ackSubjects[fmt.Sprintf("%s %06d", name, t.StreamSeq)] = string(m.Reply)
 		if b.replicas[0] != nil && !b.committing && (t.Deliveries > 1 || name != "ALL") { // ALL has no max_deliver
-			b.early = append(b.early, text)
+			b.uncommittedDeliveries = append(b.uncommittedDeliveries, text)
 		}
 		text = fmt.Sprintf("%s %s %d for the %d. time: %s", name, m.DeliverSubject, t.StreamSeq, t.Deliveries, text)
 	}
-	b.heard = append(b.heard, text)
+	b.received = append(b.received, text)
 	return true
 }
 
 // delivered returns which messages consumers have delivered.
-func (b *bench) delivered() []string { return slices.Sorted(maps.Keys(b.acks)) }
+func (b *bench) delivered() []string { return slices.Sorted(maps.Keys(b.ackSubjects)) }
 
 // publish sends a message from the client.
 func (b *bench) publish(subj, reply, header, payload string) {
@@ -293,7 +293,7 @@ func (b *bench) commit() error {
 		}
 	}
 	s.publisher.EndBatch()
-	b.numCommitted = len(b.heard)
+	b.numCommitted = len(b.received)
 	return nil
 }
 
@@ -305,9 +305,9 @@ func (b *bench) follower() *Stream {
 	return b.replicas[0]
 }
 
-// loseLead makes the leader step down, and elects the other replica or the same one again. The client
+// stepDownAndElect makes the leader step down, and elects the other replica or the same one again. The client
 // forgets the messages that depended on uncommitted turns.
-func (b *bench) loseLead(another bool) error {
+func (b *bench) stepDownAndElect(another bool) error {
 	s := b.stream
 	take := s.Messages.(*file.Store).Rollback
 	if b.skipRollback {
@@ -319,6 +319,6 @@ func (b *bench) loseLead(another bool) error {
 	if another {
 		b.stream = b.follower()
 	}
-	b.changes, b.heard = nil, b.heard[:b.numCommitted]
+	b.changes, b.received = nil, b.received[:b.numCommitted]
 	return b.lead()
 }

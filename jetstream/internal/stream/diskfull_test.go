@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// full makes writes to the store's segment files fail as on a full disk, or, if the argument is false, succeed again.
-func (b *bench) full(is bool) {
+// setDiskFull makes writes to the store's segment files fail as on a full disk, or, if the argument is false, succeed again.
+func (b *bench) setDiskFull(is bool) {
 	b.disk.SetHook(func(_ int, op vfs.Op, name string) error {
 		if is && op == vfs.OpWrite && strings.Contains(name, ".seg") {
 			return vfs.ErrNoSpace
@@ -39,10 +39,10 @@ func TestFullDiskSchedule(t *testing.T) {
 			return api.HeaderVersion + "\r\nNats-Schedule: @every 1s\r\nNats-Schedule-Target: " + target + "\r\n\r\n"
 		}
 		b.send("s.old", plan("s.made"), "old")
-		b.full(true)
+		b.setDiskFull(true)
 		b.send("s.old", plan("s.wrong"), "new")
 		b.send("s.new", plan("s.wrong"), "new")
-		b.full(false)
+		b.setDiskFull(false)
 		b.send("s.0", "", "text")
 		b.send("s.1", "", "text")
 		<-time.After(5 * time.Second)
@@ -59,13 +59,13 @@ func TestFullDiskSchedule(t *testing.T) {
 			got[subj] = string(m.Payload)
 		}
 		if len(got) != 4 || got["s.old"] != "old" || got["s.made"] != "old" {
-			t.Errorf("the stream has %q\n%q", got, b.heard)
+			t.Errorf("the stream has %q\n%q", got, b.received)
 		}
 	})
 }
 
 // The id of a message that was refused because the disk was full can be used again, even after a restart. [J-23] [J-70]
-func TestFullDiskSavedIDs(t *testing.T) {
+func TestFullDiskDoesNotSaveRefusedID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{
 			Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1, MaxMsgSize: -1, Duplicates: time.Minute,
@@ -73,18 +73,18 @@ func TestFullDiskSavedIDs(t *testing.T) {
 		defer b.stop()
 		const id = api.HeaderVersion + "\r\nNats-Msg-Id: one\r\n\r\n"
 		b.send("s.1", "", "there is a segment")
-		b.full(true)
+		b.setDiskFull(true)
 		b.turn(action{do: func(b *bench) {
 			b.publish("s.1", "_INBOX.x", id, "refused")
 			b.stream.inbox.push(item{kind: itemCall, call: b.stream.saveDedupeAfterCommit})
 		}})
-		b.full(false)
+		b.setDiskFull(false)
 		b.send("s.1", "", "more")
 		b.stream.clock.StopAll()
 		b.stream.initLeaderState() // as a restart does
 		b.stream.recoverDedupe(b.stream.clock.Read())
 		b.send("s.1", id, "again")
-		if last := b.heard[len(b.heard)-1]; !strings.Contains(last, `\"seq\":3}`) {
+		if last := b.received[len(b.received)-1]; !strings.Contains(last, `\"seq\":3}`) {
 			t.Errorf("the response is %s", last)
 		}
 	})

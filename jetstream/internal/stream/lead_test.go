@@ -29,7 +29,7 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 			if err := r.run(); err != nil {
 				t.Fatalf("seed %d, step %d: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.history, "\n"))
 			}
-			lost, back = lost+r.lost, back+r.rolledBack
+			lost, back = lost+r.leadershipLosses, back+r.rolledBack
 		})
 	}
 	t.Logf("leadership was lost %d times, and %d turns were rolled back", lost, back)
@@ -89,15 +89,15 @@ type streamPair struct {
 	uncommitted   []action        // performed, but not yet committed by the shaky stream
 	forget        func(s *Stream) // discards some of the shaky leader's state; may be nil
 
-	steps, lost, rolledBack int
-	history                 []string // the steps so far, for the failure message
+	steps, leadershipLosses, rolledBack int
+	history                             []string // the steps so far, for the failure message
 }
 
 // action is something that clients do. They repeat it if they get no response.
 type action struct {
-	name  string
-	do    func(b *bench)
-	pulls bool // it is a pull request
+	name   string
+	do     func(b *bench)
+	isPull bool // it is a pull request
 }
 
 // newStreamPair creates both streams. Clients act at whole seconds, and each kind of timer fires at a
@@ -172,21 +172,21 @@ func (r *streamPair) stop() {
 func (r *streamPair) run() error {
 	for r.steps = range 150 {
 		if len(r.steady.stream.sources) > 0 && r.rng.IntN(8) == 0 {
-			if err := r.source(); err != nil {
+			if err := r.sourceMessages(); err != nil {
 				return err
 			}
 		}
-		a := r.next()
+		a := r.randomAction()
 		r.history = append(r.history, a.name)
-		if a.pulls {
-			if err := r.settle(); err != nil {
+		if a.isPull {
+			if err := r.commitAndCompare(); err != nil {
 				return err
 			}
 		}
 		r.steady.turn(a)
 		r.shaky.turn(a)
 		r.uncommitted = append(r.uncommitted, a)
-		if !a.pulls && r.rng.IntN(2) == 0 {
+		if !a.isPull && r.rng.IntN(2) == 0 {
 			r.shaky.deliver() // must deliver nothing new, because the turn is not committed
 		}
 		if r.rng.IntN(4) == 0 {
@@ -198,8 +198,8 @@ func (r *streamPair) run() error {
 				r.shaky.turn(a)
 			}
 		}
-		if a.pulls || r.rng.IntN(3) == 0 {
-			if err := r.settle(); err != nil {
+		if a.isPull || r.rng.IntN(3) == 0 {
+			if err := r.commitAndCompare(); err != nil {
 				return err
 			}
 		}
@@ -207,21 +207,21 @@ func (r *streamPair) run() error {
 	return nil
 }
 
-// source lets both streams mirror or source some messages. Nothing else happens meanwhile, because the
+// sourceMessages lets both streams mirror or source some messages. Nothing else happens meanwhile, because the
 // order in which the messages would be stored is unspecified.
-func (r *streamPair) source() error {
-	if err := r.settle(); err != nil {
+func (r *streamPair) sourceMessages() error {
+	if err := r.commitAndCompare(); err != nil {
 		return err
 	}
 	n := 1 + r.rng.Uint64N(4)
 	r.history = append(r.history, fmt.Sprint("sources ", n))
 	both := []*bench{r.steady, r.shaky}
 	for _, b := range both {
-		b.from.messages += n
+		b.origin.messages += n
 	}
 	for range 100 {
 		for _, b := range both {
-			b.feed()
+			b.deliverFromOrigin()
 			b.turn(action{do: func(*bench) {}})
 		}
 		if r.rng.IntN(4) == 0 {
@@ -234,8 +234,8 @@ func (r *streamPair) source() error {
 				return err
 			}
 		}
-		if !slices.ContainsFunc(both, func(b *bench) bool { return b.numSourced() < b.from.messages }) {
-			return r.settle()
+		if !slices.ContainsFunc(both, func(b *bench) bool { return b.numSourced() < b.origin.messages }) {
+			return r.commitAndCompare()
 		}
 	}
 	return errors.New("sourcing makes no progress")
@@ -243,10 +243,10 @@ func (r *streamPair) source() error {
 
 // loseLead makes the shaky stream lose leadership and regain it.
 func (r *streamPair) loseLead() error {
-	r.lost++
+	r.leadershipLosses++
 	another := r.rng.IntN(2) == 0
 	r.history = append(r.history, fmt.Sprint("  loses leadership, to another replica ", another))
-	if err := r.shaky.loseLead(another); err != nil {
+	if err := r.shaky.stepDownAndElect(another); err != nil {
 		return err
 	}
 	if r.forget != nil {
@@ -255,9 +255,9 @@ func (r *streamPair) loseLead() error {
 	return nil
 }
 
-// settle commits and delivers everything, and compares the two streams.
-func (r *streamPair) settle() error {
-	asks := slices.ContainsFunc(r.uncommitted, func(a action) bool { return a.pulls })
+// commitAndCompare commits and delivers everything, and compares the two streams.
+func (r *streamPair) commitAndCompare() error {
+	asks := slices.ContainsFunc(r.uncommitted, func(a action) bool { return a.isPull })
 	if !asks { // a pull request has changed nothing yet; the client repeats it after a leader change
 		if err := r.commit(); err != nil {
 			return err
@@ -270,7 +270,7 @@ func (r *streamPair) settle() error {
 			return err
 		}
 		for _, a := range r.uncommitted {
-			if a.pulls {
+			if a.isPull {
 				r.shaky.turn(a)
 			}
 		}
@@ -279,7 +279,7 @@ func (r *streamPair) settle() error {
 	err := r.commit()
 	r.uncommitted = nil
 	if err == nil && r.rng.IntN(3) == 0 {
-		err = r.pass(time.Duration(1+r.rng.IntN(5)) * time.Second)
+		err = r.advanceTime(time.Duration(1+r.rng.IntN(5)) * time.Second)
 	}
 	if err != nil {
 		return err
@@ -289,8 +289,8 @@ func (r *streamPair) settle() error {
 
 func (r *streamPair) commit() error { return errors.Join(r.steady.commit(), r.shaky.commit()) }
 
-// pass lets time pass. Each timer that fires meanwhile gets its own turn.
-func (r *streamPair) pass(pause time.Duration) error {
+// advanceTime lets time pass. Each timer that fires meanwhile gets its own turn.
+func (r *streamPair) advanceTime(pause time.Duration) error {
 	r.history = append(r.history, fmt.Sprint("  waits ", pause))
 	for end := time.Now().Add(pause).UnixNano(); time.Now().UnixNano() < end; {
 		next := end
@@ -315,15 +315,15 @@ func (r *streamPair) pass(pause time.Duration) error {
 // compare checks that both streams have sent and stored the same.
 func (r *streamPair) compare() error {
 	a, b := r.steady, r.shaky
-	if len(b.early) > 0 {
-		return fmt.Errorf("deliveries were not committed: %q", b.early)
+	if len(b.uncommittedDeliveries) > 0 {
+		return fmt.Errorf("deliveries were not committed: %q", b.uncommittedDeliveries)
 	}
-	slices.Sort(a.heard)
-	slices.Sort(b.heard)
-	if !slices.Equal(a.heard, b.heard) {
-		return fmt.Errorf("clients heard\n%s\nwhere it led all the time, and now\n%s", strings.Join(a.heard, "\n"), strings.Join(b.heard, "\n"))
+	slices.Sort(a.received)
+	slices.Sort(b.received)
+	if !slices.Equal(a.received, b.received) {
+		return fmt.Errorf("clients heard\n%s\nwhere it led all the time, and now\n%s", strings.Join(a.received, "\n"), strings.Join(b.received, "\n"))
 	}
-	a.heard, b.heard, b.numCommitted = nil, nil, 0
+	a.received, b.received, b.numCommitted = nil, nil, 0
 	if len(a.stream.consumers) != len(b.stream.consumers) || a.stream.Config().Description != b.stream.Config().Description {
 		return fmt.Errorf("there are %d consumers, and now %d, of a stream that is %q, and now %q",
 			len(a.stream.consumers), len(b.stream.consumers), a.stream.Config().Description, b.stream.Config().Description)
@@ -355,32 +355,32 @@ func (r *streamPair) compare() error {
 	return nil
 }
 
-// next returns what clients do next.
-func (r *streamPair) next() action {
+// randomAction returns what clients do next.
+func (r *streamPair) randomAction() action {
 	inbox := fmt.Sprint("_INBOX.", r.steps)
 	switch k := r.rng.IntN(20); {
 	case k < 8:
-		subj, header, payload := fmt.Sprint("s.", r.rng.IntN(4)), r.header(), fmt.Sprint("text ", r.steps)
+		subj, header, payload := fmt.Sprint("s.", r.rng.IntN(4)), r.randomHeader(), fmt.Sprint("text ", r.steps)
 		return action{name: fmt.Sprintf("publish %s %q", subj, header), do: func(b *bench) { b.publish(subj, inbox, header, payload) }}
 	case k < 9:
-		return r.batch(inbox)
+		return r.batchAction(inbox)
 	case k < 10:
-		return r.schedule(inbox)
+		return r.scheduleAction(inbox)
 	case k < 11:
-		return r.remove()
+		return r.removeAction()
 	case k < 12:
-		return r.change()
+		return r.reconfigureAction()
 	case k < 15:
 		name := []string{"EACH", "ALL"}[r.rng.IntN(2)]
-		return action{name: "pull " + name, pulls: true, do: func(b *bench) {
+		return action{name: "pull " + name, isPull: true, do: func(b *bench) {
 			b.publish(api.Prefix+api.PullPrefix+"S."+name, inbox, "", `{"batch":100,"no_wait":true}`)
 		}}
 	}
-	return r.acknowledge(inbox)
+	return r.ackAction(inbox)
 }
 
-// header makes the header block of a message.
-func (r *streamPair) header() string {
+// randomHeader makes the header block of a message.
+func (r *streamPair) randomHeader() string {
 	h := ""
 	if r.rng.IntN(2) == 0 {
 		h += fmt.Sprintf("Nats-Msg-Id: %d\r\n", r.rng.IntN(12))
@@ -401,8 +401,8 @@ func (r *streamPair) header() string {
 	return api.HeaderVersion + "\r\n" + h + "\r\n"
 }
 
-// batch returns an action that publishes an atomic batch. Some batches are left without a commit.
-func (r *streamPair) batch(inbox string) action {
+// batchAction returns an action that publishes an atomic batch. Some batches are left without a commit.
+func (r *streamPair) batchAction(inbox string) action {
 	id, n, end := r.steps, 1+r.rng.IntN(4), r.rng.IntN(3) > 0
 	return action{name: fmt.Sprintf("batch of %d, committed %v", n, end), do: func(b *bench) {
 		for i := 1; i <= n; i++ {
@@ -415,9 +415,9 @@ func (r *streamPair) batch(inbox string) action {
 	}}
 }
 
-// schedule returns an action that publishes a message schedule. All schedules use one subject, so that only one exists
+// scheduleAction returns an action that publishes a message schedule. All schedules use one subject, so that only one exists
 // at a time and no two fire simultaneously; see newStreamPair.
-func (r *streamPair) schedule(inbox string) action {
+func (r *streamPair) scheduleAction(inbox string) action {
 	when := fmt.Sprintf("@every %ds", 1+r.rng.IntN(5))
 	if r.rng.IntN(2) == 0 {
 		when = "@at " + time.Now().Add(time.Duration(1+r.rng.IntN(9))*time.Second).UTC().Format(time.RFC3339Nano)
@@ -426,8 +426,8 @@ func (r *streamPair) schedule(inbox string) action {
 	return action{name: "schedule " + when, do: func(b *bench) { b.publish("s.plan", inbox, h, "planned") }}
 }
 
-// change returns an action that creates or deletes a consumer, or changes the configuration of the stream.
-func (r *streamPair) change() action {
+// reconfigureAction returns an action that creates or deletes a consumer, or changes the configuration of the stream.
+func (r *streamPair) reconfigureAction() action {
 	if r.rng.IntN(2) == 0 {
 		text := fmt.Sprint("changed in step ", r.steps)
 		return action{name: "configure: " + text, do: func(b *bench) {
@@ -462,8 +462,8 @@ func (r *streamPair) change() action {
 	}}
 }
 
-// remove returns a purge, or the deletion of one message.
-func (r *streamPair) remove() action {
+// removeAction returns a purge, or the deletion of one message.
+func (r *streamPair) removeAction() action {
 	if r.rng.IntN(3) == 0 {
 		p := store.Purge{Filter: []string{"", "s.1", "s.2"}[r.rng.IntN(3)], Keep: r.rng.Uint64N(3)}
 		return action{name: fmt.Sprintf("purge %+v", p), do: func(b *bench) {
@@ -476,8 +476,8 @@ func (r *streamPair) remove() action {
 	}}
 }
 
-// acknowledge returns an action that sends an ACK, NAK or TERM for a delivered message.
-func (r *streamPair) acknowledge(inbox string) action {
+// ackAction returns an action that sends an ACK, NAK or TERM for a delivered message.
+func (r *streamPair) ackAction(inbox string) action {
 	list := r.steady.delivered()
 	if len(list) == 0 {
 		return action{name: "nothing", do: func(*bench) {}}
@@ -487,5 +487,5 @@ func (r *streamPair) acknowledge(inbox string) action {
 	if r.rng.IntN(2) == 0 {
 		inbox = ""
 	}
-	return action{name: fmt.Sprintf("acknowledge %s: %q", which, what), do: func(b *bench) { b.publish(b.acks[which], inbox, "", what) }}
+	return action{name: fmt.Sprintf("acknowledge %s: %q", which, what), do: func(b *bench) { b.publish(b.ackSubjects[which], inbox, "", what) }}
 }

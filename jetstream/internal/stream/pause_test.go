@@ -14,9 +14,9 @@ import (
 // its changes are committed, and resumes once it has responded to the snapshot request.
 func TestBusyLeaderSendsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := &members{t: t, rng: rand.New(rand.NewPCG(1, 1)), stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{}}
+		all := &simCluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), stored: map[string]uint64{}, ackSubjects: map[uint64]string{}, confirmedAcks: map[uint64]bool{}}
 		for i := range all.servers {
-			all.servers[i] = &member{all: all, n: i, disk: vfs.NewMem()}
+			all.servers[i] = &member{cluster: all, n: i, disk: vfs.NewMem()}
 		}
 		m := all.servers[0]
 		m.name = "N1"

@@ -12,18 +12,18 @@ import (
 )
 
 // startWithConsumer returns three identical replicas with consumer EACH. N1 leads.
-func startWithConsumer(t *testing.T) *members {
-	all := newMembers(t, 1)
+func startWithConsumer(t *testing.T) *simCluster {
+	all := newSimCluster(t, 1)
 	t.Cleanup(all.stopAll)
 	if err := all.run(0); err != nil {
 		t.Fatal(err)
 	}
-	all.moveLead(all.servers[0])
-	all.stepUntil("there is a consumer", func() bool { return all.settled() && all.servers[0].bench.stream.Consumer("EACH") != nil })
+	all.transferAndWait(all.servers[0])
+	all.stepUntil("there is a consumer", func() bool { return all.allCaughtUp() && all.servers[0].bench.stream.Consumer("EACH") != nil })
 	return all
 }
 
-func (all *members) stepUntil(what string, done func() bool) {
+func (all *simCluster) stepUntil(what string, done func() bool) {
 	all.t.Helper()
 	for n := 0; !done(); n++ {
 		if err := all.step(); err != nil || n == 500_000 {
@@ -33,7 +33,7 @@ func (all *members) stepUntil(what string, done func() bool) {
 }
 
 // transferTo asks the current leader to transfer leadership to a server.
-func (all *members) transferTo(to *member) {
+func (all *simCluster) transferTo(to *member) {
 	for _, m := range all.servers {
 		if m != to && m.host != nil && m.host.Group(groupName).Leads() {
 			_ = m.host.Group(groupName).TransferLeadership(to.name) // the caller retries
@@ -41,14 +41,14 @@ func (all *members) transferTo(to *member) {
 	}
 }
 
-func (all *members) moveLead(to *member) {
+func (all *simCluster) transferAndWait(to *member) {
 	all.t.Helper()
 	all.stepUntil(to.name+" leads", func() bool {
 		all.transferTo(to)
 		return to.bench.stream.isLeading()
 	})
 	to.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "for all replicas to apply") }})
-	all.stepUntil("all replicas are the same", all.settled)
+	all.stepUntil("all replicas are the same", all.allCaughtUp)
 }
 
 // A consumer whose file is damaged on one server is offline only while that server leads, and an update
@@ -60,10 +60,10 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 		file := bad.disk.Bytes("data/consumers/EACH.meta")
 		file[len(file)/2] ^= 1
 		s := bad.bench.stream
-		if all.moveLead(bad); s.OfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
+		if all.transferAndWait(bad); s.OfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
 			t.Fatalf("the consumer is not offline, and health says %v", s.HealthProblems())
 		}
-		if all.moveLead(good); len(s.HealthProblems()) > 0 {
+		if all.transferAndWait(good); len(s.HealthProblems()) > 0 {
 			t.Errorf("as a follower it still says %v", s.HealthProblems())
 		}
 		good.bench.turn(action{do: func(b *bench) {
@@ -75,8 +75,8 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 				}
 			})
 		}})
-		all.stepUntil("all have the update", all.settled)
-		if all.moveLead(bad); s.Consumer("EACH") == nil || s.OfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
+		all.stepUntil("all have the update", all.allCaughtUp)
+		if all.transferAndWait(bad); s.Consumer("EACH") == nil || s.OfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
 			t.Errorf("the consumer is offline for %q, and health says %v", s.OfflineReason("EACH"), s.HealthProblems())
 		}
 	})
@@ -88,7 +88,7 @@ func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
 		short := all.servers[1]
-		short.faulty = true
+		short.hadDiskError = true
 		short.bench.disk.SetHook(func(_ int, op vfs.Op, name string) error {
 			if op == vfs.OpOpen && strings.Contains(name, "EACH") {
 				return syscall.EMFILE
@@ -107,7 +107,7 @@ func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 
 // send publishes test message number n to m, which must be the leader, and runs one turn of its stream.
 func (m *member) send(n int) {
-	all := m.all
+	all := m.cluster
 	for len(all.sent) <= n {
 		all.sent = append(all.sent, fmt.Sprint("text ", len(all.sent)))
 	}
@@ -135,7 +135,7 @@ func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 		all := startWithConsumer(t)
 		leader := all.servers[0]
 		s := leader.bench.stream
-		leader.faulty, s.log = true, &failingLog{entryLog: s.log}
+		leader.hadDiskError, s.log = true, &failingLog{entryLog: s.log}
 		leader.send(0)
 		stuck := s.mustDelayTurn() // the check that the stream's goroutine would make next
 		s.publisher.EndBatch()
@@ -151,7 +151,7 @@ func TestFollowerSkipsNoEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
 		follower := all.servers[1]
-		follower.faulty = true
+		follower.hadDiskError = true
 		failOnce := vfs.FailNth(vfs.OpWrite, "", 1, false, vfs.ErrNoSpace)
 		follower.bench.disk.SetHook(func(n int, op vfs.Op, name string) error {
 			if !strings.HasPrefix(name, "data/msgs/") {
@@ -163,7 +163,7 @@ func TestFollowerSkipsNoEntry(t *testing.T) {
 			all.servers[0].send(n)
 		}
 		all.stepUntil("it has failed", func() bool { return follower.broken || follower.host == nil })
-		all.stepUntil("all have applied everything", all.settled)
+		all.stepUntil("all have applied everything", all.allCaughtUp)
 		if err := all.verify(); err != nil || len(all.stored) != 5 {
 			t.Errorf("%d of 5 are acknowledged: %v", len(all.stored), err)
 		}
@@ -186,10 +186,10 @@ func TestInstalledIDsSurviveAKill(t *testing.T) {
 				}
 			})
 		}})
-		before := all.installed
+		before := all.numSnapshotsInstalled
 		all.stepUntil("it has installed a snapshot", func() bool {
-			all.wantAll()
-			return all.installed > before
+			all.assignAllServers()
+			return all.numSnapshotsInstalled > before
 		})
 		late.stop(false)
 		if err := late.start(); err != nil {

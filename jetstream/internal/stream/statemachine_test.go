@@ -25,49 +25,49 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// members simulates a stream with three replicas, each on its own server, and clients that send their requests to the
+// simCluster simulates a stream with three replicas, each on its own server, and clients that send their requests to the
 // leader. The simulation runs on one goroutine, and a seed determines all its choices.
-type members struct {
-	t       *testing.T
-	rng     *rand.Rand
-	servers [3]*member
-	links   [3][3][][]byte // Raft frames in flight, indexed by sender and receiver
-	cut     [3][3]bool
-	calm    bool
-	err     error // an unexpected error or violated invariant, which fails the run
+type simCluster struct {
+	t                   *testing.T
+	rng                 *rand.Rand
+	servers             [3]*member
+	links               [3][3][][]byte // Raft frames in flight, indexed by sender and receiver
+	partitioned         [3][3]bool
+	faultsAndLoadPaused bool
+	err                 error // an unexpected error or violated invariant, which fails the run
 
-	sent      []string          // payloads of the published messages, by message number
-	stored    map[string]uint64 // sequences from the publish acknowledgements, by payload
-	delivered map[uint64]string // ack subjects of the delivered messages, by sequence
-	done      map[uint64]bool   // sequences whose consumer acknowledgement was confirmed
+	sent          []string          // payloads of the published messages, by message number
+	stored        map[string]uint64 // sequences from the publish acknowledgements, by payload
+	ackSubjects   map[uint64]string // ack subjects of the delivered messages, by sequence
+	confirmedAcks map[uint64]bool   // sequences whose consumer acknowledgement was confirmed
 
-	installed, leaders, stops int
+	numSnapshotsInstalled, leaders, stops int
 }
 
 type member struct {
-	all   *members
-	n     int
-	name  string
-	disk  *vfs.Mem
-	bench *bench
-	sm    *StateMachine
-	host  *raft.Host
-	batch *raft.Batch
+	cluster *simCluster
+	n       int
+	name    string
+	disk    *vfs.Mem
+	bench   *bench
+	sm      *StateMachine
+	host    *raft.Host
+	batch   *raft.Batch
 
-	faulty bool // an injected disk error has occurred since the server started
-	broken bool // the replica has failed after such a disk error, and is stopped soon
+	hadDiskError bool // an injected disk error has occurred since the server started
+	broken       bool // the replica has failed after such a disk error, and is stopped soon
 }
 
 const groupName = "S"
 
-func newMembers(t *testing.T, seed uint64) *members {
-	return &members{
-		t: t, rng: rand.New(rand.NewPCG(seed, 5)), calm: true,
-		stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{},
+func newSimCluster(t *testing.T, seed uint64) *simCluster {
+	return &simCluster{
+		t: t, rng: rand.New(rand.NewPCG(seed, 5)), faultsAndLoadPaused: true,
+		stored: map[string]uint64{}, ackSubjects: map[uint64]string{}, confirmedAcks: map[uint64]bool{},
 	}
 }
 
-func (all *members) stopAll() {
+func (all *simCluster) stopAll() {
 	for _, m := range all.servers {
 		if m != nil && m.host != nil {
 			m.stop(false)
@@ -77,9 +77,9 @@ func (all *members) stopAll() {
 
 // Send implements raft.Transport.
 func (m *member) Send(to string, frame []byte) {
-	for i, o := range m.all.servers {
-		if o.name == to && !m.all.cut[m.n][i] {
-			m.all.links[m.n][i] = append(m.all.links[m.n][i], slices.Clone(frame))
+	for i, o := range m.cluster.servers {
+		if o.name == to && !m.cluster.partitioned[m.n][i] {
+			m.cluster.links[m.n][i] = append(m.cluster.links[m.n][i], slices.Clone(frame))
 		}
 	}
 }
@@ -90,55 +90,55 @@ type machine struct {
 	member *member
 }
 
-func (m machine) problem(err error) { m.member.problem(err) }
+func (m machine) recordError(err error) { m.member.recordError(err) }
 
-// problem records err, if it is not nil. After an injected disk error it marks the replica as broken. Otherwise the
+// recordError records err, if it is not nil. After an injected disk error it marks the replica as broken. Otherwise the
 // error is unexpected, and fails the run.
-func (m *member) problem(err error) {
-	if err != nil && m.faulty {
+func (m *member) recordError(err error) {
+	if err != nil && m.hadDiskError {
 		m.broken = true
-	} else if err != nil && m.all.err == nil {
-		m.all.err = fmt.Errorf("%s: %w", m.name, err)
+	} else if err != nil && m.cluster.err == nil {
+		m.cluster.err = fmt.Errorf("%s: %w", m.name, err)
 	}
 }
 
 // failDisk makes a few consecutive disk operations fail soon.
 func (m *member) failDisk() {
-	rng := m.all.rng
+	rng := m.cluster.rng
 	cause := []error{vfs.ErrIO, vfs.ErrNoSpace, syscall.EMFILE}[rng.IntN(3)]
 	from, lasts := m.bench.disk.Calls()+1+rng.IntN(30), 1+rng.IntN(8)
 	m.bench.disk.SetHook(func(n int, _ vfs.Op, _ string) error {
 		if n < from || n >= from+lasts {
 			return nil
 		}
-		m.faulty = true
+		m.hadDiskError = true
 		return cause
 	})
 }
 
 func (m machine) Lead(uint64) {
-	m.member.all.leaders++
-	m.problem(m.StateMachine.Lead())
+	m.member.cluster.leaders++
+	m.recordError(m.StateMachine.Lead())
 }
-func (m machine) Follow(string) { m.problem(m.StateMachine.Follow()) }
-func (m machine) End(err error) { m.problem(err) }
+func (m machine) Follow(string) { m.recordError(m.StateMachine.Follow()) }
+func (m machine) End(err error) { m.recordError(err) }
 
 // Apply and Committed do not return their errors to the Raft group, because in a real server the group learns of them
 // only later.
 func (m machine) Apply(index uint64, text []byte) error {
-	m.problem(m.StateMachine.Apply(index, text))
+	m.recordError(m.StateMachine.Apply(index, text))
 	return nil
 }
 
 func (m machine) Committed(index uint64) error {
-	m.problem(m.StateMachine.Committed(index))
+	m.recordError(m.StateMachine.Committed(index))
 	return nil
 }
 
 func (m machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	request, err := m.StateMachine.InstallSnapshot(index, part, first)
 	if request == nil && err == nil {
-		m.member.all.installed++
+		m.member.cluster.numSnapshotsInstalled++
 	}
 	return request, err
 }
@@ -167,10 +167,10 @@ func (m *member) start() error {
 	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
 		return err
 	}
-	m.bench = newBenchOn(m.all.t, m.disk, cfg)
-	m.bench.watch = m.hear
+	m.bench = newBenchOn(m.cluster.t, m.disk, cfg)
+	m.bench.watch = m.recordReceived
 	var err error
-	m.sm, err = m.bench.stream.Replicate(m, m.problem)
+	m.sm, err = m.bench.stream.Replicate(m, m.recordError)
 	if err != nil {
 		return err
 	}
@@ -192,28 +192,28 @@ func (m *member) start() error {
 
 // stop simulates a power loss if power is true, and kill -9 otherwise.
 func (m *member) stop(power bool) {
-	m.all.stops++
+	m.cluster.stops++
 	if power {
-		m.disk = m.disk.Crash(m.all.rng)
+		m.disk = m.disk.Crash(m.cluster.rng)
 	} else {
 		m.disk = m.disk.Kill()
 	}
 	m.bench.watch = func(*core.Msg) {}
 	m.bench.stop()
-	m.host, m.batch, m.faulty, m.broken = nil, nil, false, false
-	for i := range m.all.servers {
-		m.all.links[m.n][i], m.all.links[i][m.n] = nil, nil
+	m.host, m.batch, m.hadDiskError, m.broken = nil, nil, false, false
+	for i := range m.cluster.servers {
+		m.cluster.links[m.n][i], m.cluster.links[i][m.n] = nil, nil
 	}
 }
 
-// hear records what clients receive.
-func (m *member) hear(x *core.Msg) {
-	all := m.all
+// recordReceived records what clients receive.
+func (m *member) recordReceived(x *core.Msg) {
+	all := m.cluster
 	if t, ok := consumer.ParseAck(x.Reply); ok {
-		if all.done[t.StreamSeq] {
+		if all.confirmedAcks[t.StreamSeq] {
 			all.err = fmt.Errorf("message %d is delivered again, after its acknowledgement was confirmed", t.StreamSeq)
 		}
-		all.delivered[t.StreamSeq] = string(x.Reply)
+		all.ackSubjects[t.StreamSeq] = string(x.Reply)
 		return
 	}
 	what, n := "", 0
@@ -224,14 +224,14 @@ func (m *member) hear(x *core.Msg) {
 		return // a status message for a pull request
 	}
 	if what[0] == 'a' {
-		all.done[uint64(n)] = true
+		all.confirmedAcks[uint64(n)] = true
 		return
 	}
 	var a struct {
 		Seq   uint64
 		Error *api.Error
 	}
-	if err := json.Unmarshal(x.Payload(), &a); err == nil && a.Error != nil && m.faulty {
+	if err := json.Unmarshal(x.Payload(), &a); err == nil && a.Error != nil && m.hadDiskError {
 		return
 	} else if err != nil || a.Error != nil {
 		all.err = fmt.Errorf("message %d got the response %q", n, x.Payload())
@@ -243,12 +243,12 @@ func (m *member) hear(x *core.Msg) {
 	all.stored[all.sent[n]] = a.Seq
 }
 
-// work performs a random client action on a leader, and lets its consumers deliver.
-func (m *member) work() {
-	all, b := m.all, m.bench
+// runClientAction performs a random client action on a leader, and lets its consumers deliver.
+func (m *member) runClientAction() {
+	all, b := m.cluster, m.bench
 	a := action{do: func(*bench) {}}
 	switch k := all.rng.IntN(10); {
-	case all.calm:
+	case all.faultsAndLoadPaused:
 	case k < 6:
 		n := len(all.sent)
 		if n > 0 && all.rng.IntN(4) == 0 { // a retry, or a duplicate from another client
@@ -262,8 +262,8 @@ func (m *member) work() {
 			b.publish(api.Prefix+api.PullPrefix+"S.EACH", "_INBOX.m", "", `{"batch":5,"no_wait":true}`)
 		}
 	default:
-		for seq, reply := range all.delivered {
-			if !all.done[seq] {
+		for seq, reply := range all.ackSubjects {
+			if !all.confirmedAcks[seq] {
 				a.do = func(b *bench) { b.publish(reply, fmt.Sprint("_INBOX.a", seq), "", "+ACK") }
 				break
 			}
@@ -276,7 +276,7 @@ func (m *member) work() {
 }
 
 // publish publishes test message number n, with n as its Nats-Msg-Id.
-func (all *members) publish(b *bench, n int) {
+func (all *simCluster) publish(b *bench, n int) {
 	b.publish(fmt.Sprint("s.", n%5), fmt.Sprint("_INBOX.p", n), fmt.Sprintf("%s\r\nNats-Msg-Id: %d\r\n\r\n", api.HeaderVersion, n), all.sent[n])
 }
 
@@ -294,10 +294,10 @@ func (m *member) addConsumer() error {
 	return err
 }
 
-func (all *members) step() error {
+func (all *simCluster) step() error {
 	m := all.servers[all.rng.IntN(3)]
 	if m.host == nil {
-		if all.calm || all.rng.IntN(100) == 0 {
+		if all.faultsAndLoadPaused || all.rng.IntN(100) == 0 {
 			return m.start()
 		}
 		return nil
@@ -322,7 +322,7 @@ func (all *members) step() error {
 	case k < 910:
 		if g != nil && g.Leads() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
 			if err = m.addConsumer(); err == nil {
-				m.work()
+				m.runClientAction()
 			}
 		}
 	case k < 925: // truncate the log up to what the store has saved
@@ -332,20 +332,20 @@ func (all *members) step() error {
 				err = g.CompactLog(mark.Index)
 			}
 		}
-	case k < 930 && !all.calm:
+	case k < 930 && !all.faultsAndLoadPaused:
 		all.injectFault(m)
 		return nil
 	}
 	if b := m.host.Work(); b != nil {
 		m.batch = b
 	}
-	if m.problem(errors.Join(err, m.host.Err())); m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
+	if m.recordError(errors.Join(err, m.host.Err())); m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
 		m.stop(all.rng.IntN(2) == 0)
 	}
 	return all.err
 }
 
-func (all *members) injectFault(m *member) {
+func (all *simCluster) injectFault(m *member) {
 	switch k := all.rng.IntN(30); {
 	case k == 0:
 		m.stop(false)
@@ -353,10 +353,10 @@ func (all *members) injectFault(m *member) {
 		m.stop(true)
 	case k < 6:
 		to := all.rng.IntN(3)
-		all.cut[m.n][to] = !all.cut[m.n][to]
-		all.cut[to][m.n] = all.cut[m.n][to]
+		all.partitioned[m.n][to] = !all.partitioned[m.n][to]
+		all.partitioned[to][m.n] = all.partitioned[m.n][to]
 	case k < 9:
-		all.cut = [3][3]bool{}
+		all.partitioned = [3][3]bool{}
 	case k == 9:
 		if g := m.host.Group(groupName); g != nil {
 			_ = g.TransferLeadership("") // without a successor it remains the leader
@@ -366,8 +366,8 @@ func (all *members) injectFault(m *member) {
 	}
 }
 
-// settled reports whether all replicas are running and have applied everything.
-func (all *members) settled() bool {
+// allCaughtUp reports whether all replicas are running and have applied everything.
+func (all *simCluster) allCaughtUp() bool {
 	var leader *Stream
 	for _, m := range all.servers {
 		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommitted() {
@@ -381,7 +381,7 @@ func (all *members) settled() bool {
 }
 
 // String describes the state of each server.
-func (all *members) String() string {
+func (all *simCluster) String() string {
 	var b strings.Builder
 	for _, m := range all.servers {
 		if m.host == nil || m.host.Group(groupName) == nil {
@@ -410,9 +410,9 @@ func (m *member) contents() (list []string) {
 
 // run runs one simulation. Once the group has three replicas, it injects faults until the given number of steps has
 // passed. It then lets the replicas catch up, and verifies them.
-func (all *members) run(steps int) error {
+func (all *simCluster) run(steps int) error {
 	for i := range all.servers {
-		all.servers[i] = &member{all: all, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
+		all.servers[i] = &member{cluster: all, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
 	}
 	for _, m := range all.servers {
 		if err := m.start(); err != nil {
@@ -423,18 +423,18 @@ func (all *members) run(steps int) error {
 	if _, err := first.host.Bootstrap(groupName, machine{first.sm, first}); err != nil {
 		return err
 	}
-	for n := 0; n < steps || !all.settled(); n++ {
+	for n := 0; n < steps || !all.allCaughtUp(); n++ {
 		switch {
 		case n == steps:
-			all.calm, all.cut = true, [3][3]bool{}
+			all.faultsAndLoadPaused, all.partitioned = true, [3][3]bool{}
 			all.repairDisks()
 		case n > steps+500_000:
 			return fmt.Errorf("it does not settle:%s", all)
-		case all.calm && n < steps && all.settled():
-			all.calm = false
+		case all.faultsAndLoadPaused && n < steps && all.allCaughtUp():
+			all.faultsAndLoadPaused = false
 		}
 		if n%50 == 0 {
-			all.wantAll()
+			all.assignAllServers()
 		}
 		if err := all.step(); err != nil {
 			return fmt.Errorf("step %d: %w", n, err)
@@ -444,8 +444,8 @@ func (all *members) run(steps int) error {
 	return all.verify()
 }
 
-// wantAll assigns a replica to each server, as the meta group does.
-func (all *members) wantAll() {
+// assignAllServers assigns a replica to each server, as the meta group does.
+func (all *simCluster) assignAllServers() {
 	for _, m := range all.servers {
 		if m.host != nil && m.host.Group(groupName) != nil {
 			m.host.Group(groupName).SetDesiredServers([]string{"N1", "N2", "N3"})
@@ -453,14 +453,14 @@ func (all *members) wantAll() {
 	}
 }
 
-func (all *members) repairDisks() {
+func (all *simCluster) repairDisks() {
 	for _, m := range all.servers {
 		m.bench.disk.SetHook(nil)
 	}
 }
 
 // verify checks that all replicas are the same, and have what was acknowledged.
-func (all *members) verify() error {
+func (all *simCluster) verify() error {
 	want := all.servers[0].contents()
 	for _, m := range all.servers[1:] {
 		if got := m.contents(); !slices.Equal(got, want) {
@@ -486,12 +486,12 @@ func TestReplicatedStream(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts from it
 		synctest.Test(t, func(t *testing.T) {
-			all := newMembers(t, seed)
+			all := newSimCluster(t, seed)
 			defer all.stopAll()
 			if err := all.run(20_000); err != nil {
 				t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 			}
-			stored, done, installed = stored+len(all.stored), done+len(all.done), installed+all.installed
+			stored, done, installed = stored+len(all.stored), done+len(all.confirmedAcks), installed+all.numSnapshotsInstalled
 			leaders, stops = leaders+all.leaders, stops+all.stops
 		})
 	}

@@ -18,25 +18,25 @@ const (
 
 // fakeInbox simulates the inbox of a stream that processes a fixed number of bytes per second.
 type fakeInbox struct {
-	mu      sync.Mutex
-	backlog Backlog
-	rate    int64
-	at      time.Time
-	most    int64
-	err     error
+	mu              sync.Mutex
+	backlog         Backlog
+	bytesPerSecond  int64
+	updatedAt       time.Time
+	peakQueuedBytes int64
+	err             error
 }
 
 func (in *fakeInbox) receive(size int64) (Backlog, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	b := &in.backlog
-	b.Queued = max(b.Queued-int64(time.Since(in.at).Seconds()*float64(in.rate)), 0) + size
+	b.Queued = max(b.Queued-int64(time.Since(in.updatedAt).Seconds()*float64(in.bytesPerSecond)), 0) + size
 	b.Received, b.Limit = b.Received+size, inboxLimit
-	in.at, in.most = time.Now(), max(in.most, b.Queued)
+	in.updatedAt, in.peakQueuedBytes = time.Now(), max(in.peakQueuedBytes, b.Queued)
 	return *b, in.err
 }
 
-func (in *fakeInbox) throttle() *Throttle {
+func (in *fakeInbox) newThrottle() *Throttle {
 	return NewThrottle(core.New(new(group.Group), nil), inboxLimit, func() (Backlog, error) { return in.receive(0) })
 }
 
@@ -56,17 +56,17 @@ func (in *fakeInbox) publish(t *Throttle, size int) time.Duration {
 	return time.Since(began)
 }
 
-// settle waits long enough for the throttles' polling goroutines to exit.
-func settle() { <-time.After(time.Minute) }
+// awaitThrottleExit waits long enough for the throttles' polling goroutines to exit.
+func awaitThrottleExit() { <-time.After(time.Minute) }
 
 func TestServersShareASlowStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		defer settle()
-		in := &fakeInbox{rate: 8 << 20}
+		defer awaitThrottleExit()
+		in := &fakeInbox{bytesPerSecond: 8 << 20}
 		var wg sync.WaitGroup
 		for range 8 {
 			wg.Go(func() {
-				if took := in.publish(in.throttle(), 32<<20); took < 24*time.Second || took > 33*time.Second {
+				if took := in.publish(in.newThrottle(), 32<<20); took < 24*time.Second || took > 33*time.Second {
 					t.Errorf("a publisher is done after %v, want all at about 32s", took)
 				}
 			})
@@ -74,8 +74,8 @@ func TestServersShareASlowStream(t *testing.T) {
 		wg.Wait()
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		if in.most > inboxLimit {
-			t.Errorf("the inbox had %d bytes, more than its limit", in.most)
+		if in.peakQueuedBytes > inboxLimit {
+			t.Errorf("the inbox had %d bytes, more than its limit", in.peakQueuedBytes)
 		}
 	})
 }
@@ -91,16 +91,16 @@ func TestThrottleGivesUpOnStalledStream(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				defer settle()
+				defer awaitThrottleExit()
 				in := &fakeInbox{err: c.err}
-				throttle := in.throttle()
+				throttle := in.newThrottle()
 				if took := in.publish(throttle, 10*inboxLimit); took < c.most || took > c.most+time.Second {
 					t.Errorf("the publisher waits %v, want %v", took, c.most)
 				}
 				in.mu.Lock()
-				in.rate, in.err = inboxLimit, nil
+				in.bytesPerSecond, in.err = inboxLimit, nil
 				in.mu.Unlock()
-				settle()
+				awaitThrottleExit()
 				if took := in.publish(throttle, 10*inboxLimit); c.most > 0 && took < 9*time.Second {
 					t.Errorf("once the stream resumes, the publisher takes %v, and is not slowed down", took)
 				}

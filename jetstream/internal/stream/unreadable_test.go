@@ -9,14 +9,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// unreadable is a store whose reads fail.
-type unreadable struct {
+// unreadableStore is a store whose reads fail.
+type unreadableStore struct {
 	store.Stream
 	t     *testing.T
 	reads int
 }
 
-func (u *unreadable) Next(*store.Filter, uint64, *store.Record) (uint64, error) {
+func (u *unreadableStore) Next(*store.Filter, uint64, *store.Record) (uint64, error) {
 	if u.reads++; u.reads > 100 {
 		u.t.Fatal("it is read over and over")
 	}
@@ -33,7 +33,7 @@ func TestRetentionGivesUpOnReadErrors(t *testing.T) {
 		defer b.stop()
 		b.send("s.1", "", "text")
 		messages := b.stream.Messages
-		b.stream.Messages = &unreadable{Stream: messages, t: t}
+		b.stream.Messages = &unreadableStore{Stream: messages, t: t}
 		b.stream.removeUnneeded(nil, func(uint64, []byte) bool { return true })
 		b.stream.Messages = messages
 		if n := messages.State().Messages; n != 1 {

@@ -216,7 +216,7 @@ func (s *Store) beginBatch() {
 // the result to closeFrame.
 func (s *Store) openFrame(k format.Kind, flags byte) []byte {
 	s.beginBatch()
-	return s.active.codec.Begin(s.tail.buf, k, flags)
+	return s.active.codec.BeginFrame(s.tail.buf, k, flags)
 }
 
 // closeFrame completes a frame and stages it.

@@ -28,7 +28,7 @@ func benchBatch(n, subjects, payload int) []store.Record {
 	return recs
 }
 
-func stage(tb testing.TB, s *Store, recs []store.Record) {
+func appendAndCommit(tb testing.TB, s *Store, recs []store.Record) {
 	for i := range recs {
 		recs[i].Seq = 0
 	}
@@ -52,10 +52,10 @@ func TestAppendAllocs(t *testing.T) {
 		}
 		recs := benchBatch(16, 16, 128)
 		for range 600 {
-			stage(t, s, recs) // warm up
+			appendAndCommit(t, s, recs) // warm up
 		}
 		// The active segment's list of message positions grows occasionally, so allow for that amortized cost.
-		n := testing.AllocsPerRun(400, func() { stage(t, s, recs) })
+		n := testing.AllocsPerRun(400, func() { appendAndCommit(t, s, recs) })
 		if n > 0.5 {
 			t.Errorf("%s: a batch of 16 allocates %v times, want 0", name, n)
 		}
@@ -74,7 +74,7 @@ func TestFirstAppendsAlloc(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range 100 {
-		stage(t, s, recs)
+		appendAndCommit(t, s, recs)
 	}
 	runtime.ReadMemStats(&after)
 	if got, most := after.TotalAlloc-before.TotalAlloc, uint64(3*2*s.opt.TailBytes); got > most {
@@ -89,7 +89,7 @@ func TestReadAllocs(t *testing.T) {
 	defer closeBench(t, s)
 	recs := benchBatch(1000, 10, 128)
 	for range 10 {
-		stage(t, s, recs)
+		appendAndCommit(t, s, recs)
 	}
 	var r store.Record
 	f := store.NewFilter("orders.3.new")
@@ -136,7 +136,7 @@ func BenchmarkAppend(b *testing.B) {
 				n := 0
 				for b.Loop() {
 					if n++; n%batch == 0 {
-						stage(b, s, recs)
+						appendAndCommit(b, s, recs)
 					}
 				}
 				b.StopTimer()
@@ -154,7 +154,7 @@ func BenchmarkAppendLimited(b *testing.B) {
 	n := 0
 	for b.Loop() {
 		if n++; n%256 == 0 {
-			stage(b, s, recs)
+			appendAndCommit(b, s, recs)
 		}
 	}
 	b.StopTimer()
@@ -167,7 +167,7 @@ func BenchmarkReplay(b *testing.B) {
 	s := openBench(b, Options{Sync: SyncInterval})
 	recs := benchBatch(1000, 1000, 128)
 	for range 1000 {
-		stage(b, s, recs)
+		appendAndCommit(b, s, recs)
 	}
 	var r store.Record
 	for name, f := range map[string]*store.Filter{"all": store.NewFilter(), "one": store.NewFilter("orders.7.new"), "wild": store.NewFilter("orders.*.new")} {

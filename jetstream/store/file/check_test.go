@@ -28,7 +28,7 @@ func TestCheckAndRepair(t *testing.T) {
 		}
 		name := "x/" + format.SegmentName(2)
 		repairs := 0
-		for at := format.DataStart; at < used(disk.Bytes(name)); at += 97 {
+		for at := format.DataStart; at < lenWithoutTrailingZeros(disk.Bytes(name)); at += 97 {
 			d := disk.Clone()
 			d.Bytes(name)[at] ^= 4
 			opt.FS = d
@@ -69,7 +69,7 @@ func TestCheckAndRepair(t *testing.T) {
 			}
 		}
 		if repairs < 10 {
-			t.Errorf("only %d repairs in %d bytes", repairs, used(disk.Bytes(name)))
+			t.Errorf("only %d repairs in %d bytes", repairs, lenWithoutTrailingZeros(disk.Bytes(name)))
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestCheckNamesTheFile(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 2)
 	healthy, _ := smallStore(t, Options{}, true)
 	flip := func(d *vfs.Mem, name string) error { d.Bytes(name)[40] ^= 1; return nil }
-	cut := func(d *vfs.Mem, name string) error { d.Cut(name, format.DataStart+100); return nil }
+	cut := func(d *vfs.Mem, name string) error { d.TruncateDurably(name, format.DataStart+100); return nil }
 	for _, c := range []struct {
 		name, file      string
 		damage          func(d *vfs.Mem, name string) error
@@ -135,7 +135,7 @@ func TestCheckNamesTheFile(t *testing.T) {
 // Open, Check and Repair refuse a stream that is in use, is encrypted with another key, or was written by a later
 // release. They do not treat it as damaged, and leave its files unchanged. [J-127]
 func TestRefusedStreamIsUnchanged(t *testing.T) {
-	healthy, _ := smallStore(t, variants["aes"], true)
+	healthy, _ := smallStore(t, storeVariants["aes"], true)
 	for name, prepare := range map[string]func(t *testing.T, disk *vfs.Mem, opt *Options) (want error){
 		"in use": func(t *testing.T, disk *vfs.Mem, opt *Options) error {
 			if _, err := disk.Lock(opt.Dir); err != nil {
@@ -162,7 +162,7 @@ func TestRefusedStreamIsUnchanged(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk, opt := healthy.Clone(), variants["aes"]
+			disk, opt := healthy.Clone(), storeVariants["aes"]
 			opt.FS, opt.Dir = disk, "x"
 			want := prepare(t, disk, &opt)
 			before := disk.Clone()
@@ -198,7 +198,7 @@ func TestRepairOfMissingSegment(t *testing.T) {
 		if report, err := Check(opt, nil); err != nil || !report.Healthy() {
 			t.Errorf("segment %d: after repair %+v, %v", id, report, err)
 		}
-		if _, err := inspect(disk, opt, m); err != nil {
+		if _, err := checkDamagedStore(disk, opt, m); err != nil {
 			t.Errorf("segment %d: %v", id, err)
 		}
 	}
@@ -206,7 +206,7 @@ func TestRepairOfMissingSegment(t *testing.T) {
 
 // Check reports a newest segment that was cut off after a clean stop, and a damaged copy of a header. Repair records
 // the lost messages, and leaves a healthy store. [J-66] [J-67]
-func TestRepairOfCutSegmentAndHeader(t *testing.T) {
+func TestRepairOfTruncatedSegmentAndDamagedHeader(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 2)
 	healthy, m := smallStore(t, Options{}, true)
 	name := "x/" + format.SegmentName(4)
@@ -214,7 +214,7 @@ func TestRepairOfCutSegmentAndHeader(t *testing.T) {
 		damage func(d *vfs.Mem)
 		lost   bool
 	}{
-		"cut":           {func(d *vfs.Mem) { d.Cut(name, format.DataStart+100) }, true},
+		"cut":           {func(d *vfs.Mem) { d.TruncateDurably(name, format.DataStart+100) }, true},
 		"zeroed":        {func(d *vfs.Mem) { clear(d.Bytes(name)[format.DataStart+100:]) }, true},
 		"first header":  {func(d *vfs.Mem) { d.Bytes(name)[0] ^= 1 }, false},
 		"second header": {func(d *vfs.Mem) { d.Bytes(name)[format.HeaderBytes] ^= 1 }, false},
@@ -233,7 +233,7 @@ func TestRepairOfCutSegmentAndHeader(t *testing.T) {
 		if report, err := Check(opt, nil); err != nil || !report.Healthy() {
 			t.Errorf("%s: after repair %+v, %v", what, report, err)
 		}
-		if _, err := inspect(disk, opt, m); err != nil {
+		if _, err := checkDamagedStore(disk, opt, m); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -245,7 +245,7 @@ func TestRepairOfHeaderlessSegment(t *testing.T) {
 	healthy, m := smallStore(t, Options{}, true)
 	for id := uint64(1); id <= 4; id++ {
 		disk := healthy.Clone()
-		disk.Cut("x/"+format.SegmentName(id), 0)
+		disk.TruncateDurably("x/"+format.SegmentName(id), 0)
 		opt := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
 		before := openState(t, Options{FS: disk.Clone(), Dir: "x", SegmentBytes: 4096})
 		for range 2 {
@@ -305,10 +305,10 @@ func TestRepairOfEmptiedStream(t *testing.T) {
 // If only the checkpoint is left, the encryption key is verified against the checkpoint. Without the right key, Repair
 // must not delete the checkpoint, because it is the only record of the stream's sequences. [J-67]
 func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
-	disk, m := smallStore(t, variants["aes"], true)
+	disk, m := smallStore(t, storeVariants["aes"], true)
 	for _, name := range disk.Files() {
 		if strings.HasSuffix(name, format.SegmentSuffix) {
-			disk.Cut(name, 0)
+			disk.TruncateDurably(name, 0)
 		}
 	}
 	before := disk.Clone()
@@ -322,7 +322,7 @@ func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
 		}
 		checkUnchanged(t, disk, before)
 	}
-	opt := variants["aes"]
+	opt := storeVariants["aes"]
 	opt.FS, opt.Dir = disk, "x"
 	if report, err := Repair(opt, nil); err != nil || report.Lost.Count == 0 {
 		t.Fatalf("repair with the right key: %+v, %v", report, err)
@@ -336,7 +336,7 @@ func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
 // not have that key.
 func TestRepairUsesNoUnverifiedKey(t *testing.T) {
 	disk, _ := smallStore(t, Options{}, true)
-	disk.Cut("x/"+format.SegmentName(2), format.DataStart+100)
+	disk.TruncateDurably("x/"+format.SegmentName(2), format.DataStart+100)
 	report, err := Repair(Options{FS: disk, Dir: "x", Cipher: ChaCha, Key: []byte("another server's key")}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -352,7 +352,7 @@ func TestReplicaQuarantinesHeaderlessSegment(t *testing.T) {
 	healthy, _ := smallStore(t, Options{}, true)
 	for id := uint64(1); id <= 4; id++ {
 		disk := healthy.Clone()
-		disk.Cut("x/"+format.SegmentName(id), 0)
+		disk.TruncateDurably("x/"+format.SegmentName(id), 0)
 		if err := disk.Remove("x/" + format.CheckpointName); err != nil {
 			t.Fatal(err)
 		}

@@ -35,7 +35,7 @@ import (
 // mu, nothing staged, no active segment.
 func (s *Store) encodeCheckpointLocked() []byte {
 	u, v := binary.AppendUvarint, binary.AppendVarint
-	b := make([]byte, format.CheckpointHead, format.CheckpointOverhead+256+len(s.segs)*96+s.subjects.Len()*40)
+	b := make([]byte, format.CheckpointHeaderBytes, format.CheckpointOverhead+256+len(s.segs)*96+s.subjects.Len()*40)
 	at := s.logEndLocked()
 	for _, x := range [...]uint64{at.segment, uint64(at.off), s.nextSeq, s.firstLiveSeq} {
 		b = u(b, x)

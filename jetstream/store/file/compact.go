@@ -366,7 +366,7 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 		if c.hasOlderSegments {
 			c.appendFrame(k, frame.Flags()&format.FlagLiteral, b)
 		}
-	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
+	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
 		if e.seg.header.Last >= snapshotAt {
 			c.appendFrame(k, 0, b)
 		}

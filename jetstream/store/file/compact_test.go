@@ -9,7 +9,7 @@ import (
 
 // Segments are merged only if together they span at most maxMergedSeqSpan sequences. A single segment that spans more
 // is still compacted.
-func TestChooseRunBoundsItsSpan(t *testing.T) {
+func TestCompactionLimitsMergedSeqSpan(t *testing.T) {
 	garbage := func(id, base, last uint64) *segment {
 		return &segment{id: id, header: format.Header{ID: id, Last: id}, base: base, lastSeq: last, end: format.DataStart + 100}
 	}

@@ -13,7 +13,7 @@ import (
 
 // While the writer appends, removes, erases, purges and compacts, concurrent readers get either a complete message or
 // an error that says why there is none.
-func TestReadersDuringEverything(t *testing.T) {
+func TestReadsDuringConcurrentWrites(t *testing.T) {
 	s, err := Open(Options{FS: vfs.NewMem(), Dir: "x", SegmentBytes: 8192, TailBytes: 2048, CheckpointBytes: 30000, Limits: store.Limits{MaxMsgs: 400}})
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ var errConsumerName = errors.New("consumer name must have 1 to 255 bytes")
 
 // consumer is the state of one consumer and its changes since the last commit.
 //
-// The bodies of the consumer frames (KindConsumer, KindSnapshot, KindForget and KindConsumers) are:
+// The bodies of the consumer frames (KindConsumer, KindSnapshot, KindRemoveConsumer and KindConsumers) are:
 //
 //	consumer  | len 1 | name | delivered consumer seq | delivered stream seq | changes |
 //	snapshot  | len 1 | name | whole state |
@@ -77,7 +77,7 @@ func (s *Store) RemoveConsumer(name string) error {
 	}
 	c.removed, c.stagedChanges = true, nil
 	delete(s.consumers, name)
-	s.closeFrame(format.AppendName(s.openFrame(format.KindForget, 0), name))
+	s.closeFrame(format.AppendName(s.openFrame(format.KindRemoveConsumer, 0), name))
 	return nil
 }
 
@@ -173,7 +173,7 @@ func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 	if !ok {
 		return false
 	}
-	if k == format.KindForget {
+	if k == format.KindRemoveConsumer {
 		delete(s.consumers, name)
 		return len(rest) == 0
 	}

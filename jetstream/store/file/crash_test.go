@@ -41,8 +41,8 @@ func TestCrashAnywhere(t *testing.T) {
 	}
 }
 
-// errPower is the error that every disk call returns after a simulated power loss.
-var errPower = errors.New("power is off")
+// errPowerLoss is the error that every disk call returns after a simulated power loss.
+var errPowerLoss = errors.New("power is off")
 
 func crashOnce(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 11))
@@ -61,9 +61,9 @@ func crashOnce(seed uint64) error {
 			if wreck == nil {
 				wreck = disk.Crash(rng)
 			}
-			return errPower
+			return errPowerLoss
 		}
-		committed, pending, err := liveUntil(crashOptions(seed, faults), runner, model)
+		committed, pending, err := runUntilCrash(crashOptions(seed, faults), runner, model)
 		if err != nil {
 			return fmt.Errorf("life %d: %w", life, err)
 		}
@@ -71,7 +71,7 @@ func crashOnce(seed uint64) error {
 			wreck = disk.Crash(rng)
 		}
 		disk = wreck
-		model, _, err = recovered(crashOptions(seed, disk), committed, pending)
+		model, _, err = recoverAndMatchModel(crashOptions(seed, disk), committed, pending)
 		if err != nil {
 			return fmt.Errorf("life %d, power off at call %d: %w", life, off, err)
 		}
@@ -80,15 +80,15 @@ func crashOnce(seed uint64) error {
 	return nil
 }
 
-// liveUntil runs random operations until the disk fails or 60 have been done. It returns two models of the expected
+// runUntilCrash runs random operations until the disk fails or 60 have been done. It returns two models of the expected
 // contents: committed is as of the last acknowledged commit, and pending includes the batch in progress. pending is nil
 // if no batch can be in progress.
-func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (committed, pending *storetest.Model, err error) {
+func runUntilCrash(o Options, runner *storetest.Runner, model *storetest.Model) (committed, pending *storetest.Model, err error) {
 	committed = model.Clone()
 	o.Limits = model.Limits
 	s, err := Open(o)
 	if err != nil {
-		return committed, nil, offOr(err)
+		return committed, nil, ignoreCrashError(err)
 	}
 	runner.Stream = s
 	for range 60 {
@@ -97,18 +97,18 @@ func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (com
 			if serr := s.Sync(); serr != nil {
 				err = serr
 			}
-			return committed, model, offOr(err)
+			return committed, model, ignoreCrashError(err)
 		}
 		if runner.Rand.IntN(3) > 0 {
 			continue
 		}
 		if err := runner.Commit(); err != nil {
-			return committed, model, offOr(err)
+			return committed, model, ignoreCrashError(err)
 		}
 		committed = model.Clone()
 		if runner.Rand.IntN(6) == 0 {
 			if _, err := s.Maintain(0); err != nil {
-				return committed, nil, offOr(err)
+				return committed, nil, ignoreCrashError(err)
 			}
 		}
 	}
@@ -117,14 +117,14 @@ func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (com
 		if err == nil {
 			return model.Clone(), nil, nil
 		}
-		return committed, model, offOr(err)
+		return committed, model, ignoreCrashError(err)
 	}
 	return committed, model, nil
 }
 
-// offOr returns nil if err comes from a simulated power loss or kill. It returns any other error unchanged.
-func offOr(err error) error {
-	if errors.Is(err, errPower) || errors.As(err, new(vfs.Killed)) || errors.Is(err, store.ErrFailed) {
+// ignoreCrashError returns nil if err comes from a simulated power loss or kill. It returns any other error unchanged.
+func ignoreCrashError(err error) error {
+	if errors.Is(err, errPowerLoss) || errors.As(err, new(vfs.Killed)) || errors.Is(err, store.ErrFailed) {
 		return nil
 	}
 	return err
@@ -195,7 +195,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 			}
 			return vfs.Killed{}
 		}
-		committed, pending, err := liveUntil(options(faults), runner, model)
+		committed, pending, err := runUntilCrash(options(faults), runner, model)
 		if err != nil {
 			return torn, fmt.Errorf("life %d: %w", life, err)
 		}
@@ -204,7 +204,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 		}
 		disk = wreck
 		var rec Recovery
-		if model, rec, err = recovered(options(disk), committed, pending); err != nil {
+		if model, rec, err = recoverAndMatchModel(options(disk), committed, pending); err != nil {
 			return torn, fmt.Errorf("life %d, killed at call %d: %w", life, off, err)
 		}
 		if rec.Torn != nil {
@@ -214,7 +214,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 			return torn, fmt.Errorf("life %d, killed at call %d: %d sequences are left out, %+v", life, off, rec.Skipped, rec.Torn)
 		}
 		runner.Model = model
-		if _, _, err := recovered(options(disk.Crash(rand.New(rand.NewPCG(seed, 18)))), model, nil); err != nil {
+		if _, _, err := recoverAndMatchModel(options(disk.Crash(rand.New(rand.NewPCG(seed, 18)))), model, nil); err != nil {
 			return torn, fmt.Errorf("life %d, killed at call %d, started again, and the power is cut: %w", life, off, err)
 		}
 	}
@@ -257,9 +257,9 @@ func TestKillAfterLongBatch(t *testing.T) {
 	}
 }
 
-// recovered opens the store after a crash, and returns the model, committed or pending, that matches its contents. It
+// recoverAndMatchModel opens the store after a crash, and returns the model, committed or pending, that matches its contents. It
 // fails if neither matches, or if the store reports damage.
-func recovered(o Options, committed, pending *storetest.Model) (*storetest.Model, Recovery, error) {
+func recoverAndMatchModel(o Options, committed, pending *storetest.Model) (*storetest.Model, Recovery, error) {
 	s, err := Open(o)
 	if err != nil {
 		return nil, Recovery{}, fmt.Errorf("recover: %w", err)
@@ -291,19 +291,19 @@ func recovered(o Options, committed, pending *storetest.Model) (*storetest.Model
 // At the sync levels that acknowledge before syncing, a power loss may lose messages. The stream must still open, its
 // remaining messages must be correct, and the sequences of the lost messages must not be reused. A kill without a power
 // loss must lose nothing that was written. [J-62] [J-67]
-func TestCrashAtLowerLevels(t *testing.T) {
+func TestCrashAtWeakerSyncLevels(t *testing.T) {
 	from, to := testutil.Seeds(200)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		for _, level := range []SyncLevel{SyncInterval, SyncAsync} {
-			if err := crashLow(seed, level); err != nil {
+			if err := crashAtWeakSyncLevel(seed, level); err != nil {
 				t.Fatalf("seed %d, level %d: %v (MIDGE_SEED=%d runs it alone)", seed, level, err, seed)
 			}
 		}
 	}
 }
 
-func crashLow(seed uint64, level SyncLevel) error {
+func crashAtWeakSyncLevel(seed uint64, level SyncLevel) error {
 	rng := rand.New(rand.NewPCG(seed, 13))
 	disk := vfs.NewMem()
 	o := crashOptions(seed, disk)
@@ -334,7 +334,7 @@ func crashLow(seed uint64, level SyncLevel) error {
 		}
 	}
 	next := s.State().LastSeq + 1
-	if err := checkLow(disk.Clone(), o, payloads, next, false); err != nil {
+	if err := checkWeakSyncRecovery(disk.Clone(), o, payloads, next, false); err != nil {
 		return fmt.Errorf("killed with messages in memory: %w", err)
 	}
 	if err := s.Flush(); err != nil {
@@ -345,14 +345,14 @@ func crashLow(seed uint64, level SyncLevel) error {
 		if !kill {
 			wreck = disk.Crash(rng)
 		}
-		if err := checkLow(wreck, o, payloads, next, kill); err != nil {
+		if err := checkWeakSyncRecovery(wreck, o, payloads, next, kill); err != nil {
 			return fmt.Errorf("kill %v: %w", kill, err)
 		}
 	}
 	return s.Close()
 }
 
-func checkLow(wreck *vfs.Mem, o Options, payloads map[uint64]string, next uint64, kill bool) error {
+func checkWeakSyncRecovery(wreck *vfs.Mem, o Options, payloads map[uint64]string, next uint64, kill bool) error {
 	o.FS = wreck
 	s, err := Open(o)
 	if err != nil {

@@ -75,10 +75,10 @@ func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Mod
 	return disk.Clone(), m
 }
 
-// inspect opens a damaged store and reads all messages. It returns an error unless each message is either intact or
+// checkDamagedStore opens a damaged store and reads all messages. It returns an error unless each message is either intact or
 // covered by a report of damage. The result found reports whether the store detected the damage. [J-64] [J-66] [J-67]
 // [J-69]
-func inspect(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err error) {
+func checkDamagedStore(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err error) {
 	opt.FS, opt.Dir, opt.SegmentBytes = disk, "x", 4096
 	s, err := Open(opt)
 	if err != nil {
@@ -156,14 +156,14 @@ func inspect(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err er
 	return found, nil
 }
 
-// damageVariants calls run in a subtest for each kind of store to damage: plain, compressed and encrypted, each after a
+// forEachDamageVariant calls run in a subtest for each kind of store to damage: plain, compressed and encrypted, each after a
 // clean stop and after a kill.
-func damageVariants(t *testing.T, run func(t *testing.T, opt Options, clean bool)) {
+func forEachDamageVariant(t *testing.T, run func(t *testing.T, opt Options, clean bool)) {
 	for _, name := range []string{"always", "s2", "aes"} {
 		for _, clean := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/clean=%v", name, clean), func(t *testing.T) {
 				cryptotest.SetGlobalRandom(t, 1)
-				run(t, variants[name], clean)
+				run(t, storeVariants[name], clean)
 			})
 		}
 	}
@@ -183,15 +183,15 @@ func damageStep() int {
 
 // TestFlippedBitAnywhere flips bits in every file.
 func TestFlippedBitAnywhere(t *testing.T) {
-	damageVariants(t, func(t *testing.T, opt Options, clean bool) {
+	forEachDamageVariant(t, func(t *testing.T, opt Options, clean bool) {
 		disk, m := smallStore(t, opt, clean)
 		for _, name := range disk.Files() {
-			size := used(disk.Bytes(name))
+			size := lenWithoutTrailingZeros(disk.Bytes(name))
 			step := damageStep()
 			for at := 0; at < size; at += step {
 				d := disk.Clone()
 				d.Bytes(name)[at] ^= 1 << (at % 8)
-				if _, err := inspect(d, opt, m); err != nil {
+				if _, err := checkDamagedStore(d, opt, m); err != nil {
 					t.Fatalf("%s, bit %d of byte %d: %v", name, at%8, at, err)
 				}
 			}
@@ -199,19 +199,19 @@ func TestFlippedBitAnywhere(t *testing.T) {
 	})
 }
 
-// used returns the size of a file without the zeros at its end.
-func used(b []byte) int { return len(b) - int(trailingZeros(b)) }
+// lenWithoutTrailingZeros returns the size of a file without the zeros at its end.
+func lenWithoutTrailingZeros(b []byte) int { return len(b) - int(trailingZeros(b)) }
 
-// TestCutAnywhere truncates every file.
-func TestCutAnywhere(t *testing.T) {
-	damageVariants(t, func(t *testing.T, opt Options, clean bool) {
+// TestFileTruncatedAnywhere truncates every file.
+func TestFileTruncatedAnywhere(t *testing.T) {
+	forEachDamageVariant(t, func(t *testing.T, opt Options, clean bool) {
 		disk, m := smallStore(t, opt, clean)
 		for _, name := range disk.Files() {
 			step := damageStep()
-			for at := 0; at < used(disk.Bytes(name)); at += step {
+			for at := 0; at < lenWithoutTrailingZeros(disk.Bytes(name)); at += step {
 				d := disk.Clone()
-				d.Cut(name, int64(at))
-				if _, err := inspect(d, opt, m); err != nil {
+				d.TruncateDurably(name, int64(at))
+				if _, err := checkDamagedStore(d, opt, m); err != nil {
 					t.Fatalf("%s, cut at %d of %d: %v", name, at, len(disk.Bytes(name)), err)
 				}
 			}
@@ -221,7 +221,7 @@ func TestCutAnywhere(t *testing.T) {
 
 // TestFileMissing removes every file.
 func TestFileMissing(t *testing.T) {
-	damageVariants(t, func(t *testing.T, opt Options, clean bool) {
+	forEachDamageVariant(t, func(t *testing.T, opt Options, clean bool) {
 		disk, m := smallStore(t, opt, clean)
 		files := disk.Files()
 		for i, name := range files {
@@ -232,7 +232,7 @@ func TestFileMissing(t *testing.T) {
 			if err := d.Remove(name); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := inspect(d, opt, m); err != nil {
+			if _, err := checkDamagedStore(d, opt, m); err != nil {
 				t.Errorf("%s is missing: %v", name, err)
 			}
 		}
@@ -240,12 +240,12 @@ func TestFileMissing(t *testing.T) {
 }
 
 // A truncated index is rebuilt, and its file does not stay open.
-func TestCutIndexIsClosed(t *testing.T) {
+func TestTruncatedIndexIsClosed(t *testing.T) {
 	disk, _ := smallStore(t, Options{}, true)
 	cut := 0
 	for _, name := range disk.Files() {
 		if strings.HasSuffix(name, format.IndexSuffix) {
-			disk.Cut(name, 100)
+			disk.TruncateDurably(name, 100)
 			cut++
 		}
 	}

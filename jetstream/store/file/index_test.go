@@ -13,7 +13,7 @@ import (
 
 // A query about a subject reads only that subject's messages from disk, plus one index page for each
 // segment between two of them. The cache is as small as possible here. [J-75]
-func TestNothingIsScanned(t *testing.T) {
+func TestSubjectQueriesDoNotScan(t *testing.T) {
 	var reads atomic.Int64
 	faults := &vfs.Faults{FS: vfs.NewMem(), Hook: func(_ int, op vfs.Op, _ string) error {
 		if op == vfs.OpRead {

@@ -67,7 +67,7 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 			}
 			continue
 		}
-		if c.match.MatchesAll() || c.match.Has(into.Subject) {
+		if c.match.MatchesAll() || c.match.MatchesSubject(into.Subject) {
 			return seq, nil
 		}
 		from = seq + 1 // hash collision: the message is on a different subject

@@ -129,7 +129,7 @@ func (s *Store) loadFromTailLocked(g *segment, off int64, into *store.Record) (d
 	if g != s.active || off < s.tail.off {
 		return false, nil
 	}
-	f := g.codec.Check(s.tail.buf[off-s.tail.off:], off)
+	f := g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off)
 	if f == nil {
 		return true, format.ErrFrame
 	}
@@ -172,7 +172,7 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 			return nil, err
 		}
 	}
-	if g.codec.Check(b[:n], off) == nil {
+	if g.codec.VerifyFrame(b[:n], off) == nil {
 		return nil, format.ErrFrame
 	}
 	return b[:size], nil
@@ -194,7 +194,7 @@ func (r *readAhead) frame(g *segment, off int64) format.Frame {
 	if r.seg != g || off < r.off || off >= r.off+int64(len(r.buf)) {
 		return nil
 	}
-	return g.codec.Check(r.buf[off-r.off:], off)
+	return g.codec.VerifyFrame(r.buf[off-r.off:], off)
 }
 
 // isNear reports whether offset off of segment g is in the window or shortly after it, which indicates sequential

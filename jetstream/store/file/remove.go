@@ -65,7 +65,7 @@ func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.Frame, error) {
 	var f format.Frame
 	if g == s.active && off >= s.tail.off {
-		if f = g.codec.Check(s.tail.buf[off-s.tail.off:], off); f == nil {
+		if f = g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off); f == nil {
 			return nil, format.ErrFrame
 		}
 	} else if f = s.removalWindow.frame(g, off); f == nil && s.removalWindow.isNear(g, off) {

@@ -34,7 +34,7 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 			return seq, err
 		}
 		err = s.fetch(seq, into)
-		if m := s.cursorFor(f).match; err == nil && (m.MatchesAll() || m.Has(into.Subject)) || err != nil && !errors.Is(err, store.ErrDeleted) {
+		if m := s.cursorFor(f).match; err == nil && (m.MatchesAll() || m.MatchesSubject(into.Subject)) || err != nil && !errors.Is(err, store.ErrDeleted) {
 			return seq, err
 		}
 		from = seq + 1

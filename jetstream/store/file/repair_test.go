@@ -20,9 +20,9 @@ func appendOne(t *testing.T, s *Store, at int64) {
 
 // A replica that has lost both its checkpoint and its first segment cannot know which messages are missing. It discards
 // its log and starts empty, rather than report those messages to other replicas as removed. [JC-114]
-func TestMissingFrontIsNotRemoved(t *testing.T) {
+func TestReplicaWithoutFirstSegmentStartsEmpty(t *testing.T) {
 	disk, m := smallStore(t, Options{Replicated: true}, true)
-	disk.Bytes("x/" + format.CheckpointName)[format.CheckpointHead] ^= 1
+	disk.Bytes("x/" + format.CheckpointName)[format.CheckpointHeaderBytes] ^= 1
 	if err := disk.Remove("x/" + format.SegmentName(1)); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 	}
 	removal := replicate(s)
 	disk = disk.Clone() // simulate a kill
-	disk.Bytes("x/" + format.SegmentName(3))[format.DataStart+format.FrameHead] ^= 1
+	disk.Bytes("x/" + format.SegmentName(3))[format.DataStart+format.FrameHeaderBytes] ^= 1
 
 	s = open()
 	if st := s.State(); st.Applied != index-1 || st.Messages != 6 {

@@ -92,7 +92,7 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 // erased message.
 func (r *recoverer) isOneMessage(d format.Span) bool {
 	at := d.Off - format.DataStart
-	if at < 0 || at+format.FrameHead > int64(len(r.buf)) {
+	if at < 0 || at+format.FrameHeaderBytes > int64(len(r.buf)) {
 		return false
 	}
 	head := r.buf[at:]
@@ -171,7 +171,7 @@ func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 			s.setNextSeqLocked(next)
 		}
 		return true
-	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
+	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
 		if k == format.KindConsumers {
 			s.consumerSnapshotSeg, s.loggedSinceSnapshot = g.id, 0
 		}

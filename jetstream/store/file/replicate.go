@@ -192,7 +192,7 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHead(&v)
 	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > math.MaxInt64 || c.Floor > c.Next {
-		return format.ErrChanges
+		return format.ErrInvalidChanges
 	}
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // starting a new segment may have staged frames
@@ -209,7 +209,7 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	})
 	if err := s.checkWritable(); !ok || err != nil {
 		if err == nil {
-			err = format.ErrChanges
+			err = format.ErrInvalidChanges
 		}
 		return errors.Join(err, s.rollback())
 	}
@@ -257,7 +257,7 @@ func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 		}
 		frame, _ := s.stageLeaderFrameLocked(k, flags, b)
 		return frame != nil
-	case format.KindMessage, format.KindVoid, format.KindPurge, format.KindSkip, format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
+	case format.KindMessage, format.KindVoid, format.KindPurge, format.KindSkip, format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
 	default:
 		return false
 	}
@@ -290,7 +290,7 @@ func (s *Store) removeRangeLocked(first, last uint64) bool {
 // replica too.
 func (r *applier) applyErase(b []byte) bool {
 	s := r.s
-	if len(b) != format.VoidBody {
+	if len(b) != format.VoidBodyBytes {
 		return false
 	}
 	v, _ := format.ParseVoid(b)

@@ -54,7 +54,7 @@ func (a *replicaPair) modelAt(n int) *storetest.Model {
 
 // lead makes a replica the leader, once it has applied all committed changes.
 func (a *replicaPair) lead(i int) error {
-	if err := a.follow(i); err != nil {
+	if err := a.applyCommitted(i); err != nil {
 		return err
 	}
 	a.leader, a.uncommitted = i, nil
@@ -64,8 +64,8 @@ func (a *replicaPair) lead(i int) error {
 	return a.replicas[i].SetLimits(m.Limits)
 }
 
-// follow makes a replica apply the committed changes that it lacks.
-func (a *replicaPair) follow(i int) error {
+// applyCommitted makes a replica apply the committed changes that it lacks.
+func (a *replicaPair) applyCommitted(i int) error {
 	s := a.replicas[i]
 	for n := int(s.State().Applied); n < len(a.log); n++ {
 		if err := s.Apply(uint64(n+1), a.log[n].changes, func(*store.Record) {}); err != nil {
@@ -94,7 +94,7 @@ func (a *replicaPair) step() error {
 		if err := s.WriteCommitted(uint64(len(a.log))); err != nil {
 			return fmt.Errorf("write committed: %w", err)
 		}
-		return a.follow(1 - a.leader)
+		return a.applyCommitted(1 - a.leader)
 	case k < 35:
 		for _, s := range a.replicas {
 			if _, err := s.Maintain(0); err != nil {
@@ -131,7 +131,7 @@ func (a *replicaPair) step() error {
 		if i == a.leader {
 			return a.lead(1 - i)
 		}
-		return a.follow(i)
+		return a.applyCommitted(i)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func TestReplicasStayEqual(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, seed)
 		a := &replicaPair{rng: rand.New(rand.NewPCG(seed, 9)), disks: [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}}
 		for i := range a.opts {
-			a.opts[i] = variants[names[(int(seed)+i*int(seed/5))%len(names)]]
+			a.opts[i] = storeVariants[names[(int(seed)+i*int(seed/5))%len(names)]]
 			a.opts[i].Replicated = true
 			a.opts[i].SegmentBytes, a.opts[i].TailBytes, a.opts[i].CacheBytes, a.opts[i].CheckpointBytes = 4096+int64(i)*3000, 1024, 1, 20000
 			if err := a.open(i); err != nil {
@@ -168,7 +168,7 @@ func TestReplicasStayEqual(t *testing.T) {
 		err := a.lead(0)
 		for n := 0; n < 600 && err == nil; n++ {
 			if err = a.step(); errors.Is(err, store.ErrUncommitted) {
-				err = a.leadAgain()
+				err = a.rollBackAndLead()
 			}
 		}
 		if err != nil {
@@ -179,9 +179,9 @@ func TestReplicasStayEqual(t *testing.T) {
 	t.Logf("%d changes committed, %d rolled back", changes, rollbacks)
 }
 
-// leadAgain rolls back the leader's uncommitted changes, and resets the model to the committed state. It is called
+// rollBackAndLead rolls back the leader's uncommitted changes, and resets the model to the committed state. It is called
 // after an operation has failed with ErrUncommitted, which the model does not simulate.
-func (a *replicaPair) leadAgain() error {
+func (a *replicaPair) rollBackAndLead() error {
 	if err := a.replicas[a.leader].Rollback(); err != nil {
 		return err
 	}
@@ -229,12 +229,12 @@ func TestHostileChanges(t *testing.T) {
 			if err := a.open(1); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.follow(1); err != nil {
+			if err := a.applyCommitted(1); err != nil {
 				t.Fatal(err)
 			}
 		}
 		a.log = append(a.log, logEntry{changes, a.runner.Model.Clone()})
-		if err := errors.Join(a.replicas[0].WriteCommitted(uint64(len(a.log))), a.follow(1)); err != nil {
+		if err := errors.Join(a.replicas[0].WriteCommitted(uint64(len(a.log))), a.applyCommitted(1)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -22,7 +22,7 @@ func TestSyncWithoutSpace(t *testing.T) {
 			full := false
 			faults := &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, name string) error {
 				if full && op == vfs.OpSync {
-					disk.Forget(name)
+					disk.SimulateFailedSync(name)
 					return fmt.Errorf("sync: %w", cause)
 				}
 				return nil
@@ -73,8 +73,8 @@ func TestSyncWithoutSpace(t *testing.T) {
 			if d := after.Recovery().Damage; len(d) > 0 {
 				t.Errorf("%v: damage: %v", level, d)
 			}
-			same(t, after, want)
-			same(t, s, want)
+			checkPayloads(t, after, want)
+			checkPayloads(t, s, want)
 			if err := errors.Join(after.Close(), s.Close()); err != nil {
 				t.Error(err)
 			}
@@ -82,8 +82,8 @@ func TestSyncWithoutSpace(t *testing.T) {
 	}
 }
 
-// same checks that the store has exactly the payloads in want, starting at sequence 1.
-func same(t *testing.T, s *Store, want []string) {
+// checkPayloads checks that the store has exactly the payloads in want, starting at sequence 1.
+func checkPayloads(t *testing.T, s *Store, want []string) {
 	t.Helper()
 	if n := s.State().Messages; n != uint64(len(want)) {
 		t.Errorf("there are %d messages, want %d", n, len(want))
@@ -162,7 +162,7 @@ func TestOutOfDescriptors(t *testing.T) {
 
 // If the removal of a message fails because the disk is full, the acknowledgement in the same batch is discarded too,
 // even if there is space again by the commit. Otherwise the acknowledged message would never be removed. [J-70]
-func TestSpoiledBatch(t *testing.T) {
+func TestFailedRemovalDiscardsItsBatch(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
 	s, err := Open(Options{FS: faults, Dir: "x"})

@@ -141,7 +141,7 @@ func (s *Store) applyRemovedLocked(gone []byte) error {
 		first := last + v.Uint()
 		end := first + v.Uint()
 		if v.Bad || first < last || end <= first {
-			return format.ErrChanges
+			return format.ErrInvalidChanges
 		}
 		for seq, ok := s.firstLiveLocked(max(first, s.firstLiveSeq)); ok && seq < end; seq, ok = s.firstLiveLocked(seq + 1) {
 			if _, err := s.removeLocked(seq, false); err != nil && !errors.Is(err, store.ErrLost) {

@@ -12,8 +12,8 @@ import (
 // testKey is a key for encrypted test streams.
 var testKey = []byte("a key for tests")
 
-// variants lists the store configurations (sync level, compression and encryption) that the test suite is run with.
-var variants = map[string]Options{
+// storeVariants lists the store configurations (sync level, compression and encryption) that the test suite is run with.
+var storeVariants = map[string]Options{
 	"always":   {},
 	"interval": {Sync: SyncInterval},
 	"async":    {Sync: SyncAsync},
@@ -25,7 +25,7 @@ var variants = map[string]Options{
 // TestSuite runs the common store test suite with every configuration in variants. Segments and caches are very small,
 // so that the random operations cross segment boundaries and exceed the cache sizes.
 func TestSuite(t *testing.T) {
-	all := maps.Clone(variants)
+	all := maps.Clone(storeVariants)
 	all["memory sizes"] = Options{MemorySizes: true}
 	for name, opt := range all {
 		t.Run(name, func(t *testing.T) {

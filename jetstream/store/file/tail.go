@@ -103,11 +103,11 @@ func (r *recoverer) endsInInterruptedWrite(end int64, rest format.Span) bool {
 		rest.Off = end
 	}
 	border := (end + memoryPageBytes - 1) / memoryPageBytes * memoryPageBytes
-	if border-rest.Off < format.FrameHead {
+	if border-rest.Off < format.FrameHeaderBytes {
 		return true
 	}
 	head := r.buf[rest.Off-format.DataStart:]
-	if len(head) < format.FrameHead {
+	if len(head) < format.FrameHeaderBytes {
 		return false
 	}
 	n := format.FrameLen(head)
@@ -120,7 +120,7 @@ func (r *recoverer) isTruncated(rest format.Span, end, size int64) bool {
 	if size-end < paddingBytes {
 		return true
 	}
-	if rest.Size < format.FrameHead {
+	if rest.Size < format.FrameHeaderBytes {
 		return false
 	}
 	n := format.FrameLen(r.buf[rest.Off-format.DataStart:])

@@ -158,10 +158,10 @@ type DirContent int
 
 // The kinds of DirContent.
 const (
-	HoldsStream  DirContent = iota // a midge stream, possibly damaged
-	HoldsRemains                   // leftovers of a deletion or restore that a crash interrupted [J-73]
-	HoldsNothing                   // an empty directory, as left by a crash during stream creation
-	HoldsOthers                    // anything else, such as another program's files
+	HoldsStream       DirContent = iota // a midge stream, possibly damaged
+	HoldsLeftovers                      // leftovers of a deletion or restore that a crash interrupted [J-73]
+	HoldsNothing                        // an empty directory, as left by a crash during stream creation
+	HoldsForeignFiles                   // anything else, such as another program's files
 )
 
 // ClassifyDir classifies the content of a directory. A directory counts as midge's only if it contains files that midge
@@ -171,10 +171,10 @@ func ClassifyDir(fs vfs.FS, dir string) DirContent {
 	switch {
 	// The path is a regular file, or a directory that this process may not read.
 	case err != nil:
-		return HoldsOthers
+		return HoldsForeignFiles
 	case IsEffectivelyEmpty(fs, dir, names):
 		if slices.ContainsFunc(names, func(n string) bool { return metafile.IsUnfinished(fs, dir, n) }) {
-			return HoldsRemains
+			return HoldsLeftovers
 		}
 		return HoldsNothing
 	}
@@ -187,15 +187,15 @@ func ClassifyDir(fs vfs.FS, dir string) DirContent {
 	}
 	switch {
 	case has(DeletedFile):
-		return HoldsRemains
+		return HoldsLeftovers
 	case slices.Contains(names, StreamFile+".meta"), slices.Contains(names, StreamFile+".meta.old"):
 		return HoldsStream
 	case has(RestoringFile):
-		return HoldsRemains
+		return HoldsLeftovers
 	case metafile.HasSegments(fs, path.Join(dir, MsgsDir)):
 		return HoldsStream
 	}
-	return HoldsOthers
+	return HoldsForeignFiles
 }
 
 // IsEffectivelyEmpty reports whether dir contains nothing but a stream's empty subdirectories and unfinished metadata

@@ -31,11 +31,11 @@ func ListStored(fs vfs.FS, root, account string) (list []StoredStream) {
 	return list
 }
 
-// ListRemains returns the directories of an account in which a crash has interrupted a deletion or a restore.
-func ListRemains(fs vfs.FS, root, account string) (list []StoredStream) {
+// ListLeftoverDirs returns the directories of an account in which a crash has interrupted a deletion or a restore.
+func ListLeftoverDirs(fs vfs.FS, root, account string) (list []StoredStream) {
 	dir, names := listAccountDir(fs, root, account)
 	for _, name := range names {
-		if d := path.Join(dir, name); ClassifyDir(fs, d) == HoldsRemains {
+		if d := path.Join(dir, name); ClassifyDir(fs, d) == HoldsLeftovers {
 			list = append(list, StoredStream{Dir: d})
 		}
 	}
@@ -81,7 +81,7 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 }
 
 // DiscardStream removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
-// stream, or a directory that ClassifyDir reports as HoldsRemains. If the directory contains other programs' files,
+// stream, or a directory that ClassifyDir reports as HoldsLeftovers. If the directory contains other programs' files,
 // they stay in place and the result is ErrOtherFiles.
 func DiscardStream(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)

@@ -122,10 +122,10 @@ func Salvage(fs vfs.FS, dir, name string) (list [][]byte) {
 		if err != nil {
 			continue
 		}
-		if size, err := f.Size(); err == nil && size > format.MetaHead && size <= maxBytes {
+		if size, err := f.Size(); err == nil && size > format.MetaHeaderBytes && size <= maxBytes {
 			b := make([]byte, size)
 			if n, err := f.ReadAt(b, 0); err == nil || errors.Is(err, io.EOF) {
-				list = append(list, b[min(n, format.MetaHead):n])
+				list = append(list, b[min(n, format.MetaHeaderBytes):n])
 			}
 		}
 		_ = f.Close() // a Close error is harmless after reading

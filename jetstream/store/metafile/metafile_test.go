@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestMetaSurvivesOneFlip checks that Read falls back to the intact generation if a bit is flipped in the other
+// TestMetaSurvivesOneBitFlip checks that Read falls back to the intact generation if a bit is flipped in the other
 // generation's file. If both files are damaged, the metadata must be reported as unreadable rather than missing. [J-68]
-func TestMetaSurvivesOneFlip(t *testing.T) {
+func TestMetaSurvivesOneBitFlip(t *testing.T) {
 	disk := vfs.NewMem()
 	for _, data := range []string{"first", "second", "third"} {
 		if err := Write(disk, "x", "stream", []byte(data)); err != nil {
@@ -37,7 +37,7 @@ func TestMetaSurvivesOneFlip(t *testing.T) {
 	}
 	d := disk.Clone()
 	for _, name := range d.Files() {
-		d.Cut(name, 10)
+		d.TruncateDurably(name, 10)
 	}
 	if _, err := Read(d, "x", "stream"); !errors.Is(err, store.ErrMeta) || errors.Is(err, vfs.ErrNotExist) {
 		t.Errorf("both damaged: %v", err)
@@ -100,7 +100,7 @@ func TestRemoveMeta(t *testing.T) {
 
 // HasSegments recognizes a segment file under its normal name and under the names that quarantine gives it, lost-NAME
 // and lost-N-NAME.
-func TestHoldsOwn(t *testing.T) {
+func TestHasSegmentsRecognizesQuarantinedNames(t *testing.T) {
 	for prefix, want := range map[string]bool{"": true, "lost-": true, "lost-2-": true, "2-": false, "lost-old-": false} {
 		disk, name := vfs.NewMem(), prefix+format.SegmentName(7)
 		if err := errors.Join(disk.MkdirAll("x"), CreateFile(disk, "x/"+name, nil, true)); err != nil {

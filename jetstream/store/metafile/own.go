@@ -83,7 +83,7 @@ func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 // every read error, even for a missing file or a denied permission.
 func recognizeOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
-	if isStoreFile(trimLostPrefix(base)) {
+	if isSegmentOrIndexName(trimLostPrefix(base)) {
 		return true, nil
 	}
 	switch {
@@ -118,8 +118,8 @@ func IsUnfinished(fs vfs.FS, dir, name string) bool {
 	return made
 }
 
-// isStoreFile reports whether a name is that of a segment or an index.
-func isStoreFile(name string) bool {
+// isSegmentOrIndexName reports whether a name is that of a segment or an index.
+func isSegmentOrIndexName(name string) bool {
 	_, segment := format.ParseName(name, format.SegmentSuffix)
 	_, index := format.ParseName(name, format.IndexSuffix)
 	return segment || index

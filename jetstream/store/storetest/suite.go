@@ -28,8 +28,8 @@ func Run(t *testing.T, o Options) {
 	t.Run("Atomic", func(t *testing.T) { testAtomic(t, o) })
 	t.Run("DiscardNew", func(t *testing.T) { testDiscardNew(t, o) })
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
-	t.Run("ByTime", func(t *testing.T) { testByTime(t, o) })
-	t.Run("Errors", func(t *testing.T) { testErrors(t, o) })
+	t.Run("ByTime", func(t *testing.T) { testSeqByTime(t, o) })
+	t.Run("Errors", func(t *testing.T) { testReadErrors(t, o) })
 	t.Run("ManySubjects", func(t *testing.T) { testManySubjects(t, o) })
 }
 
@@ -221,8 +221,8 @@ func testExpired(t *testing.T, o Options) {
 	}
 }
 
-// testByTime checks that SeqByTime finds the first message at or after a given time. [J-34]
-func testByTime(t *testing.T, o Options) {
+// testSeqByTime checks that SeqByTime finds the first message at or after a given time. [J-34]
+func testSeqByTime(t *testing.T, o Options) {
 	s := o.Open(t, "bytime", store.Limits{}, 1)
 	defer closeStore(t, s)
 	for i := range int64(200) {
@@ -249,8 +249,8 @@ func testByTime(t *testing.T, o Options) {
 	}
 }
 
-// testErrors checks that a failed read returns an error that tells why the message is unavailable. [J-66]
-func testErrors(t *testing.T, o Options) {
+// testReadErrors checks that a failed read returns an error that tells why the message is unavailable. [J-66]
+func testReadErrors(t *testing.T, o Options) {
 	s := o.Open(t, "errors", store.Limits{}, 1)
 	mustAppend(t, s, msg("a", "1", 1), msg("b", "2", 2), msg("c", "3", 3))
 	if ok, err := s.Remove(2, false); !ok || err != nil {

@@ -51,8 +51,8 @@ func NewMatch(patterns []string) *Match {
 // MatchesAll reports whether the filters match every possible subject, in which case no IDs need to be looked up.
 func (m *Match) MatchesAll() bool { return m.matchesAll }
 
-// Has reports whether the filters match the given subject.
-func (m *Match) Has(name []byte) bool {
+// MatchesSubject reports whether the filters match the given subject.
+func (m *Match) MatchesSubject(name []byte) bool {
 	if m.matchesAll {
 		return true
 	}
@@ -81,7 +81,7 @@ func (m *Match) Update(t *Table) int {
 	default:
 		for ; m.numTested < t.Len(); m.numTested++ {
 			id := ID(m.numTested)
-			matches := m.Has(t.Name(id))
+			matches := m.MatchesSubject(t.Name(id))
 			if !matches && !m.storesIDs {
 				m.switchToList(id)
 			}

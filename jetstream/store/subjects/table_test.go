@@ -51,7 +51,7 @@ func TestCompactForgetsOnlyEmptySubjects(t *testing.T) {
 	}
 }
 
-func TestMatchCatchesUp(t *testing.T) {
+func TestMatchFindsNewSubjects(t *testing.T) {
 	var table Table
 	literal, wild, all := NewMatch([]string{"a.b", "c"}), NewMatch([]string{"a.*", "d"}), NewMatch(nil)
 	for _, name := range []string{"x", "a.b", "a.c", "c", "d", "a.b.c"} {
@@ -72,7 +72,7 @@ func TestMatchCatchesUp(t *testing.T) {
 	if got := names(wild); !slices.Equal(got, []string{"a.b", "a.c", "d"}) {
 		t.Errorf("wildcard filters resolve to %q", got)
 	}
-	if !all.MatchesAll() || !all.Has([]byte("anything")) || !all.HasID(5) {
+	if !all.MatchesAll() || !all.MatchesSubject([]byte("anything")) || !all.HasID(5) {
 		t.Error("no filter must match everything")
 	}
 }

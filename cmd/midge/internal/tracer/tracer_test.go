@@ -97,7 +97,7 @@ func TestFollowCollectsStreamEvents(t *testing.T) {
 	})
 }
 
-func TestLostConnectionIsNoRefusal(t *testing.T) {
+func TestLostConnectionIsNotPermissionError(t *testing.T) {
 	lost, errs := errors.New("connection lost: EOF"), make(chan error, 1)
 	errs <- lost
 	tr := &Tracer{asyncErrors: errs}

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// small returns options with size limits so low that even a short test exceeds all of them.
-func small(fs vfs.FS) Options {
+// smallOptions returns options with size limits so low that even a short test exceeds all of them.
+func smallOptions(fs vfs.FS) Options {
 	return Options{
 		Store:       file.Options{FS: fs, Dir: "journal", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000},
 		RecentBytes: 2000,
@@ -54,7 +54,7 @@ func flush(j *Journal) error {
 	return nil
 }
 
-func entries(first, term uint64, data ...string) []Entry {
+func makeEntries(first, term uint64, data ...string) []Entry {
 	list := make([]Entry, len(data))
 	for i, d := range data {
 		list[i] = Entry{LogPosition: LogPosition{first + uint64(i), term}, Kind: 1, Data: []byte(d)}
@@ -62,8 +62,8 @@ func entries(first, term uint64, data ...string) []Entry {
 	return list
 }
 
-// text formats a log's base, entries and state as a string.
-func text(l *Log) string {
+// formatLog formats a log's base, entries and state as a string.
+func formatLog(l *Log) string {
 	b := fmt.Appendf(nil, "%d/%d:", l.Base().Index, l.Base().Term)
 	if l.Last().Index > l.Base().Index {
 		list, err := l.Entries(l.Base().Index+1, l.Last().Index, 1<<30)
@@ -77,9 +77,9 @@ func text(l *Log) string {
 	return string(fmt.Appendf(b, " (%s)", l.State()))
 }
 
-func TestLogsComeBack(t *testing.T) {
+func TestLogsSurviveReopening(t *testing.T) {
 	disk := vfs.NewMem()
-	j := mustOpen(t, small(disk))
+	j := mustOpen(t, smallOptions(disk))
 	a, b := mustCreate(t, j, "a"), mustCreate(t, j, "b")
 	step := func(err error) {
 		t.Helper()
@@ -87,29 +87,29 @@ func TestLogsComeBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	step(a.Append(entries(1, 1, "one", "two", "three")))
+	step(a.Append(makeEntries(1, 1, "one", "two", "three")))
 	b.SetState([]byte("voted"))
 	step(b.Append(nil))
 	step(flush(j))
-	step(a.Append(entries(3, 2, "other", "four"))) // replaces the entry "three"
+	step(a.Append(makeEntries(3, 2, "other", "four"))) // replaces the entry "three"
 	step(a.Compact(1, []byte("cut")))
 	step(flush(j))
 	gone := mustCreate(t, j, "gone")
-	step(gone.Append(entries(1, 1, "x")))
+	step(gone.Append(makeEntries(1, 1, "x")))
 	step(flush(j))
 	j.Remove("gone")
 	step(flush(j))
 
 	want := "1/1: 2/1=two 3/2=other 4/2=four (cut)"
-	if got := text(a); got != want {
+	if got := formatLog(a); got != want {
 		t.Errorf("log is %s, want %s", got, want)
 	}
 	step(j.Close())
-	j = mustOpen(t, small(disk))
-	if got := text(j.Log("a")); got != want {
+	j = mustOpen(t, smallOptions(disk))
+	if got := formatLog(j.Log("a")); got != want {
 		t.Errorf("log came back as %s, want %s", got, want)
 	}
-	if got := text(j.Log("b")); got != "0/0: (voted)" {
+	if got := formatLog(j.Log("b")); got != "0/0: (voted)" {
 		t.Errorf("log without entries came back as %s", got)
 	}
 	if j.Log("gone") != nil || len(j.Names()) != 2 {
@@ -118,7 +118,7 @@ func TestLogsComeBack(t *testing.T) {
 	if _, err := j.Log("a").Entries(1, 2, 100); !errors.Is(err, ErrCompacted) {
 		t.Errorf("reading what was compacted: %v", err)
 	}
-	if err := j.Log("a").Append(entries(9, 2, "gap")); err == nil {
+	if err := j.Log("a").Append(makeEntries(9, 2, "gap")); err == nil {
 		t.Error("an entry was appended behind a gap")
 	}
 	step(j.Close())
@@ -132,13 +132,13 @@ func TestUnsyncedEntries(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		disk := vfs.NewMem()
-		o := small(disk)
+		o := smallOptions(disk)
 		o.Unsynced = true
 		j := mustOpen(t, o)
 		l := mustCreate(t, j, "a")
 		synced := uint64(0)
 		for i := uint64(1); i <= 60; i++ {
-			data := entries(i, 1, fmt.Sprint("entry ", i, string(make([]byte, rng.IntN(200)))))
+			data := makeEntries(i, 1, fmt.Sprint("entry ", i, string(make([]byte, rng.IntN(200)))))
 			err := l.AppendUnsynced(data)
 			if rng.IntN(20) == 0 {
 				j.Sync()
@@ -152,7 +152,7 @@ func TestUnsyncedEntries(t *testing.T) {
 		if j.SyncedSeq() < synced {
 			t.Errorf("seed %d: the journal has synced %d records, and says %d", seed, synced, j.SyncedSeq())
 		}
-		killed, powerless := small(disk.Clone()), small(disk.Crash(rng))
+		killed, powerless := smallOptions(disk.Clone()), smallOptions(disk.Crash(rng))
 		if got := mustOpen(t, killed).Log("a").Last().Index; got != 60 {
 			t.Errorf("seed %d: a killed process leaves %d entries", seed, got)
 		}
@@ -182,9 +182,9 @@ func TestUnsyncedEntries(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	full := true
 	faults := &vfs.Faults{FS: vfs.NewMem()}
-	j := mustOpen(t, small(faults))
+	j := mustOpen(t, smallOptions(faults))
 	l := mustCreate(t, j, "a")
-	if err := errors.Join(l.Append(entries(1, 1, "one")), flush(j)); err != nil {
+	if err := errors.Join(l.Append(makeEntries(1, 1, "one")), flush(j)); err != nil {
 		t.Fatal(err)
 	}
 	faults.SetHook(func(_ int, op vfs.Op, _ string) error {
@@ -193,7 +193,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	})
-	if err := errors.Join(l.Append(entries(2, 1, "two")), l.Compact(1, nil)); err != nil {
+	if err := errors.Join(l.Append(makeEntries(2, 1, "two")), l.Compact(1, nil)); err != nil {
 		t.Fatal(err)
 	}
 	b := j.TakeBatch()
@@ -208,7 +208,7 @@ func TestFullDisk(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := text(mustOpen(t, small(faults)).Log("a")); got != "1/1: 2/1=two ()" {
+	if got := formatLog(mustOpen(t, smallOptions(faults)).Log("a")); got != "1/1: 2/1=two ()" {
 		t.Errorf("log is %s", got)
 	}
 }
@@ -216,14 +216,14 @@ func TestFullDisk(t *testing.T) {
 // No matter which byte is damaged, the journal either reports the damage or has all its records.
 func TestDamageIsNoticed(t *testing.T) {
 	disk := vfs.NewMem()
-	j := mustOpen(t, small(disk))
+	j := mustOpen(t, smallOptions(disk))
 	a, b := mustCreate(t, j, "a"), mustCreate(t, j, "b")
 	for i := range uint64(40) {
-		if err := errors.Join(a.Append(entries(i+1, 1, "entry of a")), b.Append(entries(i+1, 1, "entry of b")), flush(j)); err != nil {
+		if err := errors.Join(a.Append(makeEntries(i+1, 1, "entry of a")), b.Append(makeEntries(i+1, 1, "entry of b")), flush(j)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := text(a) + text(b)
+	want := formatLog(a) + formatLog(b)
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +232,7 @@ func TestDamageIsNoticed(t *testing.T) {
 		for at := 0; at < len(disk.Bytes(name)); at += 97 {
 			wreck := disk.Clone()
 			wreck.Bytes(name)[at] ^= 0x10
-			j, err := Open(small(wreck))
+			j, err := Open(smallOptions(wreck))
 			if errors.Is(err, ErrDamaged) {
 				noticed++
 				continue
@@ -240,7 +240,7 @@ func TestDamageIsNoticed(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s, byte %d: %v", name, at, err)
 			}
-			if got := text(j.Log("a")) + text(j.Log("b")); got != want {
+			if got := formatLog(j.Log("a")) + formatLog(j.Log("b")); got != want {
 				t.Fatalf("%s, byte %d: logs are %s", name, at, got)
 			}
 		}
@@ -252,7 +252,7 @@ func TestDamageIsNoticed(t *testing.T) {
 	if err != nil || to != "journal.old-1" {
 		t.Fatalf("quarantined as %q: %v", to, err)
 	}
-	if j := mustOpen(t, small(disk)); len(j.Names()) != 0 {
+	if j := mustOpen(t, smallOptions(disk)); len(j.Names()) != 0 {
 		t.Errorf("new journal has %q", j.Names())
 	}
 }
@@ -367,9 +367,9 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 
 var errPower = errors.New("power is off")
 
-// crashOnce runs the test for one seed. It opens the same journal several times, applies random operations, and ends
+// runCrashSeed runs the test for one seed. It opens the same journal several times, applies random operations, and ends
 // each run with a power loss during a random disk operation.
-func crashOnce(seed uint64) error {
+func runCrashSeed(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 5))
 	disk := vfs.NewMem()
 	durable := model{}
@@ -387,7 +387,7 @@ func crashOnce(seed uint64) error {
 		}
 		under := durable // the model including the batch being written
 		place := uint64(0)
-		j, err := Open(small(faults))
+		j, err := Open(smallOptions(faults))
 		for err == nil {
 			now := under.clone()
 			for range 1 + rng.IntN(5) {
@@ -411,7 +411,7 @@ func crashOnce(seed uint64) error {
 			return fmt.Errorf("life %d: %w", life, err)
 		}
 		disk = wreck
-		j, err = Open(small(disk))
+		j, err = Open(smallOptions(disk))
 		if err != nil {
 			return fmt.Errorf("life %d, power off at call %d: %w", life, off, err)
 		}
@@ -437,14 +437,14 @@ func TestCrashAnywhere(t *testing.T) {
 	from, to := testutil.Seeds(100)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
-		if err := crashOnce(seed); err != nil {
+		if err := runCrashSeed(seed); err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 	}
 }
 
 func FuzzParseRecord(f *testing.F) {
-	f.Add(appendRecord(nil, &recordContent{base: LogPosition{3, 1}, state: []byte("state"), entries: entries(4, 2, "four", "")}))
+	f.Add(appendRecord(nil, &recordContent{base: LogPosition{3, 1}, state: []byte("state"), entries: makeEntries(4, 2, "four", "")}))
 	f.Add(appendRecord(nil, &recordContent{}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := parseRecord(b)

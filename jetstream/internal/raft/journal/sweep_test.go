@@ -35,9 +35,9 @@ func TestExpunge(t *testing.T) {
 			j := mustOpen(t, o)
 			check(j.Maintain()) // the sweep that follows Open
 			l, other := mustCreate(t, j, "a"), mustCreate(t, j, "b")
-			check(l.Append(entries(1, 1, secret, "same record")))
-			check(l.Append(entries(3, 1, "later")))
-			check(other.Append(entries(1, 1, strings.Repeat("x", 10_000))))
+			check(l.Append(makeEntries(1, 1, secret, "same record")))
+			check(l.Append(makeEntries(3, 1, "later")))
+			check(other.Append(makeEntries(1, 1, strings.Repeat("x", 10_000))))
 			check(flush(j))
 			for cut := range uint64(3) {
 				check(l.Compact(cut, nil))
@@ -49,7 +49,7 @@ func TestExpunge(t *testing.T) {
 			if !holds() {
 				t.Fatal("the entry is not found before the sweep")
 			}
-			want := text(l) + text(other)
+			want := formatLog(l) + formatLog(other)
 			if finish == "Maintain" {
 				check(j.Maintain())
 				if holds() {
@@ -61,7 +61,7 @@ func TestExpunge(t *testing.T) {
 				t.Error("a file has the entry after Close")
 			}
 			j = mustOpen(t, o)
-			if got := text(j.Log("a")) + text(j.Log("b")); got != want {
+			if got := formatLog(j.Log("a")) + formatLog(j.Log("b")); got != want {
 				t.Errorf("the logs come back as %.80q", got)
 			}
 			check(j.Close())

@@ -16,9 +16,9 @@ import (
 // The frames are the same as in the log, except that they are not encrypted and have no offset-dependent checksum.
 const changesVersion = 1
 
-// ErrChanges means that a replica cannot apply the encoded changes from its leader: they are malformed or belong to
+// ErrInvalidChanges means that a replica cannot apply the encoded changes from its leader: they are malformed or belong to
 // another stream.
-var ErrChanges = errors.New("changes are malformed, or of another stream")
+var ErrInvalidChanges = errors.New("changes are malformed, or of another stream")
 
 // AppendChangesHead appends the header of encoded changes. The header contains the stream's ID and the stream's state
 // after the changes.
@@ -54,7 +54,7 @@ func (c *Codec) AppendFrameChange(b []byte, f Frame, off int64) ([]byte, bool) {
 		f = slices.Clone(f)
 	}
 	plain, err := c.open(f, area, off)
-	return AppendChange(b, f.Kind(), f[5]&^flagEncrypted, f[FrameHead:area+len(plain)]), err == nil
+	return AppendChange(b, f.Kind(), f[5]&^flagEncrypted, f[FrameHeaderBytes:area+len(plain)]), err == nil
 }
 
 // AppendMessageChange appends a message to encoded changes. The packed argument is the result of Pack for the message,
@@ -95,12 +95,12 @@ func EachMessage(changes []byte, f func(m *store.Record)) error {
 	for len(v.Rest) > 0 {
 		k, flags, body, ok := ReadChange(&v)
 		if !ok {
-			return ErrChanges
+			return ErrInvalidChanges
 		}
 		if k != KindMessage {
 			continue
 		}
-		frame := append(append(c.Begin(nil, k, flags), body...), make([]byte, checksumBytes)...)
+		frame := append(append(c.BeginFrame(nil, k, flags), body...), make([]byte, checksumBytes)...)
 		if err := c.DecodeMessage(frame, 0, &m); err != nil {
 			return err
 		}

@@ -13,11 +13,11 @@ import (
 //	68 body length 8 | 76 checksum 4
 //	80 body, encrypted if there is a cipher | checksum 4
 
-// CheckpointHead is the size in bytes of the header before a checkpoint's body. CheckpointOverhead is the size of
+// CheckpointHeaderBytes is the size in bytes of the header before a checkpoint's body. CheckpointOverhead is the size of
 // everything except the body.
 const (
-	CheckpointHead     = 80
-	CheckpointOverhead = CheckpointHead + tagBytes + checksumBytes
+	CheckpointHeaderBytes = 80
+	CheckpointOverhead    = CheckpointHeaderBytes + tagBytes + checksumBytes
 )
 
 // CheckpointMagic is the magic number at the start of a checkpoint file.
@@ -26,7 +26,7 @@ var CheckpointMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'C', 'K', 'P'}
 // ErrCheckpoint is the error for a checkpoint that fails verification or has inconsistent contents.
 var ErrCheckpoint = errors.New("checkpoint is damaged")
 
-// SealCheckpoint turns b into a checkpoint file: it encrypts the body, b[CheckpointHead:], if there is a cipher, and
+// SealCheckpoint turns b into a checkpoint file: it encrypts the body, b[CheckpointHeaderBytes:], if there is a cipher, and
 // adds the header and checksum. It works in place because a checkpoint can be large (40 MB with a million subjects).
 func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, error) {
 	a, hint, err := newFileKey(c, key, "checkpoint")
@@ -35,9 +35,9 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 	}
 	if a != nil {
 		var n [nonceBytes]byte
-		b = a.Seal(b[:CheckpointHead], nonceAt(&n, 0), b[CheckpointHead:], nil)
+		b = a.Seal(b[:CheckpointHeaderBytes], nonceAt(&n, 0), b[CheckpointHeaderBytes:], nil)
 	}
-	body := b[CheckpointHead:]
+	body := b[CheckpointHeaderBytes:]
 	h := append(b[:0], CheckpointMagic[:]...)
 	h = binary.LittleEndian.AppendUint16(h, version1)
 	h = append(h, byte(c), 0)
@@ -50,15 +50,15 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 
 // OpenCheckpoint verifies and decrypts a file written by SealCheckpoint, and returns the stream's ID and the body.
 func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err error) {
-	if len(b) < CheckpointHead+checksumBytes || [8]byte(b[:8]) != CheckpointMagic ||
-		binary.LittleEndian.Uint32(b[CheckpointHead-4:]) != crc32.Checksum(b[:CheckpointHead-4], castagnoli) {
+	if len(b) < CheckpointHeaderBytes+checksumBytes || [8]byte(b[:8]) != CheckpointMagic ||
+		binary.LittleEndian.Uint32(b[CheckpointHeaderBytes-4:]) != crc32.Checksum(b[:CheckpointHeaderBytes-4], castagnoli) {
 		return 0, nil, ErrCheckpoint
 	}
 	if v := binary.LittleEndian.Uint16(b[8:]); v != version1 {
 		return 0, nil, fmt.Errorf("%w: version %d", ErrCheckpoint, v)
 	}
 	stream = binary.LittleEndian.Uint64(b[12:])
-	body = b[CheckpointHead : len(b)-checksumBytes]
+	body = b[CheckpointHeaderBytes : len(b)-checksumBytes]
 	if binary.LittleEndian.Uint64(b[68:]) != uint64(len(body)) ||
 		binary.LittleEndian.Uint32(b[len(b)-checksumBytes:]) != crc32.Checksum(body, castagnoli) {
 		return 0, nil, ErrCheckpoint

@@ -20,8 +20,8 @@ type Codec struct {
 	aead cipher.AEAD // nil if the segment is not encrypted
 }
 
-// Begin appends the head of a frame. The caller appends the body, and then calls End.
-func (c *Codec) Begin(b []byte, k Kind, flags byte) []byte {
+// BeginFrame appends the head of a frame. The caller appends the body, and then calls End.
+func (c *Codec) BeginFrame(b []byte, k Kind, flags byte) []byte {
 	if c.aead != nil && k.needsEncryption() {
 		flags |= flagEncrypted
 	}
@@ -45,15 +45,15 @@ func (c *Codec) End(b []byte, start int, off int64) []byte {
 // Append appends a whole frame that will be stored at offset off. It returns nil if the body is too short for the
 // frame's kind.
 func (c *Codec) Append(b []byte, off int64, k Kind, flags byte, body []byte) []byte {
-	if FrameHead+len(body) < unencryptedBytes(k, flags) {
+	if FrameHeaderBytes+len(body) < unencryptedBytes(k, flags) {
 		return nil
 	}
-	return c.End(append(c.Begin(b, k, flags), body...), len(b), off)
+	return c.End(append(c.BeginFrame(b, k, flags), body...), len(b), off)
 }
 
-// Check verifies the frame at the front of b, which was read from offset off. It returns the frame, or nil if it is
+// VerifyFrame verifies the frame at the front of b, which was read from offset off. It returns the frame, or nil if it is
 // not valid.
-func (c *Codec) Check(b []byte, off int64) Frame {
+func (c *Codec) VerifyFrame(b []byte, off int64) Frame {
 	if len(b) < FrameOverhead {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (c *Codec) Check(b []byte, off int64) Frame {
 
 // Open returns the plaintext body of a frame other than a message. It decrypts in place.
 func (c *Codec) Open(f Frame, off int64) ([]byte, bool) {
-	b, err := c.open(f, FrameHead, off)
+	b, err := c.open(f, FrameHeaderBytes, off)
 	return b, err == nil
 }
 

@@ -22,10 +22,10 @@ type Frame []byte
 
 // Sizes in bytes of a frame's header, its checksum, the two together, and the largest allowed frame.
 const (
-	FrameHead     = 6
-	checksumBytes = 4
-	FrameOverhead = FrameHead + checksumBytes
-	maxFrameBytes = 64 << 20
+	FrameHeaderBytes = 6
+	checksumBytes    = 4
+	FrameOverhead    = FrameHeaderBytes + checksumBytes
+	maxFrameBytes    = 64 << 20
 )
 
 // Kind is the type of a frame.
@@ -33,19 +33,19 @@ type Kind byte
 
 // The kinds of frames.
 const (
-	KindMessage   Kind = 1 + iota // one message
-	KindRemove                    // removed sequences
-	KindPurge                     // removal of the messages that match a filter and are below a given sequence
-	KindSkip                      // sequences that were skipped without storing a message
-	KindConsumer                  // changes of one consumer's state
-	KindConsumers                 // start of a snapshot of all consumers; one KindSnapshot per consumer follows
-	KindSnapshot                  // whole state of one consumer
-	KindForget                    // removal of one consumer
-	KindLost                      // sequences known to be damaged
-	KindCommit                    // end of a batch
-	KindVoid                      // filler that overwrites an erased message
-	KindErase                     // removal of a message whose bytes are to be overwritten
-	kindEnd                       // one more than the highest valid kind
+	KindMessage        Kind = 1 + iota // one message
+	KindRemove                         // removed sequences
+	KindPurge                          // removal of the messages that match a filter and are below a given sequence
+	KindSkip                           // sequences that were skipped without storing a message
+	KindConsumer                       // changes of one consumer's state
+	KindConsumers                      // start of a snapshot of all consumers; one KindSnapshot per consumer follows
+	KindSnapshot                       // whole state of one consumer
+	KindRemoveConsumer                 // removal of one consumer
+	KindLost                           // sequences known to be damaged
+	KindCommit                         // end of a batch
+	KindVoid                           // filler that overwrites an erased message
+	KindErase                          // removal of a message whose bytes are to be overwritten
+	kindEnd                            // one more than the highest valid kind
 )
 
 // Flags of a frame.
@@ -67,10 +67,10 @@ func (f Frame) Flags() byte { return f[5] }
 func (f Frame) Encrypted() bool { return f[5]&flagEncrypted != 0 }
 
 // Body returns the bytes between the frame's header and its checksum.
-func (f Frame) Body() []byte { return f[FrameHead : len(f)-checksumBytes] }
+func (f Frame) Body() []byte { return f[FrameHeaderBytes : len(f)-checksumBytes] }
 
 // FrameLen returns the length stated in the frame header at the start of b, or 0 if those bytes are not a valid frame
-// header. b must have at least FrameHead bytes.
+// header. b must have at least FrameHeaderBytes bytes.
 func FrameLen(b []byte) int {
 	n := binary.LittleEndian.Uint32(b)
 	if n < FrameOverhead || n > maxFrameBytes || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^knownFlags != 0 {
@@ -83,7 +83,7 @@ func FrameLen(b []byte) int {
 // other kinds stay unencrypted.
 func (k Kind) needsEncryption() bool {
 	switch k {
-	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindForget:
+	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindRemoveConsumer:
 		return true
 	default:
 		return false
@@ -95,11 +95,11 @@ func (k Kind) needsEncryption() bool {
 func unencryptedBytes(k Kind, flags byte) int {
 	switch {
 	case k != KindMessage:
-		return FrameHead
+		return FrameHeaderBytes
 	case flags&flagTTL != 0:
-		return FrameHead + messageFixedBytes + 8
+		return FrameHeaderBytes + messageFixedBytes + 8
 	default:
-		return FrameHead + messageFixedBytes
+		return FrameHeaderBytes + messageFixedBytes
 	}
 }
 

@@ -20,7 +20,7 @@ func FuzzMessageFrame(f *testing.F) {
 		const off = 500
 		c := Codec{seed: 77}
 		in := store.Record{Seq: seq, Time: at, TTL: time.Duration(ttl), Subject: []byte(subject), Header: header, Payload: payload}
-		frame := c.Check(c.AppendMessage(nil, off, &in, Pack(&in, new([]byte))), off)
+		frame := c.VerifyFrame(c.AppendMessage(nil, off, &in, Pack(&in, new([]byte))), off)
 		if frame == nil {
 			t.Fatal("a frame just encoded does not verify")
 		}
@@ -32,10 +32,10 @@ func FuzzMessageFrame(f *testing.F) {
 		}
 		flipped := bytes.Clone(frame)
 		flipped[uint(flip)%uint(len(flipped))] ^= 1 << (uint(flip) % 8)
-		if c.Check(flipped, off) != nil {
+		if c.VerifyFrame(flipped, off) != nil {
 			t.Error("a flipped bit was not noticed")
 		}
-		if c.Check(frame, off+1) != nil {
+		if c.VerifyFrame(frame, off+1) != nil {
 			t.Error("a frame verifies at another offset")
 		}
 	})

@@ -48,7 +48,7 @@ type messageHead struct {
 // Pack for the message, or nil to store the message uncompressed.
 func (c *Codec) AppendMessage(b []byte, off int64, r *store.Record, packed []byte) []byte {
 	start := len(b)
-	return c.End(appendMessageBody(c.Begin(b, KindMessage, messageFlags(r, packed)), r, packed), start, off)
+	return c.End(appendMessageBody(c.BeginFrame(b, KindMessage, messageFlags(r, packed)), r, packed), start, off)
 }
 
 func messageFlags(r *store.Record, packed []byte) (flags byte) {
@@ -113,7 +113,7 @@ func MessageSeq(f Frame) (seq uint64, ok bool) {
 
 // IsMessage reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence seq.
 func IsMessage(head []byte, seq uint64) bool {
-	return Kind(head[4]) == KindMessage && binary.LittleEndian.Uint64(head[FrameHead+2:]) == seq
+	return Kind(head[4]) == KindMessage && binary.LittleEndian.Uint64(head[FrameHeaderBytes+2:]) == seq
 }
 
 // DecodeMessage decodes a verified message frame into a record. The frame must be in the record's own buffer, because

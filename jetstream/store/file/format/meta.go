@@ -14,8 +14,8 @@ import (
 //	+--------+---------+----------+-----------+------+----------+
 //	  8        2         4          8           length 4
 const (
-	MetaHead     = 22                       // bytes before the data
-	MetaOverhead = MetaHead + checksumBytes // bytes other than the data
+	MetaHeaderBytes = 22                              // bytes before the data
+	MetaOverhead    = MetaHeaderBytes + checksumBytes // bytes other than the data
 )
 
 // MetaMagic is the magic number at the start of a metadata file.
@@ -33,10 +33,10 @@ func EncodeMeta(generation uint64, data []byte) []byte {
 // DecodeMeta decodes a file written by EncodeMeta. The result ok is false if the file fails verification.
 func DecodeMeta(b []byte) (generation uint64, data []byte, ok bool) {
 	end := len(b) - checksumBytes
-	if end < MetaHead || [8]byte(b[:8]) != MetaMagic || binary.LittleEndian.Uint16(b[8:]) != version1 ||
-		int(binary.LittleEndian.Uint32(b[10:])) != end-MetaHead ||
+	if end < MetaHeaderBytes || [8]byte(b[:8]) != MetaMagic || binary.LittleEndian.Uint16(b[8:]) != version1 ||
+		int(binary.LittleEndian.Uint32(b[10:])) != end-MetaHeaderBytes ||
 		binary.LittleEndian.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli) {
 		return 0, nil, false
 	}
-	return binary.LittleEndian.Uint64(b[14:]), b[MetaHead:end], true
+	return binary.LittleEndian.Uint64(b[14:]), b[MetaHeaderBytes:end], true
 }

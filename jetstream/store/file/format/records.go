@@ -23,8 +23,8 @@ type Void struct {
 	Hash    uint64 // hash of the message's subject
 }
 
-// VoidBody is the size of the body of an erase frame.
-const VoidBody = 3 * 8
+// VoidBodyBytes is the size of the body of an erase frame.
+const VoidBodyBytes = 3 * 8
 
 // AppendVoid appends the body of an erase frame.
 func AppendVoid(b []byte, v *Void) []byte {
@@ -35,7 +35,7 @@ func AppendVoid(b []byte, v *Void) []byte {
 
 // ParseVoid decodes the body of an erase frame, or of the void frame that has overwritten an erased message.
 func ParseVoid(b []byte) (v Void, ok bool) {
-	if len(b) < VoidBody {
+	if len(b) < VoidBodyBytes {
 		return v, false
 	}
 	return Void{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}, true
@@ -46,7 +46,7 @@ func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
 	blank := make([]byte, n-checksumBytes, n)
 	binary.LittleEndian.PutUint32(blank, uint32(n))
 	blank[4] = byte(KindVoid)
-	AppendVoid(blank[:FrameHead], v)
+	AppendVoid(blank[:FrameHeaderBytes], v)
 	return binary.LittleEndian.AppendUint32(blank, frameChecksum(c.seed, off, blank))
 }
 

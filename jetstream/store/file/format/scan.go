@@ -29,7 +29,7 @@ type ScanResult struct {
 func (c *Codec) Scan(b []byte, base int64) (out ScanResult) {
 	used := len(bytes.TrimRight(b, "\x00"))
 	for at := 0; at < used; {
-		if f := c.Check(b[at:], base+int64(at)); f != nil {
+		if f := c.VerifyFrame(b[at:], base+int64(at)); f != nil {
 			out.Frames = append(out.Frames, ScannedFrame{Span{base + int64(at), int64(len(f))}, f.Kind()})
 			at += len(f)
 			continue
@@ -53,7 +53,7 @@ func (c *Codec) findNextFrame(b []byte, start int, base int64) int {
 		if b[start+4] == 0 || b[start+4] >= byte(kindEnd) || b[start+3] > maxFrameBytes>>24 {
 			continue
 		}
-		if c.Check(b[start:], base+int64(start)) != nil {
+		if c.VerifyFrame(b[start:], base+int64(start)) != nil {
 			return start
 		}
 	}
