@@ -41,6 +41,7 @@ func (s *Server) Serve(nc net.Conn) {
 // client expects a TLS handshake first.
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
+	c.conn.Uncount()
 	// An error in reading the PROXY header is ignored, because the connection is refused in any case.
 	_ = c.readProxyHeader(refusedHeaderTimeout)
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -144,4 +145,24 @@ func TestRefuse(t *testing.T) {
 			w.expectClose("Maximum Connections Exceeded", "-ERR '"+e.Text+"'")
 		})
 	}
+}
+
+// A client that is being refused does not count against max_connections, however long the refusal takes. [P-30]
+func TestRefusedClientIsNotCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newPipeServer(t, defaults())
+		server, nc := pipe()
+		b.group.Go("refuse", func() { b.clients.Refuse(netx.NewProxyConn(server, nil), protocol.ErrMaxConnections) })
+		synctest.Wait() // Refuse waits for a PROXY header
+		if n := b.broker.ConnCount(core.KindClient); n != 0 {
+			t.Errorf("%d clients during the refusal, want 0", n)
+		}
+		w := b.wrapConn(nc)
+		w.info = w.readInfo()
+		w.expectClose("Maximum Connections Exceeded", "-ERR '"+protocol.ErrMaxConnections.Text+"'")
+		synctest.Wait()
+		if n := b.broker.ConnCount(core.KindClient); n != 0 {
+			t.Errorf("%d clients after the refusal, want 0", n)
+		}
+	})
 }

@@ -102,6 +102,15 @@ func (c *Conn) Discard(reason protocol.CloseReason) {
 	c.teardown()
 }
 
+// Uncount removes the connection from the broker's count of open connections, so that a connection that is being
+// refused does not count against max_connections. Call it on the goroutine that serves the connection.
+func (c *Conn) Uncount() {
+	if !c.uncounted {
+		c.uncounted = true
+		c.broker.openConns[c.Kind()].Add(-1)
+	}
+}
+
 // teardown removes a closed connection and its subscriptions from its account and from the broker. It runs once, on
 // the goroutine that served the connection.
 func (c *Conn) teardown() {
@@ -115,7 +124,7 @@ func (c *Conn) teardown() {
 		g.Account.removeConn(c)
 	}
 	c.broker.conns.Delete(c.id)
-	c.broker.openConns[c.Kind()].Add(-1)
+	c.Uncount()
 	if c.closedInline {
 		c.closeSocket(reason)
 	}

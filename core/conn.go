@@ -35,6 +35,7 @@ type Conn struct {
 	// Owned by the read loop.
 	publisher    Publisher
 	closedInline bool // closeInline was called, so teardown has to close the socket
+	uncounted    bool // no longer in Broker.openConns; see Uncount
 
 	// Safe to read from any goroutine.
 	kind                atomic.Uint32 // holds a Kind; atomic because BecomeSpoke changes it
