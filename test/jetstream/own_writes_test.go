@@ -247,7 +247,12 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	for _, g := range waiting {
 		g.expect("404")
 	}
-	sendGets(t, earlier.Conn(), directGetSubject("B", "other"), "").expect("new")
+	// Writes to the old stream do not make a connection's gets wait on the new one. That connection has no guarantee of
+	// seeing the new stream, so the follower may still respond with 404 from its old replica.
+	counts := sendGets(t, earlier.Conn(), directGetSubject("B", "other"), "").count(numGets)
+	if counts["new"] == 0 || counts["new"]+counts["404"] != numGets {
+		t.Errorf("after writes to the old stream: %v", counts)
+	}
 }
 
 // Readers need no other server, and neither does a writer whose replicas have caught up: with all
