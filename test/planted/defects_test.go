@@ -20,7 +20,7 @@ var defects = []defect{
 	{
 		invariant: 2, what: "a member votes after a power failure as if it had lost no entries",
 		file: "jetstream/internal/raft/group.go", old: "if g.saved.recovering {", new: "if false {",
-		pkg: "jetstream/internal/raft", test: "TestForgetfulMajorityElectsNobody", failurePattern: `was acknowledged before`,
+		pkg: "jetstream/internal/raft", test: "TestMajorityThatLostAnEntryElectsNoLeader", failurePattern: `was acknowledged before`,
 	},
 	{
 		invariant: 3, what: "responses are sent before their turn is committed",
@@ -61,12 +61,12 @@ var defects = []defect{
 	{
 		invariant: 6, what: "a server does not notice that its disk was restored to an earlier state",
 		file: "jetstream/internal/raft/host.go", old: "!h.containsPosition(x.mark)", new: "false",
-		pkg: "jetstream/internal/raft", test: "TestDiskThatWasSetBack", failurePattern: `not told|was acknowledged before`,
+		pkg: "jetstream/internal/raft", test: "TestDiskRestoredFromBackup", failurePattern: `not told|was acknowledged before`,
 	},
 	{
 		invariant: 7, what: "a damaged message is not fetched from other replicas",
 		file: "jetstream/store/file/repair.go", old: "return s.fetch(seq, into)", new: "return err",
-		pkg: "jetstream/internal/replica", test: "TestRottenMessageComesBack", failurePattern: `the damaged message is read as ""`,
+		pkg: "jetstream/internal/replica", test: "TestCorruptMessageIsRepairedFromReplica", failurePattern: `the damaged message is read as ""`,
 	},
 	{
 		invariant: 8, what: "a replica without an assignment is deleted",
@@ -127,7 +127,7 @@ var defects = []defect{
 	{
 		invariant: 13, what: "all groups of a server catch up at once",
 		file: "jetstream/internal/raft/catchup.go", old: "maxCatchUps = 2", new: "maxCatchUps = 1000",
-		pkg: "jetstream/internal/raft", test: "TestReturningServerTakesLittleAtATime", failurePattern: `\d\d snapshot parts were in flight`,
+		pkg: "jetstream/internal/raft", test: "TestSnapshotPartsInFlightAreLimited", failurePattern: `\d\d snapshot parts were in flight`,
 	},
 	{
 		invariant: 13, what: "a snapshot is sent in one part",
