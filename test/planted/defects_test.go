@@ -60,7 +60,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 6, what: "a server does not notice that its disk was restored to an earlier state",
-		file: "jetstream/internal/raft/host.go", old: "!h.containsPosition(x.mark)", new: "false",
+		file: "jetstream/internal/raft/host.go", old: "!h.containsPosition(x.positionToVerify)", new: "false",
 		pkg: "jetstream/internal/raft", test: "TestDiskRestoredFromBackup", failurePattern: `not told|was acknowledged before`,
 	},
 	{
@@ -116,7 +116,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 12, what: "a new leader does not redeliver unacknowledged messages",
-		file: "jetstream/internal/consumer/open.go", old: "c.redelivery.recover(c)", new: "",
+		file: "jetstream/internal/consumer/open.go", old: "c.redelivery.resumeAckWaits(c)", new: "",
 		pkg: "jetstream/internal/replica", test: "TestConsumersGoOnThroughStepDowns", failurePattern: `has stopped: "open 0" does not come`,
 	},
 	{
