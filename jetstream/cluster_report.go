@@ -64,7 +64,7 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 			if acc := e.account(k.Account); acc != nil {
 				return acc.stream(k.Stream) != nil
 			}
-			// Do not wait for the replicas of an account that may never be loaded.
+			// A replica that is waiting for its account counts as open, because the account may never be loaded.
 			return ce.reconciler.Status(k).State == reconcile.Waiting
 		}
 		if ce.isStarting() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.LacksReplica(e.opts.ServerName, isOpen)) {

@@ -28,7 +28,7 @@ type publishers struct {
 	workers sync.WaitGroup
 }
 
-// startPublishers makes the stream, with three replicas.
+// startPublishers creates the stream S with three replicas, and returns its publishers.
 func startPublishers(s *jsCluster) *publishers {
 	s.t.Helper()
 	cfg := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 1000}

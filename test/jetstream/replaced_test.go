@@ -50,7 +50,7 @@ func (c *replacedCluster) start(start harness.Starter, which ...int) {
 	wg.Wait()
 }
 
-// client returns a client that knows all servers which are there.
+// client returns a client that has the URLs of all current servers of the cluster.
 func (c *replacedCluster) client() jetstream.JetStream {
 	c.t.Helper()
 	var urls []string

@@ -103,7 +103,7 @@ var (
 	queues   = []string{"", "", "", "q", "r"}
 )
 
-// step lets one thing happen.
+// step performs one random action on the servers or their clients.
 func (w *world) step() error {
 	if w.rand.IntN(3) == 0 {
 		<-time.After(time.Duration(w.rand.Int64N(int64(3 * time.Second)))) // in the middle of what went before, or not

@@ -31,7 +31,7 @@ type Stream interface {
 	// The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller has seen the old
 	// state in the store.
 	SyncReusedName(name string, hasOldState bool) error
-	// SaveConsumer writes or removes a consumer's metadata.
+	// SaveConsumer writes a consumer's metadata, or removes it if n describes a deleted consumer.
 	SaveConsumer(n layout.ConsumerRecord) error
 	// ConfirmAck confirms a client's acknowledgement by sending an empty message to the given reply subject. The
 	// message is sent only after the stream's next commit is durable.

@@ -19,7 +19,7 @@ var ErrRemoved = errors.New("server was removed from the group")
 type Group struct {
 	host    *Host
 	name    string
-	id      uint64
+	id      uint64 // the Raft ID of this server's member
 	machine StateMachine
 	node    *etcdraft.RawNode
 	log     *journal.Log
