@@ -32,7 +32,7 @@ func TestDamagedAnywhere(t *testing.T) {
 		for at := range disk.Bytes(name) {
 			flipped, cut := disk.Clone(), disk.Clone()
 			flipped.Bytes(name)[at] ^= 1 << (at % 8)
-			cut.TruncateDurably(name, int64(at))
+			cut.Cut(name, int64(at))
 			for how, d := range map[string]*vfs.Mem{"flipped": flipped, "cut": cut} {
 				if err := checkIntactOrUnhealthy(d); err != nil {
 					t.Fatalf("%s %s at byte %d: %v", name, how, at, err)

@@ -92,7 +92,7 @@ func TestForeignFilesAreLeftAlone(t *testing.T) {
 // Streams, consumers and accounts whose names differ only in case get separate files on a case-insensitive
 // file system.
 func TestNamesThatDifferOnlyInCase(t *testing.T) {
-	disk := vfs.CaseInsensitiveFS{FS: vfs.NewMem()}
+	disk := vfs.Folding{FS: vfs.NewMem()}
 	b := startBench(t, disk, nil)
 	names := []string{"ORDERS", "orders", "Orders"}
 	for _, name := range names {

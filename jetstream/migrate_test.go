@@ -29,7 +29,7 @@ func TestMigrationKeepsNamesApart(t *testing.T) {
 			}
 		}
 	}
-	disk := vfs.CaseInsensitiveFS{FS: vfs.NewMem()}
+	disk := vfs.Folding{FS: vfs.NewMem()}
 	must(t, disk.MkdirAll("data"))
 	for _, before := range []bool{false, true} {
 		list, err := migrate.Import(migrate.Options{FS: disk, Dir: "data", Originals: root})

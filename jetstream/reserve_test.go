@@ -91,7 +91,7 @@ func TestShortageEnds(t *testing.T) {
 					if o != op || !strings.Contains(file, ".seg") {
 						return nil
 					}
-					disk.SimulateFailedSync(file)
+					disk.Forget(file)
 					return cause
 				})
 				if _, err := b.put("a", "without"); apiErrorCode(err) != 10023 {

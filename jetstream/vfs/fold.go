@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// CaseInsensitiveFS wraps a file system to make it case-insensitive but case-preserving, like the file systems of macOS and
+// Folding wraps a file system to make it case-insensitive but case-preserving, like the file systems of macOS and
 // Windows.
-type CaseInsensitiveFS struct{ FS }
+type Folding struct{ FS }
 
 // storedPath returns name with each path element in the letter case in which it is stored. Elements that do not exist are
 // left unchanged.
-func (f CaseInsensitiveFS) storedPath(name string) string {
+func (f Folding) storedPath(name string) string {
 	name = path.Clean(name)
 	if name == "." || name == "/" {
 		return name
@@ -30,21 +30,21 @@ func (f CaseInsensitiveFS) storedPath(name string) string {
 }
 
 // Create implements FS.
-func (f CaseInsensitiveFS) Create(name string) (File, error) { return f.FS.Create(f.storedPath(name)) }
+func (f Folding) Create(name string) (File, error) { return f.FS.Create(f.storedPath(name)) }
 
 // Open implements FS.
-func (f CaseInsensitiveFS) Open(name string) (File, error) { return f.FS.Open(f.storedPath(name)) }
+func (f Folding) Open(name string) (File, error) { return f.FS.Open(f.storedPath(name)) }
 
 // Remove implements FS.
-func (f CaseInsensitiveFS) Remove(name string) error { return f.FS.Remove(f.storedPath(name)) }
+func (f Folding) Remove(name string) error { return f.FS.Remove(f.storedPath(name)) }
 
 // Rename implements FS.
-func (f CaseInsensitiveFS) Rename(from, to string) error {
+func (f Folding) Rename(from, to string) error {
 	return f.FS.Rename(f.storedPath(from), f.storedPath(to))
 }
 
 // MkdirAll implements FS.
-func (f CaseInsensitiveFS) MkdirAll(name string) error {
+func (f Folding) MkdirAll(name string) error {
 	if dir := path.Dir(path.Clean(name)); dir != path.Clean(name) {
 		if err := f.MkdirAll(dir); err != nil {
 			return err
@@ -54,12 +54,12 @@ func (f CaseInsensitiveFS) MkdirAll(name string) error {
 }
 
 // List implements FS.
-func (f CaseInsensitiveFS) List(name string) ([]string, error) { return f.FS.List(f.storedPath(name)) }
+func (f Folding) List(name string) ([]string, error) { return f.FS.List(f.storedPath(name)) }
 
 // SyncDir implements FS.
-func (f CaseInsensitiveFS) SyncDir(name string) error { return f.FS.SyncDir(f.storedPath(name)) }
+func (f Folding) SyncDir(name string) error { return f.FS.SyncDir(f.storedPath(name)) }
 
 // Lock implements FS.
-func (f CaseInsensitiveFS) Lock(name string) (func() error, error) {
+func (f Folding) Lock(name string) (func() error, error) {
 	return f.FS.Lock(f.storedPath(name))
 }

@@ -369,8 +369,8 @@ func (m *Mem) Bytes(name string) []byte {
 	return d.names[base].data
 }
 
-// TruncateDurably truncates a file durably, to simulate file system damage.
-func (m *Mem) TruncateDurably(name string, size int64) {
+// Cut truncates a file durably, to simulate file system damage.
+func (m *Mem) Cut(name string, size int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	d, base, err := m.parentDir(name)
@@ -382,9 +382,9 @@ func (m *Mem) TruncateDurably(name string, size int64) {
 	n.durable, n.pending = slices.Clone(n.data), nil
 }
 
-// SimulateFailedSync simulates the effect of a failed sync on a file. The file's unsynced writes stay readable, but no later sync
+// Forget simulates the effect of a failed sync on a file. The file's unsynced writes stay readable, but no later sync
 // makes them durable, so a Crash loses them.
-func (m *Mem) SimulateFailedSync(name string) {
+func (m *Mem) Forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if d, base, err := m.parentDir(name); err == nil && d.names[base] != nil {

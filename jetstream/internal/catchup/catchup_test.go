@@ -197,7 +197,7 @@ func (s *server) damageRandomFile() {
 	s.world.filesDamaged++
 	switch rng.IntN(10) {
 	case 0:
-		s.disk.TruncateDurably(name, int64(rng.IntN(len(b))))
+		s.disk.Cut(name, int64(rng.IntN(len(b))))
 	default:
 		for range 1 + rng.IntN(3) {
 			b[rng.IntN(len(b))] ^= 1 << rng.IntN(8)

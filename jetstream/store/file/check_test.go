@@ -93,7 +93,7 @@ func TestCheckNamesTheFile(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 2)
 	healthy, _ := smallStore(t, Options{}, true)
 	flip := func(d *vfs.Mem, name string) error { d.Bytes(name)[40] ^= 1; return nil }
-	cut := func(d *vfs.Mem, name string) error { d.TruncateDurably(name, format.DataStart+100); return nil }
+	cut := func(d *vfs.Mem, name string) error { d.Cut(name, format.DataStart+100); return nil }
 	for _, c := range []struct {
 		name, file      string
 		damage          func(d *vfs.Mem, name string) error
@@ -214,7 +214,7 @@ func TestRepairOfTruncatedSegmentAndDamagedHeader(t *testing.T) {
 		damage func(d *vfs.Mem)
 		lost   bool
 	}{
-		"cut":           {func(d *vfs.Mem) { d.TruncateDurably(name, format.DataStart+100) }, true},
+		"cut":           {func(d *vfs.Mem) { d.Cut(name, format.DataStart+100) }, true},
 		"zeroed":        {func(d *vfs.Mem) { clear(d.Bytes(name)[format.DataStart+100:]) }, true},
 		"first header":  {func(d *vfs.Mem) { d.Bytes(name)[0] ^= 1 }, false},
 		"second header": {func(d *vfs.Mem) { d.Bytes(name)[format.HeaderBytes] ^= 1 }, false},
@@ -245,7 +245,7 @@ func TestRepairOfHeaderlessSegment(t *testing.T) {
 	healthy, m := smallStore(t, Options{}, true)
 	for id := uint64(1); id <= 4; id++ {
 		disk := healthy.Clone()
-		disk.TruncateDurably("x/"+format.SegmentName(id), 0)
+		disk.Cut("x/"+format.SegmentName(id), 0)
 		opt := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
 		before := openState(t, Options{FS: disk.Clone(), Dir: "x", SegmentBytes: 4096})
 		for range 2 {
@@ -308,7 +308,7 @@ func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
 	disk, m := smallStore(t, storeVariants["aes"], true)
 	for _, name := range disk.Files() {
 		if strings.HasSuffix(name, format.SegmentSuffix) {
-			disk.TruncateDurably(name, 0)
+			disk.Cut(name, 0)
 		}
 	}
 	before := disk.Clone()
@@ -336,7 +336,7 @@ func TestRepairNeedsTheKeyOfTheCheckpoint(t *testing.T) {
 // not have that key.
 func TestRepairUsesNoUnverifiedKey(t *testing.T) {
 	disk, _ := smallStore(t, Options{}, true)
-	disk.TruncateDurably("x/"+format.SegmentName(2), format.DataStart+100)
+	disk.Cut("x/"+format.SegmentName(2), format.DataStart+100)
 	report, err := Repair(Options{FS: disk, Dir: "x", Cipher: ChaCha, Key: []byte("another server's key")}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -352,7 +352,7 @@ func TestReplicaQuarantinesHeaderlessSegment(t *testing.T) {
 	healthy, _ := smallStore(t, Options{}, true)
 	for id := uint64(1); id <= 4; id++ {
 		disk := healthy.Clone()
-		disk.TruncateDurably("x/"+format.SegmentName(id), 0)
+		disk.Cut("x/"+format.SegmentName(id), 0)
 		if err := disk.Remove("x/" + format.CheckpointName); err != nil {
 			t.Fatal(err)
 		}

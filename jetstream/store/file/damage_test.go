@@ -210,7 +210,7 @@ func TestFileTruncatedAnywhere(t *testing.T) {
 			step := damageStep()
 			for at := 0; at < lenWithoutTrailingZeros(disk.Bytes(name)); at += step {
 				d := disk.Clone()
-				d.TruncateDurably(name, int64(at))
+				d.Cut(name, int64(at))
 				if _, err := checkDamagedStore(d, opt, m); err != nil {
 					t.Fatalf("%s, cut at %d of %d: %v", name, at, len(disk.Bytes(name)), err)
 				}
@@ -245,7 +245,7 @@ func TestTruncatedIndexIsClosed(t *testing.T) {
 	cut := 0
 	for _, name := range disk.Files() {
 		if strings.HasSuffix(name, format.IndexSuffix) {
-			disk.TruncateDurably(name, 100)
+			disk.Cut(name, 100)
 			cut++
 		}
 	}

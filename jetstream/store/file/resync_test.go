@@ -22,7 +22,7 @@ func TestSyncWithoutSpace(t *testing.T) {
 			full := false
 			faults := &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, name string) error {
 				if full && op == vfs.OpSync {
-					disk.SimulateFailedSync(name)
+					disk.Forget(name)
 					return fmt.Errorf("sync: %w", cause)
 				}
 				return nil

@@ -37,7 +37,7 @@ func TestMetaSurvivesOneBitFlip(t *testing.T) {
 	}
 	d := disk.Clone()
 	for _, name := range d.Files() {
-		d.TruncateDurably(name, 10)
+		d.Cut(name, 10)
 	}
 	if _, err := Read(d, "x", "stream"); !errors.Is(err, store.ErrMeta) || errors.Is(err, vfs.ErrNotExist) {
 		t.Errorf("both damaged: %v", err)
