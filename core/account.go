@@ -31,6 +31,7 @@ type Account struct {
 	displayName   atomic.Pointer[string] // nil unless SetDisplayName was called
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
+	traceView     atomic.Uint32 // a trace.View
 	traffic       inOutTraffic
 	linkTraffic   [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers

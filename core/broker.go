@@ -48,9 +48,10 @@ type Broker struct {
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]
-	server     atomic.Pointer[trace.Server]
-	seq        atomic.Uint64                   // last sequence number returned by NextSeq
-	spanExport atomic.Pointer[spanExportState] // nil unless spans are exported
+	server      atomic.Pointer[trace.Server]
+	seq         atomic.Uint64                   // last sequence number returned by NextSeq
+	spanExport  atomic.Pointer[spanExportState] // nil unless spans are exported
+	tracePolicy atomic.Pointer[TracePolicy]
 }
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.

@@ -53,6 +53,7 @@ type Conn struct {
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
 	peerSupportsIntents atomic.Bool                        // whether the remote server can decode a message's Intent
+	tracePeer           atomic.Pointer[TracePeer]          // nil until the other server has announced itself
 	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetForwardsAPI
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]

@@ -1,0 +1,38 @@
+// Package watch defines watches, which trace real traffic on an operator's behalf, and their results.
+// [trace-control.md 2]
+package watch
+
+import "time"
+
+// Limits of a watch. [D-20] [D-24]
+const (
+	DefaultRate = 10   // results a second on each server
+	MaxRate     = 1000 // results a second on each server
+	MaxWatches  = 16   // leased watches on one server; standing watches are not counted
+)
+
+// SampleSubject is the subject, in the system account, of the results of all standing watches. [D-26]
+const SampleSubject = "$SYS.TRACE.SAMPLE"
+
+// Spec selects the messages that a watch reports.
+type Spec struct {
+	Account string `json:"account"`
+	// Subject may contain wildcards. It is compared with the subject as published, before any mapping.
+	Subject string `json:"subject"`
+	// Client and User, if set, are the connection name and the user of the publisher.
+	Client string `json:"client,omitempty"`
+	User   string `json:"user,omitempty"`
+	// Rate is the maximum number of results a second on each server.
+	Rate int `json:"rate"`
+	// Failed keeps only messages that reached nobody, or that were dropped on the way to some receiver.
+	Failed bool `json:"failed,omitempty"`
+	// Slower, if positive, keeps only messages that took longer.
+	Slower time.Duration `json:"slower,omitempty"`
+}
+
+// Stats counts what a watch did with the matching messages that entered at one server.
+type Stats struct {
+	Reported uint64 `json:"reported"`
+	Filtered uint64 `json:"filtered"` // discarded by Spec.Failed or Spec.Slower
+	Skipped  uint64 `json:"skipped"`  // left out because of Spec.Rate or a limit of the server
+}
