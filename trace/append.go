@@ -121,22 +121,11 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 		dst = appendString(append(dst, `,"from":`...), e.from)
 		dst = appendString(append(dst, `,"to":`...), e.to)
 	case jetStreamEvent:
-		dst = appendJetStream(dst, e, start)
+		dst = appendJetStream(dst, e, start, r.headers.Detail)
 	case egressEvent:
 		dst = appendEgress(dst, e, start)
 	}
 	return append(dst, '}')
-}
-
-func appendJetStream(dst []byte, e *event, start time.Time) []byte {
-	out := e.stream.result(e.sinceIngress)
-	dst = appendEventTime(append(dst, `{"type":"js","ts":"`...), start.Add(out.sinceIngress))
-	dst = appendString(append(dst, `,"stream":`...), e.name)
-	dst = appendOptional(dst, `,"subject":`, out.Subject)
-	if out.NoInterest {
-		dst = append(dst, `,"nointerest":true`...)
-	}
-	return appendOptional(dst, `,"error":`, out.Error)
 }
 
 func appendEgress(dst []byte, e *event, start time.Time) []byte {

@@ -4,6 +4,7 @@ import "time"
 
 // Message returns the trace message as [Parse] would return it, but without going through JSON. The server's sequence
 // number and time are not set, because they are assigned only on publication. Message does not modify the recorder.
+// JetStream events always have their [StreamDetail], because spans are built from the result.
 func (r *Recorder) Message(s *Server) *Message {
 	m := &Message{
 		Server:  s.Info(),
@@ -64,6 +65,7 @@ func (e *event) toEvent(start time.Time) Event {
 		out := e.stream.result(e.sinceIngress)
 		read.Time, read.Name, read.Stream = start.Add(out.sinceIngress), "", e.name
 		read.StoredSubject, read.NoInterest, read.Error = out.Subject, out.NoInterest, out.Error
+		read.StreamDetail = out.StreamDetail
 	}
 	return read
 }

@@ -15,8 +15,9 @@ const (
 	LifeMaxDeliveries LifeType = "max_deliveries" // the consumer gave up after max_deliver attempts
 	LifeExpire        LifeType = "expire"
 	LifeDelete        LifeType = "delete"
-	LifeMirror        LifeType = "mirror" // a mirror stored the message
-	LifeSource        LifeType = "source" // a stream stored the message from one of its sources
+	LifeMirror        LifeType = "mirror"    // a mirror stored the message
+	LifeSource        LifeType = "source"    // a stream stored the message from one of its sources
+	LifeRepublish     LifeType = "republish" // the stream published the message on its republish subject
 )
 
 // Life is one event in the life of a message after a stream has stored it. [otel.md 10]
@@ -27,6 +28,9 @@ type Life struct {
 	Stream  string
 	Subject string
 	Seq     uint64
+
+	// To is the subject on which the message was republished. It is set only for LifeRepublish.
+	To string
 
 	// Consumer is the consumer's name, and Deliveries is the delivery count so far. Both are zero if no consumer is
 	// involved.

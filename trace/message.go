@@ -94,6 +94,9 @@ type Event struct {
 	StoredSubject string `json:"subject"`
 	NoInterest    bool   `json:"nointerest"`
 
+	// StreamDetail is set for a JetStream event of a midge server, if the message had the [DetailHeader].
+	StreamDetail
+
 	// Hop, Subscription and Queue describe the target of an egress.
 	Hop          string `json:"hop"`
 	Subscription string `json:"sub"`

@@ -35,6 +35,9 @@ type Headers struct {
 	// Room is set if streams should check that the message fits within their limits; see [RoomHeader].
 	Room bool
 
+	// Detail is set if the trace message is to include the [StreamDetail] of JetStream events; see [DetailHeader].
+	Detail bool
+
 	// External is set if tracing is requested by a sampled traceparent header and there is no [DestHeader]. The trace
 	// message then goes to the account's configured destination. [T-6]
 	External bool
@@ -247,6 +250,8 @@ func collectHeaders(block string, external bool) Headers {
 			first(&h.AcceptEncoding, value)
 		case RoomHeader:
 			h.Room = true
+		case DetailHeader:
+			h.Detail = true
 		}
 	}
 	h.Only = !external && IsYes(only)
