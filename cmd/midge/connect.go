@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -8,51 +9,98 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nkeys"
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// connectFlags are the flags that configure a command's client connection to a NATS server.
+// connectFlags are the flags that configure a command's client connection to a NATS server. They have the names that
+// the nats command uses. A flag overrides an environment variable, and both override a context.
 type connectFlags struct {
 	server, user, password, token string
 	creds, nkey                   string // file names
+	jwt, seed                     string // the values themselves, or file names
 	tls, tlsFirst                 bool   // tls requires TLS; tlsFirst does the handshake before INFO
 	tlsCert, tlsKey, tlsCA        string // file names
+	inboxPrefix                   string
+	context                       string // name or path of a context of the nats command
+	noContext                     bool
+
+	// Set by register.
+	flags  *pflag.FlagSet
+	getenv func(string) string
+
+	// Set by connect.
+	loaded    *natsContext // nil if no context is used
+	publicKey string       // of a user who has a seed
 }
 
 // register adds the connection flags to a command. Their defaults come from environment variables. Some of these
 // variables, such as MIDGE_USER, are the same ones that configure the server, so that a command run inside the server's
 // container needs no flags.
 func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string) {
-	text := func(v *string, name, variable, fallback, help string) {
-		if env := getenv(variable); env != "" {
-			fallback = env
-		}
-		flags.StringVar(v, name, fallback, help+" ($"+variable+")")
-		if f := flags.Lookup(name); name == "password" || name == "token" {
-			f.DefValue = "" // help must not show secrets
-		} else if name == "server" {
-			f.DefValue = withoutPassword(f.DefValue)
+	c.flags, c.getenv = flags, getenv
+	text := func(v *string, name, letter, help string, variables ...string) {
+		flags.StringVarP(v, name, letter, "", help+" ($"+strings.Join(variables, ", $")+")")
+		for _, variable := range variables {
+			*v = cmp.Or(*v, getenv(variable)) // not as the flag's default, because help must not show secrets
 		}
 	}
-	text(&c.server, "server", "MIDGE_SERVER", nats.DefaultURL, "NATS server `url`, several with commas")
-	text(&c.user, "user", "MIDGE_USER", "", "user `name`")
-	text(&c.password, "password", "MIDGE_PASS", "", "`password` of the user")
-	text(&c.token, "token", "MIDGE_AUTH", "", "authorization `token`")
-	text(&c.creds, "creds", "MIDGE_CREDS", "", "credentials `file` of the user")
-	text(&c.nkey, "nkey", "MIDGE_NKEY", "", "`file` with the nkey seed of the user")
+	text(&c.server, "server", "s", "NATS server `url`, several with commas (default "+nats.DefaultURL+")", "MIDGE_SERVER", "NATS_URL")
+	text(&c.user, "user", "", "user `name`, or a token", "MIDGE_USER", "NATS_USER")
+	text(&c.password, "password", "", "`password` of the user", "MIDGE_PASS", "NATS_PASSWORD")
+	text(&c.token, "token", "", "authorization `token`", "MIDGE_AUTH", "NATS_TOKEN")
+	text(&c.creds, "creds", "", "credentials `file` of the user", "MIDGE_CREDS", "NATS_CREDS")
+	text(&c.nkey, "nkey", "", "`file` with the nkey seed of the user", "MIDGE_NKEY", "NATS_NKEY")
+	text(&c.jwt, "jwt", "", "the user's JWT, or a `file` with it", "NATS_JWT")
+	text(&c.seed, "seed", "", "the user's seed, or a `file` with it", "NATS_SEED")
+	text(&c.tlsCert, "tlscert", "", "client certificate `file`", "NATS_CERT")
+	text(&c.tlsKey, "tlskey", "", "private key `file` of the client certificate", "NATS_KEY")
+	flags.StringVar(&c.tlsCA, "tlsca", "", "the same as --tlscacert `file`")
+	text(&c.tlsCA, "tlscacert", "", "`file` of the authority that signed the server's certificate", "NATS_CA")
+	text(&c.context, "context", "", "`name` or file of a context of the nats command (default the selected one)", "NATS_CONTEXT")
+	flags.BoolVar(&c.noContext, "no-context", false, "use no context")
 	flags.BoolVar(&c.tls, "tls", false, "require TLS")
 	flags.BoolVar(&c.tlsFirst, "tlsfirst", false, "do the TLS handshake before INFO")
-	flags.StringVar(&c.tlsCert, "tlscert", "", "client certificate `file`")
-	flags.StringVar(&c.tlsKey, "tlskey", "", "private key `file` of the client certificate")
-	flags.StringVar(&c.tlsCA, "tlscacert", "", "`file` of the authority that signed the server's certificate")
+	flags.StringVar(&c.inboxPrefix, "inbox-prefix", "", "`subject` below which responses and traces are received (default _INBOX)")
+}
+
+// applyTimeoutVariable makes NATS_TIMEOUT the default of --timeout, for a command that has the connection flags.
+func (p *program) applyTimeoutVariable(c *cobra.Command, _ []string) error {
+	value, f := p.getenv("NATS_TIMEOUT"), c.Flags().Lookup("timeout")
+	if value == "" || f == nil || f.Changed || c.Flags().Lookup("context") == nil {
+		return nil
+	}
+	if err := f.Value.Set(value); err != nil {
+		return remedy.With(fmt.Errorf("NATS_TIMEOUT: %q is not a duration", value), "write it with a unit, such as 5s")
+	}
+	return nil
+}
+
+// resolve completes the settings from the context. If a flag names a user, another user's key from an environment
+// variable is dropped, since the server would prefer it. A credentials file is kept beside a password or token, because
+// an auth callout in operator mode needs both.
+func (c *connectFlags) resolve() error {
+	if c.loaded != nil {
+		return nil
+	}
+	if c.flags != nil && slices.ContainsFunc([]string{"user", "token", "creds", "nkey", "jwt"}, c.flags.Changed) {
+		if !c.flags.Changed("nkey") && !c.flags.Changed("jwt") {
+			c.nkey = ""
+		}
+		if !c.flags.Changed("creds") && (c.flags.Changed("nkey") || c.flags.Changed("jwt")) {
+			c.creds = ""
+		}
+	}
+	return c.applyContext()
 }
 
 // systemUserAdvice explains how to connect as a user of the system account.
@@ -67,34 +115,16 @@ const unknownAuthorityAdvice = "give the authority that signed the server's cert
 // options returns the nats.go connection options for the flags. It never prompts for a password, because the commands
 // may run in scripts.
 func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Option, error) {
-	o := []nats.Option{nats.Name(name), nats.Timeout(timeout), nats.NoReconnect()}
-	if c.user != "" {
-		o = append(o, nats.UserInfo(c.user, c.password))
+	o, err := c.userOptions()
+	if err != nil {
+		return nil, err
 	}
-	if c.token != "" {
-		o = append(o, nats.Token(c.token))
-	}
-	if c.creds != "" {
-		text, err := textfile.ReadKeyMaterial(c.creds)
-		if err != nil {
-			return nil, fmt.Errorf("credentials file: %w", err)
+	o = append(o, nats.Name(name), nats.Timeout(timeout), nats.NoReconnect())
+	if c.inboxPrefix != "" {
+		if !subject.ValidLiteral(c.inboxPrefix) {
+			return nil, remedy.With(fmt.Errorf("%q is not a subject to publish to", c.inboxPrefix), "an inbox prefix looks like _INBOX.alice")
 		}
-		o = append(o, nats.UserCredentialBytes(text))
-	}
-	if c.nkey != "" {
-		text, err := textfile.ReadKeyMaterial(c.nkey)
-		if err != nil {
-			return nil, fmt.Errorf("nkey file: %w", err)
-		}
-		keys, err := nkeys.ParseDecoratedUserNKey(text)
-		if err != nil {
-			return nil, remedy.With(fmt.Errorf("nkey file %q: %w", c.nkey, err), "the file holds one line that starts with SU")
-		}
-		public, err := keys.PublicKey()
-		if err != nil {
-			return nil, fmt.Errorf("nkey file %q: %w", c.nkey, err)
-		}
-		o = append(o, nats.Nkey(public, keys.Sign))
+		o = append(o, nats.CustomInboxPrefix(c.inboxPrefix))
 	}
 	if c.tls || c.tlsFirst {
 		o = append(o, nats.Secure(&tls.Config{MinVersion: tls.VersionTLS12}))
@@ -144,11 +174,20 @@ func readCAFile(file string) (*x509.CertPool, error) {
 // connect connects to the server that the flags specify, with the given client name. The caller must close the
 // connection.
 func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.Option) (*nats.Conn, error) {
+	if err := c.resolve(); err != nil {
+		return nil, err
+	}
+	c.server = cmp.Or(c.server, nats.DefaultURL)
 	o, err := c.options(name, timeout)
 	if err != nil {
 		return nil, err
 	}
 	nc, err := nats.Connect(c.server, append(o, more...)...)
+	if errors.Is(err, nats.ErrAuthorization) && c.flags != nil && c.user != "" && c.password == "" && c.token == "" {
+		// The nats command takes a user without a password for a token.
+		c.user, c.token = "", c.user
+		nc, err = nats.Connect(c.server, slices.Concat(o, more, []nats.Option{nats.UserInfo("", ""), nats.Token(c.token)})...)
+	}
 	if err != nil {
 		return nil, c.addAdvice(err)
 	}
@@ -162,6 +201,9 @@ func (c *connectFlags) addAdvice(err error) error {
 		err = errors.New("not a valid url: it looks like nats://user:password@host:4222, with the password percent-encoded")
 	}
 	failed := fmt.Errorf("connect to %q: %w", withoutPassword(c.server), err)
+	if c.loaded != nil {
+		failed = remedy.With(failed, "context %q is in use; choose another with --context, or none with --no-context", c.context)
+	}
 	var dial *net.OpError
 	switch {
 	case errors.Is(err, nats.ErrNoServers), errors.As(err, &dial):

@@ -165,7 +165,7 @@ subscribers and one member of a queue group.`,
 
 // demo implements `midge demo`. It starts servers and clients, traces one message, and shuts everything down.
 func (p *program) demo(d *demoFlags) error {
-	f := &traceFlags{pages: d.pages, deliver: true, timeout: demoTimeout, inboxPrefix: "_INBOX", header: []string{"Order-Id: 42"}}
+	f := &traceFlags{pages: d.pages, deliver: true, timeout: demoTimeout, header: []string{"Order-Id: 42"}}
 	var span *demoSpan
 	var fault *demoFault
 	var err error

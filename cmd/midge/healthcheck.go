@@ -38,7 +38,8 @@ func (p *program) healthcheckCommand() *cobra.Command {
 
 Without options it finds the server that runs on this machine, or in this container.
 It requests /healthz if monitoring is on, and otherwise checks that the server greets
-clients. With --server it connects as a client and sends a PING.`,
+clients. With --server or --context it connects as a client and sends a PING.
+NATS_URL and NATS_CONTEXT count only if no server is found here.`,
 		Example: `  midge healthcheck                                   # the server that runs here
   midge healthcheck -m 8080
   midge healthcheck --url 'http://10.0.0.5:8222/healthz?js-enabled-only=true'
@@ -50,9 +51,12 @@ clients. With --server it connects as a client and sends a PING.`,
 			ctx, cancel := context.WithTimeout(context.Background(), h.timeout)
 			defer cancel()
 			switch {
-			case c.Flags().Changed("server"):
+			case c.Flags().Changed("server") || c.Flags().Changed("context"):
 				return h.ping(ctx, p.stdout)
 			case c.Flags().Changed("url") || c.Flags().Changed("http_port"):
+				if !c.Flags().Changed("tlscacert") && !c.Flags().Changed("tlsca") {
+					h.connect.tlsCA = "" // NATS_CA is for the client port
+				}
 				return h.checkHealthz(ctx, p.stdout)
 			}
 			return h.checkLocalServer(ctx, p)
@@ -70,13 +74,18 @@ clients. With --server it connects as a client and sends a PING.`,
 }
 
 // checkLocalServer locates the server that runs on this host and checks its health. If the server's options cannot be
-// determined, it uses the default ports.
+// determined, it uses the server that an environment variable names, or else the default ports.
 //
 // If nothing listens on the monitoring port, checkLocalServer checks instead that the client port sends INFO. A healthy
 // server can be in that state, if the monitoring port was added to its configuration file after it started.
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 	o, err := p.runningServerOptions(h.procDir)
 	if err != nil {
+		// The selected context is not used: it would make a local server that is down look healthy.
+		if h.connect.server != "" || h.connect.context != "" {
+			fmt.Fprintln(p.stderr, "checking the server that the environment names")
+			return h.ping(ctx, p.stdout)
+		}
 		o = &conf.Options{HTTPPort: h.port}
 		o.SetDefaults()
 	}

@@ -32,7 +32,7 @@ var errHasSideEffects = errors.New("subjects below $JS. and $SYS. are not traced
 
 // trace returns the path that a message would take, and the configuration rules that determine that path.
 func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracepage.Report, error) {
-	f := &traceFlags{timeout: pageTraceTimeout, inboxPrefix: "_INBOX", connect: connectFlags{server: nats.DefaultURL, user: q.User, password: q.Password}}
+	f := &traceFlags{timeout: pageTraceTimeout, connect: connectFlags{server: nats.DefaultURL, user: q.User, password: q.Password}}
 	request, err := f.request([]string{q.Subject})
 	if err != nil {
 		return nil, err

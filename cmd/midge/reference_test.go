@@ -118,7 +118,7 @@ const flagTableHead = "| Flag | Variable | Default | Description |\n|---|---|---
 
 // These patterns match the environment variable and the default value that a flag's help text gives in parentheses.
 var (
-	helpVariable = regexp.MustCompile(` \(\$(\w+)\)`)
+	helpVariable = regexp.MustCompile(` \(\$([\w, $]+)\)`)
 	helpDefault  = regexp.MustCompile(` \(default ([^)]*)\)`)
 )
 
@@ -156,7 +156,7 @@ func flagTable(flags, shared *pflag.FlagSet) string {
 
 func flagRow(name, variable, fallback, help string) string {
 	if variable != "" {
-		variable = "`" + variable + "`"
+		variable = "`" + strings.ReplaceAll(variable, ", $", "`, `") + "`"
 	}
 	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", strings.ReplaceAll(name, "|", `\|`), variable, markdownCell(fallback), markdownCell(help))
 }

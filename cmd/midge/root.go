@@ -34,6 +34,8 @@ func (p *program) rootCommand() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          cobra.ArbitraryArgs,
 		Version:       version,
+
+		PersistentPreRunE: p.applyTimeoutVariable,
 	}
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)

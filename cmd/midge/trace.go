@@ -19,17 +19,16 @@ import (
 
 // traceFlags are the flags of midge trace.
 type traceFlags struct {
-	connect     connectFlags
-	pages       pageFlags // --html and --svg
-	header      []string  // each in the form "key:value"
-	reply       string
-	deliver     bool // deliver the message as well as tracing it
-	json        bool
-	mermaid     bool
-	timeout     time.Duration
-	follow      time.Duration // how long to keep showing what happens to the message in streams
-	explain     string        // value of --explain: the configuration file or server URL to get the rules from
-	inboxPrefix string
+	connect connectFlags
+	pages   pageFlags // --html and --svg
+	header  []string  // each in the form "key:value"
+	reply   string
+	deliver bool // deliver the message as well as tracing it
+	json    bool
+	mermaid bool
+	timeout time.Duration
+	follow  time.Duration // how long to keep showing what happens to the message in streams
+	explain string        // value of --explain: the configuration file or server URL to get the rules from
 }
 
 func (p *program) traceCommand() *cobra.Command {
@@ -70,6 +69,7 @@ receives it and no stream stores it, unless --deliver is given.`,
 	c.Flags().DurationVar(&f.follow, "follow", 0, "how long to show what happens to the message in streams")
 	c.Flags().StringVar(&f.explain, "explain", "", "also show which rules decide: `where` is a configuration file, or the url of a midge server\n"+
 		"with a user of its system account, such as nats://admin:secret@10.0.0.5:4222")
+	c.Flags().BoolP("timestamp", "T", false, "accepted as by nats trace; times are always shown")
 	c.MarkFlagsMutuallyExclusive("json", "mermaid")
 	c.MarkFlagsMutuallyExclusive("follow", "mermaid")
 	c.AddCommand(p.traceExpectCommand(), p.traceExportCommand(), p.traceRouteCommand())
@@ -79,9 +79,8 @@ receives it and no stream stores it, unless --deliver is given.`,
 // register adds the flags that are common to all commands that trace messages.
 func (f *traceFlags) register(flags *pflag.FlagSet, getenv func(string) string) {
 	f.connect.register(flags, getenv)
-	flags.StringArrayVar(&f.header, "header", nil, "`key:value` to send with the message, may be repeated")
+	flags.StringArrayVarP(&f.header, "header", "H", nil, "`key:value` to send with the message, may be repeated")
 	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, "how long to wait for all traces")
-	flags.StringVar(&f.inboxPrefix, "inbox-prefix", "_INBOX", "`subject` below which traces are received")
 }
 
 // request validates the arguments and flags, and builds the message to trace from them.
@@ -90,7 +89,7 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	if len(args) > 1 {
 		r.Payload = []byte(args[1])
 	}
-	for _, s := range []string{r.Subject, r.Reply, f.inboxPrefix} {
+	for _, s := range []string{r.Subject, r.Reply} {
 		if s != "" && !subject.ValidLiteral(s) {
 			return r, remedy.With(fmt.Errorf("%q is not a subject to publish to", s),
 				"it needs tokens joined by dots, without spaces and wildcards, such as orders.new")
@@ -126,7 +125,6 @@ func (f *traceFlags) connectTracer(r tracer.Request, more ...nats.Option) (*trac
 		}
 	}
 	nc, err := f.connect.connect("midge trace", f.timeout, append(more,
-		nats.CustomInboxPrefix(f.inboxPrefix),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { report(err) }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {

@@ -192,7 +192,7 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	}
 	x := exporter.New(settings, o)
 	defer x.Close(exportCloseTimeout)
-	source := &traceSource{nc: nc, exporter: x, log: log}
+	source := &traceSource{nc: nc, context: f.connect.loaded, exporter: x, log: log}
 	if f.stream != "" {
 		err = source.readStream(ctx, f.stream, f.queue, subjects)
 	} else {

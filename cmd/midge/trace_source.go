@@ -32,6 +32,7 @@ const (
 type traceSource struct {
 	// Immutable after construction.
 	nc       *nats.Conn
+	context  *natsContext // may be nil
 	exporter *exporter.Exporter
 	log      *lineLog
 
@@ -98,7 +99,7 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 	if durable == "" {
 		durable = exportConsumer
 	}
-	js, err := jetstream.New(s.nc)
+	js, err := s.jetStream()
 	if err != nil {
 		return err
 	}
@@ -124,6 +125,17 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 	}
 	s.group.Go("keep unsettled", func() { s.extendAckWaits(alive) })
 	return nil
+}
+
+// jetStream returns a client for the JetStream API, in the domain or under the prefix that the context names.
+func (s *traceSource) jetStream() (jetstream.JetStream, error) {
+	switch x := s.context; {
+	case x != nil && x.JSDomain != "":
+		return jetstream.NewWithDomain(s.nc, x.JSDomain)
+	case x != nil && x.JSAPIPrefix != "":
+		return jetstream.NewWithAPIPrefix(s.nc, x.JSAPIPrefix)
+	}
+	return jetstream.New(s.nc)
 }
 
 // addMessage passes a trace message from the stream to the exporter, and acknowledges it when the exporter is done

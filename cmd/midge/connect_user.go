@@ -1,0 +1,95 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+)
+
+// userOptions returns the nats.go options that authenticate the user. It sets c.publicKey if the user has a key.
+func (c *connectFlags) userOptions() (o []nats.Option, err error) {
+	if c.user != "" {
+		o = append(o, nats.UserInfo(c.user, c.password))
+	}
+	if c.token != "" {
+		o = append(o, nats.Token(c.token))
+	}
+	token, keys, err := c.readUserKeys()
+	if err != nil {
+		return nil, err
+	}
+	sign := func([]byte) ([]byte, error) { return nil, nil } // a bearer JWT needs no signature
+	if keys != nil {
+		if c.publicKey, err = keys.PublicKey(); err != nil {
+			return nil, fmt.Errorf("key of the user: %w", err)
+		}
+		sign = keys.Sign
+	}
+	switch {
+	case token != "":
+		o = append(o, nats.UserJWT(func() (string, error) { return token, nil }, sign))
+	case keys != nil:
+		o = append(o, nats.Nkey(c.publicKey, sign))
+	}
+	return o, nil
+}
+
+// jwtPrefix is how every JWT begins: {" in base64.
+const jwtPrefix = "eyJ"
+
+// readUserKeys returns the user's JWT and key pair. Either may be absent.
+func (c *connectFlags) readUserKeys() (token string, keys nkeys.KeyPair, err error) {
+	if c.creds != "" {
+		text, err := c.readSecret(c.creds) // read once, since it may be a pipe
+		if err != nil {
+			return "", nil, fmt.Errorf("credentials file: %w", err)
+		}
+		if token, err = parseUserJWT(text); err == nil {
+			keys, err = nkeys.ParseDecoratedUserNKey(text)
+		}
+		if err != nil {
+			return "", nil, remedy.With(fmt.Errorf("credentials file %q: %w", c.creds, err),
+				"the file holds a user's JWT and seed, each between a BEGIN and an END line; for a seed alone, use --nkey")
+		}
+		return token, keys, nil
+	}
+	if token = c.jwt; token != "" && !strings.HasPrefix(token, jwtPrefix) {
+		text, err := c.readSecret(c.jwt)
+		if err == nil {
+			token, err = parseUserJWT(text)
+		}
+		if err != nil {
+			return "", nil, fmt.Errorf("JWT file: %w", err)
+		}
+	}
+	if keys, err := nkeys.FromSeed([]byte(c.seed)); err == nil && c.nkey == "" {
+		return token, keys, nil
+	}
+	if file := cmp.Or(c.nkey, c.seed); file != "" {
+		text, err := c.readSecret(file)
+		if err != nil {
+			return "", nil, fmt.Errorf("nkey file: %w", err)
+		}
+		if keys, err = nkeys.ParseDecoratedUserNKey(text); err != nil {
+			return "", nil, remedy.With(fmt.Errorf("nkey file %q: %w", file, err), "the file holds one line that starts with SU")
+		}
+	}
+	return token, keys, nil
+}
+
+// parseUserJWT returns the JWT in text. The nkeys package returns all of a text in which it finds no BEGIN line. That
+// may include a seed, so it must not be sent to the server unchecked.
+func parseUserJWT(text []byte) (string, error) {
+	token, err := nkeys.ParseDecoratedJWT(text)
+	token = strings.TrimSpace(token)
+	if err != nil || !strings.HasPrefix(token, jwtPrefix) || strings.ContainsAny(token, " \t\r\n") {
+		return "", errors.New("no JWT found")
+	}
+	return token, nil
+}
