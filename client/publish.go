@@ -27,10 +27,13 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	if op == protocol.OpHPub && p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
-		if trace.Wanted(m.Header(), acc.Tracing() != nil) && !c.startTrace(m) {
-			pub.Pop()
-			return nil
-		}
+	}
+	if acc.IsWatched() {
+		c.conn.MatchWatches(m)
+	}
+	if m.HdrLen > 0 && m.WantsTrace() && !c.startTrace(m) {
+		pub.Pop()
+		return nil
 	}
 	err := c.publishMsg(pub, m)
 	if err == nil && !c.verbose && !c.pedantic {

@@ -53,14 +53,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	if h.Dest != "" && (len(h.Dest) > c.server.broker.MaxSubjectLen() || !subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
 		return
 	}
-	export := c.conn.AdmitExport(acc, p.Reply, &h)
-	if export == nil && h.Dest == "" {
-		return
-	}
-	r := c.conn.NewRecorder(h, acc, p.Subject, p.Size)
-	r.SetExport(export)
-	r.Fail(trace.MaxPayload)
-	c.conn.Publisher().FinishTrace(r)
+	c.conn.TraceTooLarge(h, acc, p)
 }
 
 // shouldSample decides at random whether to trace a message that has a traceparent header. It returns true with the

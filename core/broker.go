@@ -22,6 +22,9 @@ type Broker struct {
 	latencies             Latencies
 	limitsChanged         func(acc *Account)
 	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
+	reportInbox           string // last token of the subject on which other servers report about traces
+	// hiddenTraceWatch shows the operator the whole of traces that an account's destination gets in a hidden view. [D-11]
+	hiddenTraceWatch *Watch
 
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
@@ -32,6 +35,7 @@ type Broker struct {
 
 	mu       sync.Mutex // serializes writes to the accounts map; reads need no lock
 	accounts sync.Map   // string -> *Account
+	watches  []*Watch   // guarded by mu
 
 	traffic, clientTraffic    inOutTraffic            // traffic of all connections, and of clients only
 	subscriptions             atomic.Int64            // number of subscriptions in all accounts
@@ -51,7 +55,11 @@ type Broker struct {
 	server      atomic.Pointer[trace.Server]
 	seq         atomic.Uint64                   // last sequence number returned by NextSeq
 	spanExport  atomic.Pointer[spanExportState] // nil unless spans are exported
-	tracePolicy atomic.Pointer[TracePolicy]
+	tracePolicy atomic.Pointer[TracePolicy]     // never nil
+
+	systemAccount               atomic.Pointer[Account]                    // nil if there is none
+	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSystemMembers
+	domainReports, watchReports reportTable
 }
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
@@ -59,6 +67,8 @@ func New(g *group.Group, log Logger) *Broker {
 	b := &Broker{goroutines: g, log: log, processorCount: runtime.GOMAXPROCS(0)}
 	b.drops = drops.NewLedger("", &b.dropExamples)
 	b.SetSizeLimits(defaultMaxPayload, 0)
+	b.SetTracePolicy(TracePolicy{})
+	b.initReports()
 	b.Account(GlobalAccount)
 	return b
 }

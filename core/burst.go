@@ -7,7 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
-	"github.com/midge-nats/midge/trace"
 )
 
 // burst is a run of messages to one subject within one read from a client or another server. Permissions and
@@ -52,9 +51,10 @@ var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 // begins with linePrefix. Both m and linePrefix point into the read buffer.
 //
 // No burst begins if linePrefix is nil, as it is for a message with a reply subject. Nor does one begin if the account
-// has mappings or m names queue groups, because each message may then go to different receivers.
+// has mappings or m names queue groups, because each message may then go to different receivers. After a traced
+// message, a watch may want the next one.
 func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
-	if linePrefix == nil || len(m.Queues) > 0 || m.Account.Mappings() != nil {
+	if linePrefix == nil || len(m.Queues) > 0 || m.Trace != nil || m.Account.Mappings() != nil {
 		return
 	}
 	b := &p.burst
@@ -87,7 +87,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 // headerPreventsBurst reports whether a message has to be processed individually because of its headers: they ask for
 // tracing, or the message comes from a leafnode and has a request info header.
 func (p *Publisher) headerPreventsBurst(header []byte) bool {
-	return trace.Wanted(header, p.burst.account.acc.Tracing() != nil) ||
+	return p.burst.account.acc.mentionsTracing(header) ||
 		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader)
 }
 
@@ -118,6 +118,9 @@ func (p *Publisher) endBurst() {
 		b.account.cache.CountRepeatedMatches(b.repeatCount)
 		if b.clientCount+len(p.links) == 0 {
 			p.dropBurst()
+		}
+		if watches := b.account.acc.watches.Load(); watches != nil {
+			p.skipBurst(*watches)
 		}
 		p.truncateLinks(0)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // Drops returns the ledger that counts the account's dropped messages, or nil if none has been dropped.
@@ -52,6 +53,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
+	m.recordDrop(r)
 	p.dropCount++
 	l := p.broker.drops
 	if m.Account != nil {
@@ -64,10 +66,23 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 // DropTooLarge counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
 // because only the control line of such a message is read.
 func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
-	m := p.Push()
-	m.Account, m.Subject = acc, subject
+	m := p.pushUnread(acc, subject)
+	if acc != nil && acc.IsWatched() {
+		p.conn.MatchWatches(m)
+	}
+	if m.Trace != nil {
+		m.Trace.Fail(trace.MaxPayload)
+	}
 	p.Drop(m, drops.MaxPayload, nil)
 	p.Pop()
+}
+
+// pushUnread pushes an empty Msg in place of a message whose content was not read.
+func (p *Publisher) pushUnread(acc *Account, subject []byte) *Msg {
+	m := p.Push()
+	m.Account, m.Subject = acc, subject
+	m.setWire(nil, nil)
+	return m
 }
 
 // keepDropExample stores the subject, sender and receiver of a dropped message in the ledger l, for diagnostics. It
@@ -108,6 +123,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	if !m.From.IsClient() && !m.From.IsLink() || p.dropIfLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
 	}
+	m.recordDrop(drops.NoInterest)
 	p.dropCount++
 	st := &p.stateFor(m.Account).stats
 	if st.noInterest++; st.noInterest == 1 {

@@ -51,15 +51,16 @@ func (b *Broker) defaultTracing() *Tracing {
 	return nil
 }
 
-// AdmitExport decides whether this server exports spans for an incoming message. It returns the state for exporting
+// admitExport decides whether this server exports spans for an incoming message. It returns the state for exporting
 // them, or nil if no spans are exported. [O-1] [O-6]
-func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.Export {
+func (c *Conn) admitExport(acc *Account, reply []byte, h *trace.Headers, d *domainTrace) *trace.Export {
 	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
 	if x == nil || link && isFromStream(reply) {
 		return nil
 	}
 	e, announced, ok := h.NewExport(link, x.Adhoc())
-	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer()) {
+	// Inside a domain that hides itself, the header is an outsider's; only h.Parent comes from a server of the domain.
+	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer() && (h.Parent != "" || !d.hides())) {
 		return nil
 	}
 	return &e
@@ -97,7 +98,7 @@ func isFromStream(reply []byte) bool {
 // publisher's message stack is full. [T-28] [O-15]
 func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	e := m.Trace.Export()
-	if e == nil {
+	if e == nil || m.Trace.View() != trace.ViewFull { // [D-9]
 		return p.pushWithHeader(m, trace.HopHeader, hop)
 	}
 	n := p.pushEmptyCopy(m)

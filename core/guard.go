@@ -35,6 +35,9 @@ func withPanicRecovery(h MsgHandler) MsgHandler {
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
 		var err error
 		defer p.recoverTo(p.checkpoint(), "the handler of", s.subject, &err)
+		if w := m.watchState(); w != nil {
+			return p.handleWatched(h, s, m, w)
+		}
 		return h(p, s, m)
 	}
 }

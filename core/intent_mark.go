@@ -40,23 +40,27 @@ func (t *linkTarget) encodeIntent(m *Msg) {
 }
 
 // SetQueues sets the queue group names that another server sent with m. Some special names encode metadata instead of a
-// group; SetQueues decodes them into m's intent and stream position. m.Account and m.Subject must already be set.
-func (p *Publisher) SetQueues(m *Msg, names [][]byte) {
+// group; SetQueues decodes them into m's intent and stream position. m.Account and m.Subject must already be set. The
+// result reports whether a name is about tracing, in which case Conn.ContinueWatch must see the message.
+func (p *Publisher) SetQueues(m *Msg, names [][]byte) (hasTraceMark bool) {
 	m.Queues, m.QueuesOnly = names, true
-	if len(names) > 0 {
-		p.readMarks(m)
-	}
+	return len(names) > 0 && p.readMarks(m)
 }
 
-func (p *Publisher) readMarks(m *Msg) {
+func (p *Publisher) readMarks(m *Msg) (hasTraceMark bool) {
 	for _, name := range m.Queues {
+		if name[0] != '$' {
+			continue
+		}
+		hasTraceMark = hasTraceMark || isTraceMark(name)
 		if isEncodedPosition(name) {
 			p.readPosition(m, name)
 		}
-		for intent := IntentUserSubject; intent < IntentServer && name[0] == '$'; intent++ {
+		for intent := IntentUserSubject; intent < IntentServer; intent++ {
 			if string(name) == intentQueueNames[intent] {
 				m.intent = intent
 			}
 		}
 	}
+	return hasTraceMark
 }

@@ -34,7 +34,7 @@ type Msg struct {
 	From Kind
 	// ToGateways allows the message to be forwarded to other clusters, regardless of From.
 	ToGateways bool
-	// Trace is nil unless this message is traced.
+	// Trace is nil unless this message is traced or watched. Trace.Requested tells the two apart.
 	Trace *trace.Recorder
 
 	linkMetadata
@@ -69,7 +69,10 @@ func (m *Msg) Header() []byte { return m.Wire[:m.HdrLen] }
 // WantsTrace reports whether the headers mention tracing, in which case Conn.StartTrace decides whether the message is
 // traced. The check is fast for nearly all messages.
 func (m *Msg) WantsTrace() bool {
-	return m.HdrLen > 0 && trace.Wanted(m.Header(), m.Account != nil && m.Account.Tracing() != nil)
+	if m.Account == nil {
+		return trace.Wanted(m.Header(), false)
+	}
+	return m.Account.mentionsTracing(m.Header())
 }
 
 // Payload returns the message without its header block.

@@ -78,7 +78,10 @@ const ReplicationPrefix = "$SYS._STREAMS."
 const apiPrefix = protocol.StreamPrefix + "API."
 
 // MarkSystem marks the account as the system account.
-func (a *Account) MarkSystem() { a.isSystem.Store(true) }
+func (a *Account) MarkSystem() {
+	a.isSystem.Store(true)
+	a.broker.systemAccount.Store(a)
+}
 
 // IsSystem reports whether a is the system account.
 func (a *Account) IsSystem() bool { return a.isSystem.Load() }
@@ -113,7 +116,7 @@ func (a *Account) classifySubject(s []byte) subjectClass {
 	case subject.HasPrefix(rest, "REQ."):
 		return classRequest
 	case !a.isSystem.Load():
-	case subject.HasPrefix(rest, "SERVER."), subject.HasPrefix(rest, "LATENCY.M2."):
+	case subject.HasPrefix(rest, "SERVER."), subject.HasPrefix(rest, "LATENCY.M2."), subject.HasPrefix(s, reportPrefix):
 		return classServerEvent
 	case subject.HasPrefix(rest, "_INBOX.") && bytes.HasSuffix(rest, []byte(".CONNS")):
 		return classServerResponse

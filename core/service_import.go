@@ -128,6 +128,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 		return false
 	}
 	n.Account, n.From, n.intent, n.importedBy, n.crossedAccount = im.From, m.From, m.intent, im, true
+	n.Trace = m.Trace.Watch()
 	if n.firstImport, n.originalRequest = m.firstImport, m.originalRequest; n.firstImport == nil {
 		n.firstImport, n.originalRequest = im, m
 	}
@@ -157,7 +158,7 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 		return true
 	}
 	r.ServiceImport(im.From.name, string(m.Subject), string(n.Subject))
-	return !r.Only() || im.Export.AllowTrace
+	return !r.Only() || m.mayTraceInto(im.From, im.Export.AllowTrace)
 }
 
 // sendRequest publishes n, the copy of the request m in the exporting account, and adds the response table entries
@@ -267,9 +268,9 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 		n.header = protocol.AppendWithIdentity(n.header[:0], m.Header(), requestInfoHeader, info.text)
 		hdr = n.header
 	}
-	if m.Trace != nil && !im.Export.AllowTrace {
+	if m.Trace.Requested() && !m.mayTraceInto(im.From, im.Export.AllowTrace) {
 		hdr = withTracingDisabled(hdr)
-	} else if m.Trace != nil {
+	} else if m.Trace.Requested() {
 		n.Trace = m.Trace
 		dest := cmp.Or(m.traceDest, m.Trace.Dest())
 		// A trace that is only exported as OpenTelemetry spans has no destination subject. [O-2]

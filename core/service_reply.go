@@ -78,7 +78,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 	if im != nil {
 		// The response is published as the importing account's own message (KindAccount), so it may be sent to any
 		// kind of connection.
-		n.Account, n.From, n.crossedAccount = im.importer, KindAccount, true
+		n.Account, n.From, n.crossedAccount, n.Trace = im.importer, KindAccount, true, m.Trace.Watch()
 		// The requester chose the reply subject, so keep the response away from reserved subjects. Flow control
 		// subjects are an exception, because a client may be responding to a consumer's flow control request. The
 		// exception does not apply if a server generated the response (IntentUserSubject, IntentAPIResponse).
@@ -133,11 +133,13 @@ func (m *Msg) applyMappings() bool {
 // which case n must not be published. [T-48]
 func copyResponse(n, m *Msg) bool {
 	r := m.Trace
-	if r == nil {
+	if r != nil {
+		r.ServiceImport(n.Account.name, string(m.Subject), string(n.Subject))
+	}
+	if !r.Requested() {
 		n.Wire, n.HdrLen, n.HdrText, n.SizeText = m.Wire, m.HdrLen, m.HdrText, m.SizeText
 		return true
 	}
-	r.ServiceImport(n.Account.name, string(m.Subject), string(n.Subject))
 	n.setWire(protocol.AppendWithHeader(nil, m.Header(), trace.DestHeader, trace.DestDisabled), m.Payload())
 	return !r.Only()
 }

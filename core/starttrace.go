@@ -25,6 +25,8 @@ type TraceRules struct {
 // must be dropped, in which case no trace is published. [trace.md 2.4] [T-53]
 func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 	h, ok := trace.Scan(m.Header())
+	size := m.Size() // as received
+	m.removeViewHeader()
 	if !ok {
 		return true
 	}
@@ -64,21 +66,56 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 			return false
 		}
 	}
-	export := c.AdmitExport(m.Account, m.Reply, &h)
-	if export != nil || h.Dest != "" {
-		m.Trace = c.NewRecorder(h, m.Account, m.Subject, m.Size())
-		m.Trace.SetExport(export)
-	}
-	if export == nil {
-		c.removeParentHeader(m)
-	}
+	c.attachTrace(m, h, size)
 	return true
 }
 
-// NewRecorder begins the trace of a message that was received on this connection. The size argument is the message's
-// size in bytes, including its headers.
-func (c *Conn) NewRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
-	in := trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Account: acc.Name(), Subject: string(subj)}
+// attachTrace sets m.Trace for a message that may be traced, unless the trace would go nowhere. If the message is
+// watched, the new Recorder takes over m's reference to the watch's.
+func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
+	d := c.enterDomain(m.Account, &h, m.Queues)
+	export := c.admitExport(m.Account, m.Reply, &h, d)
+	// A domain that hides its inside passes the header on unchanged, and does not trust it. [D-9]
+	if export == nil && !d.hides() {
+		c.removeParentHeader(m)
+	}
+	if export == nil && h.Dest == "" {
+		return
+	}
+	if d.hides() && h.External && h.Dest != "" && !c.isInsideDomain() {
+		c.addWatch(m, c.broker.hiddenTraceWatch)
+	}
+	r := c.newRecorder(h, m.Account, m.Subject, size)
+	r.SetExport(export)
+	if d != nil {
+		r.SetView(d.view)
+		r.SetState(d)
+	}
+	if m.Trace != nil {
+		r.SetWatch(m.Trace)
+	}
+	m.Trace = r
+}
+
+// TraceTooLarge traces a message that exceeds its sender's max_payload, and of which p has read only the beginning.
+// [T-23]
+func (c *Conn) TraceTooLarge(h trace.Headers, acc *Account, p *protocol.Parser) {
+	m := c.publisher.pushUnread(acc, p.Subject)
+	m.Reply = p.Reply
+	if c.attachTrace(m, h, p.Size); m.Trace != nil {
+		m.Trace.Fail(trace.MaxPayload)
+	}
+	c.publisher.Pop()
+}
+
+// newRecorder begins the trace of a message that was received on this connection. acc is nil if the account is unknown.
+// The size argument is the message's size in bytes, including its headers.
+func (c *Conn) newRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
+	in := trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Subject: string(subj)}
+	if acc != nil {
+		in.Account = acc.name
+	}
+	h.Redact(c.broker.tracePolicy.Load().Redact)
 	return trace.NewRecorder(h, in, size, time.Now())
 }
 

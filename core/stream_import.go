@@ -124,11 +124,11 @@ func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (deli
 	delivered = true
 	if r := m.Trace; r != nil {
 		r.StreamExport(s.acc.name, string(n.Subject))
-		if !im.AllowTrace {
-			n.Trace = nil
+		if !m.mayTraceInto(s.acc, im.AllowTrace) {
+			n.Trace = r.Watch()
 		}
 	}
-	if m.Trace == nil || im.AllowTrace || !m.Trace.Only() {
+	if n.Trace == m.Trace || !m.Trace.Only() {
 		delivered = s.handler(p, s, n)
 	}
 	p.Pop()

@@ -57,7 +57,7 @@ func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 // group is added to the target.
 func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue string) {
 	im := sub.viaImport
-	untraced := im != nil && !im.AllowTrace
+	untraced := im != nil && m.Trace != nil && !m.mayTraceInto(sub.original.acc, im.AllowTrace)
 	if im != nil && im.toLocal == nil {
 		im = nil
 	}
@@ -109,7 +109,9 @@ func (p *Publisher) AddTarget(c *Conn, reply []byte, queues []string) {
 	t := p.newLinkTarget(c)
 	t.reply = reply
 	for _, q := range queues {
-		t.addQueue(q)
+		if !isTraceMark(q) {
+			t.addQueue(q)
+		}
 	}
 }
 
@@ -326,76 +328,4 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		c.checkBacklog()
 	}
 	return ""
-}
-
-// sendTraced sends a traced message over a link, with a header that gives its hop number, and records the egress in the
-// trace. A trace-only message is not sent if the other server does not support tracing. It returns "", or a
-// trace.NotDelivered reason. [T-28] [T-33]
-func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
-	r, c := m.Trace, t.conn
-	if t.untraced {
-		return p.sendUntraced(t, m)
-	}
-	e := trace.Egress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Hop: r.NextHop()}
-	if acc := c.Account(); acc != nil && acc.name != r.Account() {
-		e.Account = acc.name // [T-27]
-	}
-	if e.Error = c.sendDeniedReason(p.localSubject(t.renamingImport, m.Subject), ""); e.Error != "" {
-		r.Egress(e)
-		return e.Error
-	}
-	switch {
-	case !c.peerSupportsTracing.Load() && r.Only():
-		e.Error = trace.NotDeliveredNoSupport
-		r.Egress(e)
-		return e.Error
-	case !c.peerSupportsTracing.Load():
-		e.Error = trace.DeliveredNoSupport
-	}
-	n := p.pushHop(m, e.Hop)
-	if n == nil {
-		return trace.NotDeliveredClientClosed
-	}
-	// If only the added trace headers make the message too large, send it untraced: tracing must not lose a message.
-	// [T-58]
-	if !r.Only() && !c.acceptsPayload(n.Size()) && c.acceptsPayload(m.Size()) {
-		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
-		e.Error = trace.DeliveredUntraced
-	}
-	failed := p.sendToTarget(t, n)
-	p.Pop()
-	if failed != "" {
-		e.Error = failed
-	}
-	r.Egress(e)
-	return failed
-}
-
-// withoutTraceHeaders returns hdr without the NATS tracing headers. The result is never longer than hdr. A traceparent
-// header is kept, because it belongs to the application.
-func withoutTraceHeaders(hdr []byte) []byte {
-	for _, name := range []string{trace.DestHeader, trace.HopHeader, trace.ParentHeader} {
-		hdr = protocol.AppendWithoutHeader(nil, hdr, name)
-	}
-	return hdr
-}
-
-// sendUntraced sends m to a leafnode with tracing turned off, because m passed through an import that does not allow
-// tracing. The trace ends at the import, and a header tells the other server not to start a new trace. A trace-only
-// message is not sent, but counts as delivered. It returns "", or a trace.NotDelivered reason. [T-49]
-func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
-	m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamingImport, m.Subject)))
-	if m.Trace.Only() {
-		return ""
-	}
-	n := p.pushEmptyCopy(m)
-	if n == nil {
-		return trace.NotDeliveredClientClosed
-	}
-	if n.setWire(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
-		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
-	}
-	failed := p.sendToTarget(t, n)
-	p.Pop()
-	return failed
 }

@@ -1,6 +1,11 @@
 package core
 
-import "github.com/midge-nats/midge/trace"
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
 
 // TracePolicy is the operator's configuration of who sees a trace. It is immutable. [trace-control.md 1]
 type TracePolicy struct {
@@ -20,6 +25,31 @@ func (b *Broker) SetTracePolicy(p TracePolicy) { b.tracePolicy.Store(&p) }
 // SetTraceView sets the account's view, which counts only if it is stricter than the server's. [D-2]
 func (a *Account) SetTraceView(v trace.View) { a.traceView.Store(uint32(v)) }
 
+// OutsiderView returns the view of the account's messages for everybody but insiders: the stricter of the server's and
+// the account's. [D-2]
+func (a *Account) OutsiderView() trace.View {
+	return max(a.broker.tracePolicy.Load().View, trace.View(a.traceView.Load()))
+}
+
+// hasViews reports whether the server or the account has any setting about views.
+func (a *Account) hasViews() bool {
+	p := a.broker.tracePolicy.Load()
+	return p.Domain != "" || len(p.Insiders) > 0 || a.OutsiderView() != trace.ViewFull
+}
+
+// mentionsTracing reports whether Conn.StartTrace must see a message of the account with the header block hdr. Where
+// there are insiders, that includes untraced messages from which it has to remove trace.ViewHeader.
+func (a *Account) mentionsTracing(hdr []byte) bool {
+	return trace.Wanted(hdr, a.Tracing() != nil) || len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
+}
+
+// isInsider reports whether c is a client that may ask for full traces. In operator mode only public keys count, because
+// an account chooses the names in its JWTs itself. [D-2] [D-3]
+func (c *Conn) isInsider() bool {
+	g, insiders := c.Grant(), c.broker.tracePolicy.Load().Insiders
+	return c.Kind().IsClient() && g != nil && (slices.Contains(insiders, g.Account.name) || g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
+}
+
 // TracePeer is what the other server of a link has announced about tracing.
 type TracePeer struct {
 	ServerID string
@@ -29,3 +59,13 @@ type TracePeer struct {
 
 // SetTracePeer records the announcement of the other server. It may be called at any time, from any goroutine.
 func (c *Conn) SetTracePeer(p TracePeer) { c.tracePeer.Store(&p) }
+
+// isInsideDomain reports whether c leads to another server of this server's tracing domain. The servers of a cluster that
+// announce no domain form one, so that an account's view needs no other setting. [D-1] [D-13]
+func (c *Conn) isInsideDomain() bool {
+	peer := c.tracePeer.Load()
+	if peer == nil || !peer.Watches || peer.Domain != c.broker.tracePolicy.Load().Domain {
+		return false
+	}
+	return c.Kind().IsRoute() || c.Kind().IsGateway() && peer.Domain != ""
+}

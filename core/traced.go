@@ -13,9 +13,11 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	if im := sub.viaImport; im != nil {
 		r.StreamExport(sub.original.acc.name, string(p.deliverySubject(sub, m)))
 		switch {
-		case im.AllowTrace:
+		case m.mayTraceInto(sub.original.acc, im.AllowTrace):
 		case r.Only(): // [T-49]
 			return ""
+		case r.Watch() != nil:
+			r = r.Watch()
 		default:
 			return p.deliver(sub, m)
 		}
@@ -26,16 +28,23 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	} else {
 		failed = p.deliver(sub, m)
 	}
-	e := trace.Egress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Subscription: sub.subject, Queue: sub.queue, Error: failed}
-	if acc := c.Account(); acc != nil && acc.name != r.Account() {
-		e.Account = acc.name
-	}
+	e := c.newEgress("")
+	e.Subscription, e.Queue, e.Error = sub.subject, sub.queue, failed
 	r.Egress(e)
 	if failed == "" && r.Only() {
 		// nats-server's statistics count a trace-only delivery as a delivery. [T-54]
 		p.stateFor(m.Account).stats.out.add(m.Size())
 	}
 	return failed
+}
+
+// newEgress returns the egress event of a delivery to c. The hop id is empty for a client. [T-27]
+func (c *Conn) newEgress(hop string) trace.Egress {
+	e := trace.Egress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Hop: hop}
+	if acc := c.Account(); acc != nil {
+		e.Account = acc.name
+	}
+	return e
 }
 
 // checkDelivery simulates the delivery of the trace-only message m to sub. It returns the reason why the delivery would
@@ -85,14 +94,29 @@ func (p *Publisher) publishTraces() {
 	now := time.Now()
 	for i, r := range p.traces {
 		p.traces[i] = nil
-		if server != nil && r.Dest() != "" {
-			p.publishTrace(server, r, now)
+		watched, requested := r.Watch(), r.Requested()
+		if requested {
+			p.finishRequested(server, r, now)
 		}
-		if !p.exportTrace(server, r) {
-			r.Free()
+		if !requested || watched != nil && watched.Release() {
+			p.finishWatched(watched)
 		}
 	}
 	p.traces = p.traces[:0]
+}
+
+// finishRequested publishes as much of a trace as its view allows, and exports all of it. [D-11]
+func (p *Publisher) finishRequested(server *trace.Server, r *trace.Recorder, now time.Time) {
+	switch {
+	case server == nil || r.Dest() == "":
+	case r.View() == trace.ViewFull:
+		p.publishTrace(server, r, now)
+	case r.View() == trace.ViewOpaque:
+		p.finishOpaque(server, r, r.State().(*domainTrace))
+	}
+	if !p.exportTrace(server, r) {
+		r.Free()
+	}
 }
 
 func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now time.Time) {

@@ -143,7 +143,7 @@ func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core
 		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
 	}
 	from, imported := p.Requester(m)
-	r.clientAccount, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && m.Trace == nil
+	r.clientAccount, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && !m.Trace.Requested()
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
 		r.clientInfo = bytes.Clone(info)
 		if !imported {

@@ -104,7 +104,7 @@ func truncateHeader(block string, space int) (cut string, omitted int) {
 			omitted++
 			continue
 		}
-		b.WriteString(name + ": " + value + "\r\n")
+		writeHeader(&b, name, value)
 	}
 }
 

@@ -62,7 +62,7 @@ func (e *Export) Announcement() string {
 // true, a message without any trace context starts a new trace. [O-1] [O-5] [O-16]
 func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool) {
 	var c traceparentSelector
-	var announcement string
+	announcement := h.Parent
 	for p := (headerIterator[string]{h.block}); ; {
 		name, value, more := p.next()
 		if !more {

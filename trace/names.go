@@ -50,7 +50,13 @@ const (
 
 // IsWarning reports whether the error text of an egress is only a warning: the message was delivered, but the
 // receiving server will not send a trace message for it.
-func IsWarning(text string) bool { return text == DeliveredNoSupport || text == DeliveredUntraced }
+func IsWarning(text string) bool {
+	switch text {
+	case DeliveredNoSupport, DeliveredUntraced, DeliveredNoWatch, DeliveredOtherSystem, DeliveredWatchLimit:
+		return true
+	}
+	return false
+}
 
 // MaxPayload is the ingress error for a message whose declared size exceeds the connection's maximum payload. [T-22]
 const MaxPayload = "maximum payload exceeded"
@@ -60,8 +66,10 @@ const NoLeader = "stream has no leader"
 
 // PublishDenied returns the ingress error for a message on a subject that the connection may not publish to. [T-22]
 func PublishDenied(subject string) string {
-	return "Permissions Violation for Publish to " + strconv.Quote(subject)
+	return publishDeniedPrefix + strconv.Quote(subject)
 }
+
+const publishDeniedPrefix = "Permissions Violation for Publish to "
 
 // ReplyDenied returns the ingress error of a message with a reserved reply
 // subject. [T-22]

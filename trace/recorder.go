@@ -3,6 +3,7 @@ package trace
 // This file is on the hot path of traced messages.
 
 import (
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -85,7 +86,10 @@ type Recorder struct {
 	start   time.Time // time of the ingress
 	hops    int       // number of hop ids issued by NextHop
 	events  []event
-	export  *Export      // nil unless this server exports spans for the message
+	export  *Export   // nil unless this server exports spans for the message
+	watch   *Recorder // see SetWatch
+	view    View
+	state   any          // see SetState
 	refs    atomic.Int32 // reference count; see Hold and Release
 }
 
@@ -128,7 +132,18 @@ func (r *Recorder) AsksForRoom() bool { return r.headers.Room }
 func (r *Recorder) Account() string { return r.ingress.Account }
 
 // Fail records that the message was refused on ingress. [T-22]
-func (r *Recorder) Fail(text string) { r.events[0].errorText = text }
+func (r *Recorder) Fail(text string) {
+	r.events[0].errorText = text
+	if r.watch != nil {
+		r.watch.events[0].errorText = text
+	}
+}
+
+// SetState attaches the server's own data about the trace to the recorder.
+func (r *Recorder) SetState(state any) { r.state = state }
+
+// State returns the value passed to SetState, or nil.
+func (r *Recorder) State() any { return r.state }
 
 // Mapping records that an account mapping rewrote the subject of a message from a client or leafnode. The "to" argument
 // is the new subject. [T-24]
@@ -163,10 +178,15 @@ func (r *Recorder) JetStream(stream string) *JetStreamEvent {
 }
 
 // NextHop returns a new hop id for a copy of the message that is forwarded over a route, leafnode or gateway. The id
-// is used up even if the copy is not sent. [T-28]
+// is used up even if the copy is not sent. Unless the view is ViewFull, its last number is random, so that it reveals
+// nothing about the path. [T-28] [D-8]
 func (r *Recorder) NextHop() string {
 	r.hops++
 	n := strconv.Itoa(r.hops)
+	if r.view != ViewFull {
+		const smallest = 100_000_000 // with nine digits
+		n = strconv.Itoa(smallest + rand.IntN(9*smallest))
+	}
 	if r.headers.Hop == "" {
 		return n
 	}
@@ -208,6 +228,9 @@ func (r *Recorder) Egress(e Egress) {
 func (r *Recorder) addEvent(e event) {
 	e.sinceIngress = time.Since(r.start)
 	r.events = append(r.events, e)
+	if w := r.watch; w != nil && w != r && !e.connKind.isLink() {
+		w.events = append(w.events, e)
+	}
 }
 
 // Hold adds a reference to the recorder on behalf of asynchronous work, such as storing the message in a stream. The
@@ -227,5 +250,6 @@ func (r *Recorder) Free() {
 	clear(r.events)
 	r.events = r.events[:0]
 	r.headers, r.ingress, r.hops, r.export = Headers{}, Ingress{}, 0, nil
+	r.watch, r.view, r.state = nil, ViewFull, nil
 	recorderPool.Put(r)
 }

@@ -38,6 +38,13 @@ type Headers struct {
 	// Detail is set if the trace message is to include the [StreamDetail] of JetStream events; see [DetailHeader].
 	Detail bool
 
+	// FullView is set if the sender asks for [ViewFull]; see [ViewHeader].
+	FullView bool
+
+	// Parent, if not empty, replaces the value of the [ParentHeader]. Scan does not set it: inside a tracing domain
+	// that value travels beside the message. [D-9]
+	Parent string
+
 	// External is set if tracing is requested by a sampled traceparent header and there is no [DestHeader]. The trace
 	// message then goes to the account's configured destination. [T-6]
 	External bool
@@ -248,6 +255,8 @@ func collectHeaders(block string, external bool) Headers {
 			first(&h.OriginAccount, value)
 		case AcceptEncodingHeader:
 			first(&h.AcceptEncoding, value)
+		case ViewHeader:
+			h.FullView = value == ViewFull.String()
 		case RoomHeader:
 			h.Room = true
 		case DetailHeader:

@@ -27,6 +27,7 @@ type Server struct {
 	// account-scoped replication traffic. It is 0 if JetStream is disabled.
 	Flags int
 
+	opaque     bool // see Opaque
 	once       sync.Once
 	jsonPrefix []byte
 }
@@ -36,6 +37,9 @@ type Server struct {
 func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
 	s.once.Do(s.encode)
 	dst = append(dst, s.jsonPrefix...)
+	if s.opaque {
+		seq = 0
+	}
 	dst = strconv.AppendUint(dst, seq, 10)
 	dst = append(dst, `,"time":"`...)
 	dst = appendTime(dst, now.UTC(), &lastUTCSecond)
@@ -69,7 +73,9 @@ func (s *Server) encode() {
 		}
 		b = append(b, '}')
 	}
-	b = strconv.AppendBool(append(b, `,"jetstream":`...), s.JetStream)
-	b = strconv.AppendInt(append(b, `,"flags":`...), int64(s.Flags), 10)
+	if !s.opaque {
+		b = strconv.AppendBool(append(b, `,"jetstream":`...), s.JetStream)
+		b = strconv.AppendInt(append(b, `,"flags":`...), int64(s.Flags), 10)
+	}
 	s.jsonPrefix = append(b, `,"seq":`...)
 }

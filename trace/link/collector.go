@@ -62,6 +62,15 @@ func (c *Collector) Add(m *trace.Message) bool {
 	return true
 }
 
+// AddRoot makes m the root of the tree, whatever the kind of its ingress. A watch needs it, because its trace may begin
+// with a message from a leafnode. Call it before Add. [D-20]
+func (c *Collector) AddRoot(m *trace.Message) {
+	if m != nil && len(m.Events) > 0 {
+		c.root = m
+		c.bytes += m.Memory()
+	}
+}
+
 // Len returns the number of messages that the collector holds, including the unlinked ones.
 func (c *Collector) Len() int {
 	n := len(c.byHop) + len(c.unlinked)

@@ -55,7 +55,7 @@ var graph = []layer{
 
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol", "internal/pubsub/subject"}},
-	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace"}},
+	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", compress}}, // they work with trace messages from any server

@@ -138,6 +138,10 @@ func (s *System) WatchServers() error {
 		return err
 	}
 	s.trackSubscription(s.account, sub)
+	if sub, err = s.broker.ReceiveReports(s.account); err != nil {
+		return err
+	}
+	s.trackSubscription(s.account, sub)
 	s.subscribeRemoteConns()
 	return nil
 }

@@ -89,6 +89,17 @@ func Explain(name string) string {
 	return ""
 }
 
+// IsLoss reports whether the named reason means that a receiver missed a message that it wanted. The other reasons only
+// say that somebody did not want the message, or had it already.
+func IsLoss(name string) bool {
+	for _, r := range [...]Reason{NoInterest, NoEcho, AutoUnsubscribe, SubscriptionClosed, Duplicate, StreamNoInterest} {
+		if name == r.String() {
+			return false
+		}
+	}
+	return true
+}
+
 // ReasonFromTrace returns the Reason that corresponds to text, the error that a trace event reports for an undelivered
 // message. [T-31]
 func ReasonFromTrace(text string) Reason {

@@ -3,6 +3,9 @@ package watch
 import (
 	"encoding/json"
 	"time"
+
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // Result is the whole path of one watched message. The server at which the message entered publishes it as JSON, after
@@ -31,4 +34,45 @@ type Result struct {
 	// Traces holds one trace message for each server, the entry server's first. Package trace/link joins them into a
 	// tree. Some may be left out to keep the result within max_payload.
 	Traces []json.RawMessage `json:"traces"`
+}
+
+// AddTrace adds a server's trace message, unless it is empty or not valid JSON.
+func (r *Result) AddTrace(text []byte) {
+	if json.Valid(text) {
+		r.Traces = append(r.Traces, text)
+	}
+}
+
+// Encode returns the result as JSON. It leaves out the last trace messages as far as needed to stay within limit bytes.
+func (r *Result) Encode(limit int) ([]byte, error) {
+	cut := *r
+	for {
+		text, err := json.Marshal(&cut)
+		if err != nil || len(text) <= limit || len(cut.Traces) == 0 {
+			return text, err
+		}
+		for excess := len(text) - limit; excess > 0 && len(cut.Traces) > 0; {
+			last := len(cut.Traces) - 1
+			excess -= len(cut.Traces[last])
+			cut.Traces = cut.Traces[:last]
+		}
+	}
+}
+
+// Tree parses the trace messages, and returns them with the root of their tree. The root is nil if there are none.
+func (r *Result) Tree() (*link.Node, []*trace.Message) {
+	var c link.Collector
+	var messages []*trace.Message
+	for i, text := range r.Traces {
+		m, err := trace.Parse(text, "")
+		if err != nil {
+			continue // the tree shows the server as missing
+		}
+		if messages = append(messages, m); i == 0 {
+			c.AddRoot(m)
+		} else {
+			c.Add(m)
+		}
+	}
+	return c.Root(), messages
 }

@@ -11,6 +11,9 @@ const (
 	MaxWatches  = 16   // leased watches on one server; standing watches are not counted
 )
 
+// ReportTimeout is how long the entry server waits for the other servers' reports about a message.
+const ReportTimeout = 3 * time.Second
+
 // SampleSubject is the subject, in the system account, of the results of all standing watches. [D-26]
 const SampleSubject = "$SYS.TRACE.SAMPLE"
 

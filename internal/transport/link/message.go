@@ -27,14 +27,19 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	m := pub.Push()
 	m.Account, m.Subject = acc, p.Subject
 	m.SetReply(p.Reply)
-	pub.SetQueues(m, p.Queues)
+	marked := pub.SetQueues(m, p.Queues)
 	m.Origin = p.Origin
 	m.Wire, m.SizeText = p.Wire, p.SizeText
-	process := true
 	if p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
-		process = !m.WantsTrace() || r.StartTrace(m, p)
 	}
+	if marked {
+		c.ContinueWatch(m)
+	}
+	if acc != nil && acc.IsWatched() {
+		c.MatchWatches(m)
+	}
+	process := m.HdrLen == 0 || !m.WantsTrace() || r.StartTrace(m, p)
 	var err error
 	if process {
 		if acc != nil {

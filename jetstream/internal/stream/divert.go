@@ -17,7 +17,7 @@ func (sm *StateMachine) Divert(d Diverter) { sm.stream.divert = d }
 // copy that the Diverter gets.
 func (s *Stream) isDiverted(it *item) bool {
 	m := catchup.Publish{Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload}
-	if it.trace != nil && len(m.Header) > 0 {
+	if it.trace.Requested() && len(m.Header) > 0 {
 		m.Header = headers.DisableTrace(m.Header)
 	}
 	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.requeued)

@@ -227,7 +227,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 			return nil
 		}
 	}
-	if p.item != nil && p.item.trace != nil {
+	if p.item != nil && p.item.trace.Requested() {
 		hdr = headers.DisableTrace(hdr)
 	}
 	if h.HasStatus {

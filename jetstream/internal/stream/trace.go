@@ -5,12 +5,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // addLifecycleHeaders adds the headers for lifecycle tracing to the header block of a traced message that is about to
 // be stored. It adds the trace's destination subject only if the trace belongs to the stream's account.
 func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
-	if !s.Env.TraceLifecycle || p.item == nil || p.item.trace == nil {
+	if !s.Env.TraceLifecycle || p.item == nil || !p.item.trace.Requested() || p.item.trace.View() != trace.ViewFull { // [D-9] [D-11]
 		return hdr
 	}
 	r := p.item.trace

@@ -1,0 +1,152 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/tracereport"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// The limits of the entry server of an opaque domain. Past either, it publishes what it knows. [D-5]
+const (
+	domainReportTimeout  = time.Second
+	maxDomainReportBytes = 64 << 20
+)
+
+// domainTrace is the state of a trace that passes through a tracing domain. A trace has none if neither the server nor
+// the account has a setting about views.
+type domainTrace struct {
+	reporter
+	view       trace.View
+	fromClient bool // the message entered the domain from a client
+	innerHops  int  // number of hop ids issued for servers inside the domain
+}
+
+// hides reports whether the trace must not show the domain's inside. d may be nil.
+func (d *domainTrace) hides() bool { return d != nil && d.view != trace.ViewFull }
+
+// enterDomain decides the view of a traced message that was received on c, or takes it from the mark among the queue
+// group names. If the view hides the inside, the headers are those from outside the domain, and h is corrected by the
+// mark. [D-1] [D-2] [D-4]
+func (c *Conn) enterDomain(acc *Account, h *trace.Headers, queues [][]byte) *domainTrace {
+	inside := c.isInsideDomain()
+	if k, ok := findTraceMark(queues, domainMarkPrefix); ok && inside {
+		d := &domainTrace{reporter: reporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}, view: k.view, fromClient: k.fromClient}
+		if d.hides() && k.inbox == "" {
+			d.view = trace.ViewNone // this server must not take itself for the entry server
+		}
+		if h.Parent = k.parent; d.hides() && k.fromClient {
+			h.Hop = ""
+		}
+		return d
+	}
+	if !acc.hasViews() {
+		return nil
+	}
+	d := &domainTrace{view: acc.OutsiderView(), fromClient: c.Kind().IsClient()}
+	switch {
+	case inside && d.hides():
+		// As the entry server of an opaque trace, this server would reveal its name.
+		d.view = trace.ViewNone
+	case h.FullView && c.isInsider():
+		d.view = trace.ViewFull
+	}
+	return d
+}
+
+// removeViewHeader removes everything that a service could read as trace.ViewHeader. An insider that copies a request's
+// headers would otherwise ask for a full trace on an outsider's behalf. [D-2]
+func (m *Msg) removeViewHeader() {
+	if m.Account != nil && m.Account.hasViews() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
+		normalized := protocol.AppendWithIdentity(nil, m.Header(), trace.ViewHeader, "")
+		m.ReplaceHeader(protocol.AppendWithoutHeader(nil, normalized, trace.ViewHeader))
+	}
+}
+
+// mayTraceInto reports whether the trace that m's publisher has requested continues through an import into the account
+// acc. allowTrace is the setting of the import or export. [T-44] [T-49] [D-2]
+func (m *Msg) mayTraceInto(acc *Account, allowTrace bool) bool {
+	return allowTrace && acc.OutsiderView() <= max(m.Trace.View(), m.Account.OutsiderView())
+}
+
+// sendInDomain sends a traced message from a server of a tracing domain over a link. It returns "", or a
+// trace.NotDelivered reason.
+func (p *Publisher) sendInDomain(t *linkTarget, m *Msg, d *domainTrace) string {
+	inside := t.conn.isInsideDomain()
+	if inside && d.hides() {
+		return p.sendHidden(t, m, d)
+	}
+	if inside {
+		// If there is no space for the mark, the receiver chooses a view that is at least as strict.
+		p.addTraceMark(t, m, new(traceMark).encode(domainMarkPrefix))
+	}
+	e, failed := p.sendWithHop(t, m)
+	if d.view == trace.ViewOpaque {
+		d.Exits = append(d.Exits, tracereport.Exit{Time: time.Now(), Kind: e.Kind, Name: e.Name, Hop: e.Hop, Error: e.Error})
+	}
+	return failed
+}
+
+// sendHidden sends a traced message to another server of the domain without changing its headers. [D-9]
+func (p *Publisher) sendHidden(t *linkTarget, m *Msg, d *domainTrace) string {
+	r := m.Trace
+	d.innerHops++
+	k := traceMark{view: d.view, fromClient: d.fromClient, hop: strings.TrimPrefix(d.Hop+"."+strconv.Itoa(d.innerHops), ".")}
+	reports := d.view == trace.ViewOpaque && r.Dest() != ""
+	if reports {
+		k.inbox, reports = d.address(p.broker, &p.broker.domainReports, r)
+		k.id = d.ID
+	}
+	if e := r.Export(); e != nil {
+		k.parent = (&trace.Announcement{SpanContext: e.Span, Position: trace.Origin}).String()
+	}
+	if !p.addTraceMark(t, m, k.encode(domainMarkPrefix)) {
+		return p.sendUntraced(t, m)
+	}
+	e := t.conn.newEgress(k.hop)
+	if e.Error = p.sendToTarget(t, m); e.Error == "" && reports {
+		d.Forwarded = append(d.Forwarded, k.hop)
+	}
+	r.Egress(e)
+	return e.Error
+}
+
+// finishOpaque reports the completed trace r to the entry server. The entry server publishes the domain's trace message
+// when it has all reports. [D-5]
+func (p *Publisher) finishOpaque(server *trace.Server, r *trace.Recorder, d *domainTrace) {
+	summary := r.Summarize()
+	d.Receivers, d.FirstDelivery = summary.Receivers, summary.FirstDelivery
+	if !d.isEntry() {
+		d.send(p)
+		return
+	}
+	opaque, domain := r.Opaque(), cmp.Or(p.broker.tracePolicy.Load().Domain, server.Cluster, server.Name)
+	d.await(p, &p.broker.domainReports, func(p *Publisher, reports []*tracereport.Report, _ int) {
+		for _, x := range mergeExits(reports, domain) {
+			opaque.AddOpaqueEgress(trace.Egress{Kind: x.Kind, Name: x.Name, Hop: x.Hop, Error: x.Error}, x.Time)
+		}
+		p.publishTrace(server.Opaque(domain), opaque, time.Now())
+	})
+}
+
+// mergeExits returns the egresses of an opaque domain: those over links, and one that stands for all receivers inside.
+// They are sorted by time, so that their order does not show which left from the same server. [D-7]
+func mergeExits(reports []*tracereport.Report, domain string) (exits []tracereport.Exit) {
+	var first time.Time
+	for _, r := range reports {
+		exits = append(exits, r.Exits...)
+		if r.Receivers > 0 && (first.IsZero() || r.FirstDelivery.Before(first)) {
+			first = r.FirstDelivery
+		}
+	}
+	if !first.IsZero() {
+		exits = append(exits, tracereport.Exit{Time: first, Kind: trace.Client, Name: domain})
+	}
+	slices.SortStableFunc(exits, func(a, b tracereport.Exit) int { return a.Time.Compare(b.Time) })
+	return exits
+}

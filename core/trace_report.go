@@ -1,0 +1,193 @@
+package core
+
+import (
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/tracereport"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+)
+
+// An opaque domain and a watch both publish one message about a whole path. The server at which the traced message
+// entered assembles it from reports, which the other servers send to it in the system account. [D-5] [D-23]
+
+// reportPrefix begins the subject on which a server receives reports. Its reportInbox follows.
+const reportPrefix = "$SYS.TRACE.REPORT."
+
+// reporter is the part of a Recorder's state that gets this server's report to the entry server.
+type reporter struct {
+	tracereport.Report
+	inbox string     // the entry server's reportInbox; empty on the entry server itself
+	set   *reportSet // on the entry server, once the message is forwarded
+}
+
+func (r *reporter) isEntry() bool { return r.inbox == "" }
+
+// address returns the address to which further servers report, or false if the entry server cannot wait for them.
+func (r *reporter) address(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
+	if !r.isEntry() {
+		return r.inbox, true
+	}
+	if r.set == nil {
+		if r.set = t.open(b, rec.Memory()); r.set == nil {
+			return "", false
+		}
+		r.ID = r.set.id
+	}
+	return b.reportInbox, true
+}
+
+// assembler builds and publishes the message about a whole path. The entry server's report is the first, and missing
+// counts the servers that have not reported.
+type assembler func(p *Publisher, reports []*tracereport.Report, missing int)
+
+// await calls assemble on the entry server when all reports have arrived, or at the table's timeout.
+func (r *reporter) await(p *Publisher, t *reportTable, assemble assembler) {
+	if r.set == nil {
+		assemble(p, []*tracereport.Report{&r.Report}, 0)
+		return
+	}
+	t.update(p, r.ID, func(s *reportSet) {
+		s.reports[0], s.assemble = &r.Report, assemble
+		s.expect(r.Forwarded)
+	})
+}
+
+// send publishes the report to the entry server.
+func (r *reporter) send(p *Publisher) {
+	acc := p.broker.systemAccount.Load()
+	if acc == nil {
+		return
+	}
+	dest := []byte(reportPrefix + r.inbox)
+	body, err := r.Encode(p.maxTraceBytes(acc, dest))
+	if err != nil {
+		p.broker.log.Errorf("Encode a trace report: %v", err)
+		return
+	}
+	p.PublishInternalWithIntent(IntentServer, acc, dest, nil, nil, body)
+}
+
+// initReports prepares a new broker to be an entry server. Its inbox is random, and so reveals nothing about it.
+func (b *Broker) initReports() {
+	b.reportInbox = strconv.FormatUint(rand.Uint64(), markBase)
+	b.domainReports.timeout, b.domainReports.maxBytes = domainReportTimeout, maxDomainReportBytes
+	b.watchReports.timeout, b.watchReports.maxBytes = watch.ReportTimeout, maxWatchReportBytes
+	b.hiddenTraceWatch = newWatch(b, WatchConfig{Spec: watch.Spec{Rate: watch.DefaultRate}, Dest: watch.SampleSubject})
+}
+
+// ReceiveReports subscribes to the reports of other servers, in the system account acc. A server without links
+// does not need to call it.
+func (b *Broker) ReceiveReports(acc *Account) (*Subscription, error) {
+	return acc.Handle(reportPrefix+b.reportInbox, "", func(p *Publisher, _ *Subscription, m *Msg) bool {
+		if r, err := tracereport.Decode(m.Payload()); err == nil {
+			b.domainReports.add(p, r, m.Size())
+			b.watchReports.add(p, r, m.Size())
+		}
+		return true
+	})
+}
+
+// reportTable holds the messages for which an entry server awaits reports.
+type reportTable struct {
+	// Immutable after construction.
+	timeout time.Duration
+	// maxBytes is the memory at which the table refuses new messages. It refuses reports at twice that.
+	maxBytes int
+
+	// Guarded by mu, as are the sets.
+	mu    sync.Mutex
+	sets  map[uint64]*reportSet
+	bytes int
+}
+
+// reportSet collects the reports about one message. They arrive in any order, even before the entry server's own.
+type reportSet struct {
+	id          uint64
+	reports     []*tracereport.Report
+	arrived     map[string]bool // by hop id; false for a report that is expected
+	outstanding int             // number of false values in arrived
+	assemble    assembler       // nil until the entry server has finished with the message
+	timer       *time.Timer
+	expired     bool
+	bytes       int
+}
+
+// open adds a set for a message whose state takes the given memory. It returns nil if the table is full, or if no
+// report can arrive.
+func (t *reportTable) open(b *Broker, size int) *reportSet {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.bytes+size > t.maxBytes || b.systemAccount.Load() == nil {
+		return nil
+	}
+	if t.sets == nil {
+		t.sets = make(map[uint64]*reportSet)
+	}
+	s := &reportSet{id: rand.Uint64(), reports: make([]*tracereport.Report, 1, 2), arrived: make(map[string]bool), bytes: size}
+	s.timer = time.AfterFunc(t.timeout, func() {
+		p := b.NewPublisher(KindSystem)
+		t.update(p, s.id, func(s *reportSet) { s.expired = true })
+		p.EndBatch()
+	})
+	t.sets[s.id] = s
+	t.bytes += size
+	return s
+}
+
+// add adds another server's report of the given size to its set, if the table has that set.
+func (t *reportTable) add(p *Publisher, r *tracereport.Report, size int) {
+	t.update(p, r.ID, func(s *reportSet) {
+		arrived, expected := s.arrived[r.Hop]
+		if t.bytes+size > t.maxBytes {
+			// The outcome matters more than the details, and is far smaller.
+			size, r.TraceMessage = size-len(r.TraceMessage), nil
+		}
+		if arrived || t.bytes+size > 2*t.maxBytes {
+			return
+		}
+		if expected {
+			s.outstanding--
+		}
+		s.arrived[r.Hop] = true
+		s.expect(r.Forwarded)
+		s.reports = append(s.reports, r)
+		s.bytes += size
+		t.bytes += size
+	})
+}
+
+// update calls change for the set with the given id, if it exists. If that completes the set, it is assembled.
+func (t *reportTable) update(p *Publisher, id uint64, change func(*reportSet)) {
+	t.mu.Lock()
+	s := t.sets[id]
+	if s != nil {
+		change(s)
+	}
+	complete := s != nil && s.assemble != nil && (s.outstanding == 0 || s.expired)
+	if complete {
+		s.timer.Stop()
+		delete(t.sets, id)
+		t.bytes -= s.bytes
+	}
+	t.mu.Unlock()
+	if complete {
+		if p.publishState == nil {
+			p.initPublishState()
+		}
+		s.assemble(p, s.reports, s.outstanding)
+	}
+}
+
+// expect records that the servers with the given hop ids will report.
+func (s *reportSet) expect(hops []string) {
+	for _, hop := range hops {
+		if _, known := s.arrived[hop]; !known {
+			s.arrived[hop] = false
+			s.outstanding++
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package core
+
+import (
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// sendTraced sends a traced or watched message over a link. It returns "", or a trace.NotDelivered reason.
+func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
+	if s := m.watchState(); s != nil {
+		return p.sendWatched(t, m, s)
+	}
+	return p.sendRequested(t, m)
+}
+
+// sendRequested is like sendTraced, for the trace that the message's own headers have requested.
+func (p *Publisher) sendRequested(t *linkTarget, m *Msg) string {
+	if t.untraced {
+		m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamingImport, m.Subject)))
+		return p.sendUntraced(t, m)
+	}
+	if d, ok := m.Trace.State().(*domainTrace); ok {
+		return p.sendInDomain(t, m, d)
+	}
+	_, failed := p.sendWithHop(t, m)
+	return failed
+}
+
+// sendWithHop sends a traced message over a link, with a header that gives its hop id, and records the egress in the
+// trace. A trace-only message is not sent if the other server does not support tracing. It returns the egress, and "" or
+// a trace.NotDelivered reason. [T-28] [T-33]
+func (p *Publisher) sendWithHop(t *linkTarget, m *Msg) (e trace.Egress, failed string) {
+	r, c := m.Trace, t.conn
+	e = c.newEgress(r.NextHop())
+	failed = c.sendDeniedReason(p.localSubject(t.renamingImport, m.Subject), "")
+	if failed == "" && !c.peerSupportsTracing.Load() {
+		if e.Error = trace.DeliveredNoSupport; r.Only() {
+			failed = trace.NotDeliveredNoSupport
+		}
+	}
+	if failed == "" {
+		failed = p.sendHopCopy(t, m, &e)
+	}
+	if failed != "" {
+		e.Error = failed
+	}
+	r.Egress(e)
+	return e, failed
+}
+
+// sendHopCopy sends a copy of m with the hop id of e. If only the added trace headers make the copy too large, it is
+// sent untraced and e gets a warning: tracing must not lose a message. [T-58]
+func (p *Publisher) sendHopCopy(t *linkTarget, m *Msg, e *trace.Egress) string {
+	n := p.pushHop(m, e.Hop)
+	if n == nil {
+		return trace.NotDeliveredClientClosed
+	}
+	if !m.Trace.Only() && !t.conn.acceptsPayload(n.Size()) && t.conn.acceptsPayload(m.Size()) {
+		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
+		e.Error = trace.DeliveredUntraced
+	}
+	failed := p.sendToTarget(t, n)
+	p.Pop()
+	return failed
+}
+
+// withoutTraceHeaders returns hdr without the NATS tracing headers. The result is never longer than hdr. A traceparent
+// header is kept, because it belongs to the application.
+func withoutTraceHeaders(hdr []byte) []byte {
+	for _, name := range []string{trace.DestHeader, trace.HopHeader, trace.ParentHeader} {
+		hdr = protocol.AppendWithoutHeader(nil, hdr, name)
+	}
+	return hdr
+}
+
+// sendUntraced sends m over a link with tracing turned off, as after an import that does not allow
+// tracing. The trace ends here, and a header tells the other server not to start a new trace. A trace-only
+// message is not sent, but counts as delivered. It returns "", or a trace.NotDelivered reason. [T-49]
+func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
+	if m.Trace.Only() {
+		return ""
+	}
+	n := p.pushEmptyCopy(m)
+	if n == nil {
+		return trace.NotDeliveredClientClosed
+	}
+	if n.setWire(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
+		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
+	}
+	failed := p.sendToTarget(t, n)
+	p.Pop()
+	return failed
+}

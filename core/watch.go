@@ -1,0 +1,161 @@
+package core
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// WatchConfig says what a watch selects, and where its results go.
+type WatchConfig struct {
+	watch.Spec
+	// Dest is the subject, in the system account, on which each watch.Result is published.
+	Dest string
+	// Export, if not nil, is called with each result. It must neither block nor modify the result. A watch without
+	// Export is idle while Dest has no subscriber.
+	Export func(*watch.Result)
+}
+
+// Watch traces the matching messages that enter at this server from clients and leafnodes. [D-20]
+type Watch struct {
+	// Immutable after construction.
+	broker *Broker
+	config WatchConfig
+	dest   []byte
+	prefix string // the subject up to its first wildcard
+
+	reported, filtered, skipped atomic.Uint64
+
+	// Guarded by mu.
+	mu        sync.Mutex
+	windowEnd time.Time // end of the second in which results are counted against the rate
+	used      int       // number of results in that second
+}
+
+func newWatch(b *Broker, cfg WatchConfig) *Watch {
+	w := &Watch{broker: b, config: cfg, dest: []byte(cfg.Dest), prefix: cfg.Subject}
+	if i := strings.IndexAny(cfg.Subject, "*>"); i >= 0 {
+		w.prefix = cfg.Subject[:i]
+	}
+	return w
+}
+
+// StartWatch starts a watch. cfg must be valid, but its account need not exist yet.
+func (b *Broker) StartWatch(cfg WatchConfig) *Watch {
+	w := newWatch(b, cfg)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.watches = append(b.watches, w)
+	b.assignWatchesLocked(b.LookupAccount(cfg.Account))
+	return w
+}
+
+// Stop ends the watch. Results of messages that are still on their way may follow.
+func (w *Watch) Stop() {
+	b := w.broker
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.watches = slices.DeleteFunc(b.watches, func(other *Watch) bool { return other == w })
+	b.assignWatchesLocked(b.LookupAccount(w.config.Account))
+}
+
+// assignWatchesLocked updates the list of watches of acc, which may be nil.
+func (b *Broker) assignWatchesLocked(acc *Account) {
+	if acc == nil {
+		return
+	}
+	list := slices.DeleteFunc(slices.Clone(b.watches), func(w *Watch) bool { return w.config.Account != acc.name })
+	if len(list) == 0 {
+		acc.watches.Store(nil)
+		return
+	}
+	acc.watches.Store(&list)
+}
+
+// Stats returns the watch's counts so far.
+func (w *Watch) Stats() watch.Stats {
+	return watch.Stats{Reported: w.reported.Load(), Filtered: w.filtered.Load(), Skipped: w.skipped.Load()}
+}
+
+// SetSystemMembers sets the function that reports whether a server shares this server's system account. A watch follows
+// a message over a leafnode connection only to such a server. [D-22]
+func (b *Broker) SetSystemMembers(isMember func(serverID string) bool) {
+	b.isSystemMember.Store(&isMember)
+}
+
+// IsWatched reports whether the account has a watch, in which case Conn.MatchWatches must see its messages.
+func (a *Account) IsWatched() bool { return a.watches.Load() != nil }
+
+// matches reports whether the watch selects a message that c has sent to subj.
+func (w *Watch) matches(c *Conn, subj []byte) bool {
+	cfg := &w.config
+	if !isClientOrLeafnode(c.Kind()) || !subject.Matches(subj, cfg.Subject) || cfg.Client != "" && cfg.Client != c.Name() {
+		return false
+	}
+	g := c.Grant()
+	// Reports and results of other servers arrive like this. Watching them would produce more of them.
+	if g.Account.IsSystem() && c.Kind().IsLeafnode() && subject.HasPrefix(subj, "$SYS.TRACE.") {
+		return false
+	}
+	return cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName
+}
+
+// admit reports whether a matching message is to be traced. A watch with a filter counts a message against its rate
+// only when it knows the outcome; see keep. [D-23]
+func (w *Watch) admit(now time.Time) bool {
+	if acc := w.broker.systemAccount.Load(); w.config.Export == nil && (acc == nil || !acc.HasInterest(w.dest)) {
+		w.skipped.Add(1)
+		return false
+	}
+	return w.checkRate(now, !w.hasFilter())
+}
+
+// keep reports whether the result of an admitted message is to be published. partial is set if a limit kept the
+// message from being followed to its end.
+func (w *Watch) keep(r *watch.Result, partial bool) bool {
+	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower; {
+	case discard && partial:
+		w.skipped.Add(1)
+	case discard:
+		w.filtered.Add(1)
+	case !w.hasFilter() || w.checkRate(time.Now(), true):
+		w.reported.Add(1)
+		return true
+	}
+	return false
+}
+
+func (w *Watch) hasFilter() bool { return w.config.Failed || w.config.Slower > 0 }
+
+// checkRate reports whether the rate allows another result, and if use is set, counts one. If the rate allows none, it
+// counts the message as skipped.
+func (w *Watch) checkRate(now time.Time, use bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !now.Before(w.windowEnd) {
+		w.windowEnd, w.used = now.Add(time.Second), 0
+	}
+	if w.used >= w.config.Rate {
+		w.skipped.Add(1)
+		return false
+	}
+	if use {
+		w.used++
+	}
+	return true
+}
+
+// skipBurst counts the repeated messages of a burst as skipped. A burst of matching messages forms only if its first
+// message was skipped, so a watch on a busy subject does not slow down the messages beyond its rate.
+func (p *Publisher) skipBurst(watches []*Watch) {
+	for _, w := range watches {
+		if w.matches(p.conn, p.burst.subject) {
+			w.skipped.Add(p.burst.repeatCount)
+		}
+	}
+}

@@ -1,0 +1,59 @@
+// Package tracereport defines the report in which a server tells the entry server of an opaque domain or a watch what it
+// did with a message. [D-5] [D-23]
+package tracereport
+
+import (
+	"bytes"
+	"encoding/json"
+	"time"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// Report is what one server did with a message. On the wire it is one line of JSON, followed by TraceMessage.
+type Report struct {
+	ID        uint64   `json:"id"`                  // chosen by the entry server for the message
+	Hop       string   `json:"hop"`                 // identifies the report among those about the message
+	Forwarded []string `json:"forwarded,omitempty"` // hop ids of the further servers that will report
+	Receivers int      `json:"receivers,omitempty"`
+
+	// Only for an opaque domain.
+	FirstDelivery time.Time `json:"first_delivery,omitzero"`
+	Exits         []Exit    `json:"exits,omitempty"`
+
+	// Only for a watch.
+	End          time.Time     `json:"end,omitzero"`      // time of the last event
+	Elapsed      time.Duration `json:"elapsed,omitempty"` // from this server's ingress to End
+	Drops        []string      `json:"drops,omitempty"`
+	TraceMessage []byte        `json:"-"` // not parsed on arrival, because a filter discards most
+}
+
+// Exit is a copy of a message that left a domain over a link. [D-7]
+type Exit struct {
+	Time  time.Time  `json:"ts"`
+	Kind  trace.Kind `json:"kind"`
+	Name  string     `json:"name"`
+	Hop   string     `json:"hop"`
+	Error string     `json:"error,omitempty"`
+}
+
+// Encode returns the report's wire format. It leaves out the trace message and exits as far as needed to stay within
+// limit bytes.
+func (r *Report) Encode(limit int) ([]byte, error) {
+	cut := *r
+	line, err := json.Marshal(&cut)
+	for ; err == nil && len(line) >= limit && len(cut.Exits) > 0; line, err = json.Marshal(&cut) {
+		cut.Exits = cut.Exits[:len(cut.Exits)*3/4]
+	}
+	if line = append(line, '\n'); len(line)+len(r.TraceMessage) <= limit {
+		line = append(line, r.TraceMessage...)
+	}
+	return line, err
+}
+
+// Decode parses a report. The result does not refer to body.
+func Decode(body []byte) (*Report, error) {
+	line, rest, _ := bytes.Cut(body, []byte("\n"))
+	r := &Report{TraceMessage: bytes.Clone(rest)}
+	return r, json.Unmarshal(line, r)
+}

@@ -1,0 +1,97 @@
+package trace
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Warnings of an egress at which a watch stops following a message. The message itself is forwarded. [D-22]
+const (
+	DeliveredNoWatch     = "Message delivered but remote does not support watches so the trace ends here"
+	DeliveredOtherSystem = "Message delivered but remote belongs to another system so the trace ends here"
+	DeliveredWatchLimit  = "Message delivered but the watch has reached a limit so the trace ends here"
+)
+
+// maxWatchHeaderBytes limits how much of a watched message's header block is recorded.
+const maxWatchHeaderBytes = 2 << 10
+
+// WatchHeaders returns the Headers for a watch's Recorder of a message with the header block hdr, which may be empty.
+// A watch has hop ids of its own, so hop replaces the one of the publisher's trace. It is empty on the entry server.
+func WatchHeaders(hdr []byte, hop string) Headers {
+	var block strings.Builder
+	if end := indexCRLF(hdr); end >= 0 {
+		for p := (headerIterator[[]byte]{hdr[end+len(crlfBytes):]}); ; {
+			name, value, ok := p.next()
+			if !ok {
+				break
+			}
+			if string(name) != HopHeader && block.Len()+len(name)+len(value) <= maxWatchHeaderBytes {
+				writeHeader(&block, string(name), string(value))
+			}
+		}
+	}
+	if hop != "" {
+		writeHeader(&block, HopHeader, hop)
+	}
+	return Headers{Hop: hop, Detail: true, block: block.String()}
+}
+
+func writeHeader(block *strings.Builder, name, value string) {
+	block.WriteString(name)
+	block.WriteString(": ")
+	block.WriteString(value)
+	block.WriteString("\r\n")
+}
+
+// SetWatch names the Recorder of the watch that follows the same message. That Recorder then gets a copy of every
+// event, except egresses to other servers, whose hop ids differ. A watch's own Recorder names itself.
+func (r *Recorder) SetWatch(w *Recorder) { r.watch, r.start = w, w.start }
+
+// Watch returns the Recorder of the watch that follows the message, which may be r itself. It returns nil if the
+// message is not watched, or if r is nil.
+func (r *Recorder) Watch() *Recorder {
+	if r == nil {
+		return nil
+	}
+	return r.watch
+}
+
+// Requested reports whether the message's own headers asked for the trace. It returns false for a nil Recorder, and for
+// that of a watch, which must not change the message or what happens to it. [D-21]
+func (r *Recorder) Requested() bool { return r != nil && r.watch != r }
+
+// Summary is what became of a message on one server.
+type Summary struct {
+	// Receivers counts the subscriptions and streams that got the message, or would have if it is trace-only.
+	Receivers int
+	// Start, FirstDelivery and End are the times of the ingress, the first delivery and the last event.
+	Start, FirstDelivery, End time.Time
+	// StreamDrops holds the distinct values of Outcome.Drop.
+	StreamDrops []string
+}
+
+// Summarize returns a summary of the recorded events.
+func (r *Recorder) Summarize() Summary {
+	s := Summary{Start: r.start}
+	var last time.Duration
+	for i := range r.events {
+		e := &r.events[i]
+		at, received := e.sinceIngress, e.typ == egressEvent && e.connKind == Client && e.errorText == ""
+		if e.typ == jetStreamEvent {
+			out := e.stream.result(at)
+			at, received = out.sinceIngress, out.Error == "" && !out.NoInterest
+			if out.Drop != "" && !slices.Contains(s.StreamDrops, out.Drop) {
+				s.StreamDrops = append(s.StreamDrops, out.Drop)
+			}
+		}
+		if received {
+			if s.Receivers++; s.Receivers == 1 {
+				s.FirstDelivery = r.start.Add(at)
+			}
+		}
+		last = max(last, at)
+	}
+	s.End = r.start.Add(last)
+	return s
+}
