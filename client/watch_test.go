@@ -1,0 +1,62 @@
+package client_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+func startWatch(b *core.Broker, spec watch.Spec) *core.Watch {
+	spec.Account, spec.Rate = core.GlobalAccount, 1
+	return b.StartWatch(core.WatchConfig{Spec: spec, Export: func(*watch.Result) {}})
+}
+
+// Neither a tracing domain nor a watch makes other messages allocate. [D-25]
+func TestUnwatchedPublishAllocs(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector allocates")
+	}
+	r := newRoundtrip(t, "HPUB t.a reply 18 18\r\nNATS/1.0\r\nA: b\r\n\r\n\r\n", 10)
+	r.broker.SetTracePolicy(core.TracePolicy{Domain: "hub", Insiders: []string{"OPS"}, Redact: []string{"A"}})
+	for _, spec := range []watch.Spec{{Subject: "orders.>"}, {Subject: "*.b"}, {Subject: ">", Client: "other"}, {Subject: ">", User: "other"}} {
+		startWatch(r.broker, spec)
+	}
+	for range 20 {
+		r.run(t)
+	}
+	if n := testing.AllocsPerRun(200, func() { r.run(t) }); n != 0 {
+		t.Errorf("%v allocations for 10 messages, want 0", n)
+	}
+}
+
+// Messages beyond the rate are delivered in bursts, and still counted. [D-20]
+func TestWatchCountsEveryMessageOfABurst(t *testing.T) {
+	b := newPipeServer(t, defaults())
+	w := startWatch(b.broker, watch.Spec{Subject: "a"})
+	b.clients.Serve(&repeatingConn{first: quietConnect + strings.Repeat("PUB a 0\r\n\r\n", 1000) + strings.Repeat("PUB b 0\r\n\r\n", 1000)})
+	if s := w.Stats(); s.Reported == 0 || s.Skipped == 0 || s.Reported+s.Skipped != 1000 {
+		t.Errorf("%+v, want 1000 in all", s)
+	}
+}
+
+// BenchmarkUnwatchedPublish measures what a watch costs the messages that it does not match. They have reply subjects,
+// so that they form no burst. [D-25]
+func BenchmarkUnwatchedPublish(b *testing.B) {
+	msg := "PUB perf.a reply 128\r\n" + strings.Repeat("x", 128) + "\r\n"
+	for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new"} {
+		b.Run(name, func(b *testing.B) {
+			s := newPipeServer(b, defaults())
+			if pattern != "" {
+				startWatch(s.broker, watch.Spec{Subject: pattern})
+			}
+			s.clients.Serve(&discardingConn{repeatingConn{first: quietConnect + "SUB perf.a 1\r\n" + strings.Repeat(msg, 5000), batch: []byte(strings.Repeat(msg, 200)), rounds: b.N/200 + 1}})
+		})
+	}
+}
+
+// discardingConn takes all output at once, as the socket of a fast subscriber does.
+type discardingConn struct{ repeatingConn }
+
+func (*discardingConn) TryWrite(b []byte) (int, error) { return len(b), nil }
