@@ -113,3 +113,9 @@ func (m *Message) Announced() (Announcement, bool) {
 	}
 	return a, true
 }
+
+// LeftDomain reports whether a private tracing domain issued the last number of a hop id. Such numbers are random and
+// have nine digits, whereas a server counts from 1. [D-8]
+func LeftDomain(hop string) bool {
+	return len(hop)-strings.LastIndexByte(hop, '.')-1 == maxHopDigits
+}

@@ -52,6 +52,24 @@ const focusServerScript = `(() => {
 	return hops.join("; ") + " | " + document.querySelector("tr.on th").innerText.trim();
 })()`
 
+// waterfallFaultsScript lists the words that are broken across lines, and what is wrong with the time axis.
+const waterfallFaultsScript = `(() => {
+	const faults = [], texts = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
+	while (texts.nextNode()) {
+		if (!texts.currentNode.parentElement.closest("tbody")) continue;
+		for (const word of texts.currentNode.data.matchAll(/\S+/g)) {
+			const range = new Range();
+			range.setStart(texts.currentNode, word.index);
+			range.setEnd(texts.currentNode, word.index + word[0].length);
+			if (new Set([...range.getClientRects()].map(r => r.top)).size > 1) faults.push("broken: " + word[0]);
+		}
+	}
+	const ticks = [...document.querySelectorAll(".ticks text")].map(t => t.getBoundingClientRect());
+	if (ticks.length < 3 || ticks.some((t, i) => !t.width || i > 0 && t.left < ticks[i - 1].right)) faults.push("ticks are missing or overlap");
+	if (ticks.at(-1).right < innerWidth - 50) faults.push("the axis ends before the page does");
+	return faults;
+})()`
+
 // checkTracePage opens a trace page on every screen, and checks that it shows the given numbers of servers and hops without
 // overflowing.
 func checkTracePage(t *testing.T, b *browser, name, file string, servers, hops int) {
@@ -113,6 +131,24 @@ func TestTracePage(t *testing.T) {
 		got := eval[string](b, focusServerScript)
 		if want := "to A-1; to B-1 by gateway; to B-2 by route | B-2 in cluster B by route (no trace came from it)"; got != want {
 			t.Errorf("with the focus on B-2 the page shows %q, want %q", got, want)
+		}
+	})
+	t.Run("private domains", func(t *testing.T) {
+		const ms = time.Millisecond
+		first := traceMessage("factory-stuttgart-1", "", "", ingressEvent(0, trace.Client, "shop"), egressEvent(ms/10, trace.Leaf, "HUB-1", "1"))
+		first.Request.Header["Nats-Expected-Last-Subject-Sequence"] = []string{"12345678901234567890"}
+		hub := traceMessage("HUB-1", "acme-hub", "1", ingressEvent(ms, trace.Leaf, "factory-stuttgart-1"),
+			egressEvent(2*ms, trace.Client, "acme-hub", ""), egressEvent(3*ms, trace.Leaf, "CARRIER", "1.482019374"))
+		hub.Server.ID, hub.Server.Seq = "", 0
+		last := traceMessage("warehouse-rotterdam-2", "", "1.482019374.730194826", ingressEvent(7*ms, trace.Leaf, "CARRIER"),
+			egressEvent(8*ms, trace.Client, "inventory-reconciliation", ""))
+		file := writeTracePage(t, "orders.new", first, hub, last)
+		checkTracePage(t, b, "domains", file, 4, 4)
+		for _, s := range []screen{{"phone", 390, 800, false}, {"wide", 1920, 1000, false}} {
+			b.open(file, s)
+			if got := eval[[]string](b, waterfallFaultsScript); len(got) > 0 {
+				t.Errorf("%v: %q", s, got)
+			}
 		}
 	})
 	t.Run("names of strangers", func(t *testing.T) {

@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -58,28 +59,56 @@ func (c *chart) writeEdge(from, to, arrow, text string) {
 
 // writeServer writes the server n and everything downstream of it, and returns the name of the server's shape.
 func (c *chart) writeServer(n *link.Node) string {
-	m, in := n.Message, n.Message.Ingress()
-	text := escapeLabel(m.Server.Name)
-	if m.Server.Cluster != "" && m.Server.Cluster != m.Server.Name {
-		text += "<br/>" + escapeLabel("cluster "+m.Server.Cluster)
+	m, me := n.Message, c.writeShape("[%s]", serverLabel(n))
+	if n.IsGap() {
+		fmt.Fprintf(c, "    style %s fill:none,stroke:none\n", me)
+	} else if n.Domain() != "" {
+		fmt.Fprintf(c, "    style %s stroke-width:3px\n", me)
 	}
-	if in.Error != "" {
-		text += "<br/>" + escapeLabel(in.Error)
+	if ending, api := n.Ending(); ending == link.AtAPI {
+		c.writeEdge(me, c.writeShape("([%s])", api), "-->", "")
 	}
-	if m.OmittedEvents > 0 {
-		text += "<br/>" + escapeLabel(plural(m.OmittedEvents, "event", "events")+" left out")
-	}
-	me := c.writeShape("[%s]", text)
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch e.Type {
 		case trace.JetStreamType:
 			c.writeLink(me, c.writeShape("[(%s)]", escapeLabel("stream "+e.Stream)), "-->", streamAction(e), e.Error)
 		case trace.EgressType:
-			c.writeEgress(n, me, e)
+			if !isDeliveryInDomain(n, e) {
+				c.writeEgress(n, me, e)
+			}
 		}
 	}
 	return me
+}
+
+// serverLabel returns the text in the box of a server or a tracing domain. [D-15]
+func serverLabel(n *link.Node) string {
+	if n.IsGap() {
+		return describeGap(n, "<br/>")
+	}
+	m, lines := n.Message, []string{n.Name()}
+	if n.Domain() != "" {
+		lines = append(lines, "opaque domain")
+		if d, ok := n.TimeSpent(); ok {
+			lines = append(lines, formatDuration(d)+" inside")
+		}
+		if slices.ContainsFunc(m.Events, func(e trace.Event) bool { return isDeliveryInDomain(n, &e) }) {
+			lines = append(lines, "has receivers")
+		}
+	} else if m.Server.Cluster != "" && m.Server.Cluster != m.Server.Name {
+		lines = append(lines, "cluster "+link.ShortName(m.Server.Cluster))
+	}
+	if in := m.Ingress(); in.Error != "" {
+		lines = append(lines, in.Error)
+	}
+	if m.OmittedEvents > 0 {
+		lines = append(lines, plural(m.OmittedEvents, "event", "events")+" left out")
+	}
+	for i := range lines {
+		lines[i] = escapeLabel(lines[i])
+	}
+	return strings.Join(lines, "<br/>")
 }
 
 func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
@@ -97,7 +126,10 @@ func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
 		c.writeLink(me, to, arrow, text, e.Error)
 		return
 	}
-	text := e.Kind.String() + " " + e.Hop
+	text := e.Kind.String()
+	if !slices.ContainsFunc(strings.Split(e.Hop, "."), trace.LeftDomain) { // a random number tells the reader nothing
+		text += " " + e.Hop
+	}
 	if d, ok := child.Travel(); ok && !child.Missing && !n.Missing {
 		text += ", " + formatDuration(d)
 	}
@@ -107,13 +139,15 @@ func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
 // writeLink writes the arrow for an egress or a stream event. The arrow is labeled with text, unless the failure
 // argument holds an error or warning to show instead.
 func (c *chart) writeLink(from, to, arrow, text, failure string) {
-	switch failure {
-	case "":
+	switch {
+	case failure == "":
 		c.writeEdge(from, to, arrow, text)
-	case trace.DeliveredNoSupport:
+	case failure == trace.DeliveredNoSupport:
 		c.writeEdge(from, to, arrow, "does not trace")
-	case trace.DeliveredUntraced:
+	case failure == trace.DeliveredUntraced:
 		c.writeEdge(from, to, arrow, "too large to trace")
+	case trace.IsWarning(failure):
+		c.writeEdge(from, to, arrow, failure)
 	default:
 		fmt.Fprintf(c, "    %s "+failedEdgeFormat+" %s\n", from, `"`+escapeLabel(failure)+`"`, to)
 	}
@@ -121,10 +155,13 @@ func (c *chart) writeLink(from, to, arrow, text, failure string) {
 
 // connLabel returns the label of a connection: its name, or its kind and id if it has no name.
 func connLabel(name, kind string, cid uint64) string {
+	if name == "" && cid == 0 {
+		return escapeLabel(kind)
+	}
 	if name == "" {
 		return escapeLabel(fmt.Sprintf("%s %d", kind, cid))
 	}
-	return escapeLabel(name)
+	return escapeLabel(link.ShortName(name))
 }
 
 // escapeLabel escapes s so that Mermaid displays it instead of interpreting it. Every character other than letters, digits

@@ -14,6 +14,7 @@ import (
 type treeTotals struct {
 	egress        map[trace.Kind]int // number of successful egresses, by kind of connection
 	otherEgresses int                // egresses to connections of an unexpected kind
+	domains       int                // number of opaque domains with receivers inside
 	errorCount    int                // number of failed egresses and JetStream events
 	streams       []string           // streams that received the message, each as "<stream>" on "<server>"
 	missing       []string           // names of the servers whose trace message did not arrive
@@ -32,8 +33,8 @@ type linkTiming struct {
 func computeTotals(root *link.Node) treeTotals {
 	t := treeTotals{egress: make(map[trace.Kind]int)}
 	root.Walk(func(n *link.Node) {
-		name := strconv.Quote(n.Message.Server.Name)
-		if n.Missing {
+		name := strconv.Quote(n.Name())
+		if n.Missing && !n.IsGap() {
 			t.missing = append(t.missing, name)
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
@@ -64,6 +65,8 @@ func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 		t.errorCount++
 	case e.Type == trace.JetStreamType:
 		t.streams = append(t.streams, strconv.Quote(e.Stream)+" on "+server)
+	case isDeliveryInDomain(n, e):
+		t.domains++
 	case kindStyles[e.Kind].label == "":
 		t.otherEgresses++
 	default:
@@ -81,7 +84,7 @@ func (t *treeTotals) addLink(n *link.Node, name string) {
 	if d < 0 {
 		t.skewed = true
 	}
-	t.links = append(t.links, linkTiming{strconv.Quote(n.Parent.Message.Server.Name) + " " + arrow + " " + name, after})
+	t.links = append(t.links, linkTiming{strconv.Quote(n.Parent.Name()) + " " + arrow + " " + name, after})
 }
 
 // writeSummary writes the part of the output after the legend: the link timings, the egress counts and the warnings.
@@ -142,6 +145,9 @@ func (t *treeTotals) formatEgressCounts() string {
 	}
 	if n := len(t.streams); n > 0 {
 		list = append(list, plural(n, "stream", "streams"))
+	}
+	if t.domains > 0 {
+		list = append(list, "receivers in "+plural(t.domains, "opaque domain", "opaque domains"))
 	}
 	if t.errorCount > 0 {
 		list = append(list, plural(t.errorCount, "error", "errors"))

@@ -72,6 +72,14 @@ type textWriter struct {
 
 // writeNode writes the server n and all servers downstream of it.
 func (p *textWriter) writeNode(n *link.Node, depth int) {
+	switch {
+	case n.Domain() != "":
+		p.writeDomain(n, depth)
+		return
+	case n.IsGap():
+		p.writeGap(n, depth)
+		return
+	}
 	p.writeIngress(n, depth)
 	for _, typ := range []trace.EventType{
 		trace.MappingType, trace.ServiceImportType, trace.StreamExportType, trace.JetStreamType, trace.EgressType,
@@ -82,20 +90,20 @@ func (p *textWriter) writeNode(n *link.Node, depth int) {
 			}
 		}
 	}
-	p.writeDeadEnd(n, depth)
+	p.writeEnding(n, depth)
 }
 
 func (p *textWriter) writeIngress(n *link.Node, depth int) {
 	in, srv, l := n.Message.Ingress(), &n.Message.Server, styleOf(n.Message.Ingress().Kind)
 	p.startLine(n, in, depth, "", l.label)
 	p.writeName(in.Name)
-	if !n.Missing {
+	if !n.Missing && n.Domain() == "" {
 		p.writeConnID(l, in.CID)
 	}
-	if in.Kind == trace.Client || in.Kind == trace.Gateway {
-		p.writeField("cluster", srv.Cluster)
+	if n.Domain() == "" && (in.Kind == trace.Client || in.Kind == trace.Gateway) {
+		p.writeField("cluster", link.ShortName(srv.Cluster))
 	}
-	p.writeField("server", srv.Name)
+	p.writeField("server", link.ShortName(srv.Name))
 	p.writeField("version", srv.Version)
 	p.WriteByte('\n')
 	if in.Error != "" {
@@ -153,47 +161,43 @@ func streamAction(e *trace.Event) string {
 
 func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
 	l := styleOf(e.Kind)
-	mark := l.arrow
-	if e.Error != "" {
+	mark, severity := l.arrow, "error"
+	if trace.IsWarning(e.Error) {
+		severity = "warning"
+	} else if e.Error != "" {
 		mark = "--X"
 	}
 	p.startLine(n, e, depth, mark, l.label)
 	p.writeName(e.Name)
 	child := n.Child(e)
-	if e.CID != 0 || child == nil {
+	if e.CID != 0 || child == nil && n.Domain() == "" {
 		p.writeConnID(l, e.CID)
 	}
 	p.writeField("subject", e.Subscription)
 	p.writeField("queue", e.Queue)
 	p.writeField("account", e.Account)
-	p.writeField("error", e.Error)
+	p.writeField(severity, e.Error)
 	p.WriteByte('\n')
 	if child != nil {
 		p.writeNode(child, depth+1)
 	}
 }
 
-// writeDeadEnd writes an error line if the publisher's server delivered the message to nobody. If the message crossed into
-// another account, the line says only that no egress was seen, because tracing may end at the account boundary.
-func (p *textWriter) writeDeadEnd(n *link.Node, depth int) {
-	in := n.Message.Ingress()
-	if in.Kind != trace.Client || in.Error != "" {
-		return
+// writeEnding writes why the trace ends at n, if no event shows that.
+func (p *textWriter) writeEnding(n *link.Node, depth int) {
+	indent := strings.Repeat("    ", depth+1)
+	switch ending, name := n.Ending(); ending {
+	case link.NoInterest:
+		p.writeFailure(depth, "No active interest")
+	case link.InAccount:
+		p.WriteString(indent + "No egress seen beyond account " + strconv.Quote(name) + "\n")
+	case link.InDomain:
+		p.WriteString(indent + "No receiver is shown\n")
+	case link.AtAPI:
+		p.WriteString(indent + "Request to the " + name + ", where the trace ends\n")
+	case link.MaybeService:
+		p.WriteString(indent + "Addressed to the server itself, where the trace ends\n")
 	}
-	beyond := ""
-	for _, e := range n.Message.Events {
-		switch e.Type {
-		case trace.EgressType, trace.JetStreamType:
-			return
-		case trace.ServiceImportType, trace.StreamExportType:
-			beyond = e.Account
-		}
-	}
-	if beyond != "" {
-		p.writeFailure(depth, "No egress seen beyond account "+strconv.Quote(beyond))
-		return
-	}
-	p.writeFailure(depth, "No active interest")
 }
 
 func (p *textWriter) writeFailure(depth int, text string) {
@@ -215,7 +219,7 @@ func (p *textWriter) startLine(n *link.Node, e *trace.Event, depth int, mark, wo
 
 func (p *textWriter) writeName(s string) {
 	if s != "" {
-		p.WriteString(" " + strconv.Quote(s))
+		p.WriteString(" " + strconv.Quote(link.ShortName(s)))
 	}
 }
 

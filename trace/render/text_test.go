@@ -56,7 +56,7 @@ func message(server, cluster, hop string, events ...trace.Event) *trace.Message 
 		h[trace.HopHeader] = []string{hop}
 	}
 	return &trace.Message{
-		Server:  trace.ServerInfo{Name: server, Cluster: cluster, Version: "2.15.2"},
+		Server:  trace.ServerInfo{Name: server, Cluster: cluster, Seq: 1, Version: "2.15.2"},
 		Request: trace.Request{Header: h},
 		Events:  events,
 	}

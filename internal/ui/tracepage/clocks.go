@@ -47,6 +47,9 @@ func (c *clocks) recordArrival(n *link.Node) {
 		return
 	}
 	a.sentAt = c.eventTime(n.Parent, n.Via)
+	if n.Parent.IsGap() {
+		a.sentAt = c.arrivals[n.Parent].at // it is not known when the message left
+	}
 	a.at = a.sentAt
 	if in := n.Message.Ingress().Time; !n.Missing && !in.IsZero() && !c.start.IsZero() {
 		says := in.Sub(c.start)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/ui/diagram"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // Dimensions of a card (the box that represents a server), in pixels.
@@ -31,6 +32,8 @@ var icons = map[string]string{
 	"stream":  "M-5-3a5 2 0 0 1 10 0v6a5 2 0 0 1-10 0zM-5-3a5 2 0 0 0 10 0",
 	"client":  "M-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0z",
 	"queue":   "M-5-1a3 3 0 1 0 6 0a3 3 0 1 0-6 0zM1-4a3 3 0 0 1 0 6",
+	"inside":  "M-5-4h10v8h-10zM-2 0h4",
+	"api":     "M-2-4l-3 4 3 4M2-4l3 4-3 4",
 	"fault":   "M-4-4l8 8M4-4l-8 8",
 }
 
@@ -94,7 +97,10 @@ type drawingBuilder struct {
 func (w *waterfall) draw(r *Report, space diagram.Options) *drawing {
 	a := &drawingBuilder{waterfall: w, space: space, byID: make(map[string]int), byName: make(map[string]int)}
 	in := r.Root.Message.Ingress()
-	publisher := cmp.Or(in.Name, fmt.Sprintf("%v %d", in.Kind, in.CID))
+	publisher := cmp.Or(link.ShortName(in.Name), in.Kind.String())
+	if in.Name == "" && in.CID != 0 {
+		publisher += fmt.Sprintf(" %d", in.CID)
+	}
 	a.addCard(card{Class: "publisher", Name: publisher, Target: "s0", Lines: []cardLine{{Icon: "quiet", Text: r.Subject}}}, "")
 	for i := range w.visits {
 		a.drawVisit(i)
@@ -121,7 +127,9 @@ func (a *drawingBuilder) drawVisit(i int) {
 		id = v.node.Message.Server.ID
 	}
 	box, ok := a.findCard(id, name)
-	if !ok {
+	if v.isOpaque() || v.isGap() {
+		box = a.addDomainCard(i)
+	} else if !ok {
 		box = a.addCard(card{Class: "silent", Name: name, Target: fmt.Sprintf("s%d", i), id: id}, v.cluster)
 		if v.timeKnown {
 			a.cards[box].Time = a.timeText(v, v.at)
@@ -129,7 +137,7 @@ func (a *drawingBuilder) drawVisit(i int) {
 		a.byID[id], a.byName[name] = box, box
 	}
 	c := &a.cards[box]
-	if v.fault == nil && !v.sentNoTrace() {
+	if v.fault == nil && !v.sentNoTrace() && !v.isOpaque() {
 		c.Class = "server"
 	}
 	c.Visits = strings.TrimSpace(fmt.Sprintf("%s %d", c.Visits, i))
@@ -143,6 +151,20 @@ func (a *drawingBuilder) drawVisit(i int) {
 		link.Kind = int(v.via.Kind)
 	}
 	a.links = append(a.links, link)
+}
+
+// addDomainCard adds the card for the ith visit, which is to a tracing domain. Each entry into a domain gets its own
+// card, because each has its own time. [D-15]
+func (a *drawingBuilder) addDomainCard(i int) int {
+	v := &a.visits[i]
+	c := card{Class: "opaque", Name: v.server(), Target: fmt.Sprintf("s%d", i), Lines: []cardLine{{Icon: "quiet", Text: "opaque domain"}}}
+	if v.isGap() {
+		c.Class, c.Lines[0].Text = "gap", "a silent domain"
+	}
+	if spent := a.timeInDomain(v); spent != "" {
+		c.Lines = append(c.Lines, cardLine{Icon: "quiet", Text: spent})
+	}
+	return a.addCard(c, "")
 }
 
 // findCard returns the index of a server's card. It matches by server ID, or by name if the ID is unknown because the
@@ -159,6 +181,8 @@ func (a *drawingBuilder) findCard(id, name string) (int, bool) {
 func (a *drawingBuilder) addStep(s step) {
 	c := &a.cards[a.cardOf[s.Visit]]
 	switch {
+	case s.Warning != "":
+		c.Lines = append(c.Lines, cardLine{Icon: "quiet", Text: "trace ends here", Full: s.Warning})
 	case s.Fault == nil && !s.Arrival:
 		c.Lines = append(c.Lines, cardLine{Icon: s.Icon, Text: s.Label, Full: plainText(s.Phrase)})
 	case s.Fault != nil && s.Arrival:

@@ -51,25 +51,3 @@ func faultOf(e *trace.Event) *fault {
 	}
 	return &fault{"", e.Error, Clean(e.Error)} // an unknown error from a stream or a newer server
 }
-
-// deadEndFault returns the reason why a message got no further than its first server. It returns nil if that server passed
-// the message to a connection or a stream.
-func deadEndFault(root *link.Node) *fault {
-	in := root.Message.Ingress()
-	if in.Error != "" || root.Missing {
-		return faultOf(in)
-	}
-	beyond := ""
-	for _, e := range root.Message.Events {
-		switch e.Type {
-		case trace.EgressType, trace.JetStreamType:
-			return nil
-		case trace.ServiceImportType, trace.StreamExportType:
-			beyond = e.Account
-		}
-	}
-	if beyond != "" {
-		return &fault{"", "not seen", "account " + strconv.Quote(Clean(beyond)) + " does not show what is behind its border (allow_trace)"}
-	}
-	return &fault{explain.ByInterest, "no interest", explain.NobodySubscribes}
-}

@@ -3,6 +3,8 @@ package tracepage
 import (
 	"strconv"
 	"time"
+
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // StreamEvent is an event that happened to the message after a stream stored it, such as a delivery or an acknowledgement.
@@ -32,7 +34,7 @@ func streamEventRows(list []StreamEvent) (steps []streamEventRow, more int) {
 		l := &shown[i]
 		s := streamEventRow{At: l.Time.UTC().Format("15:04:05.000"), Phrase: l.phrase()}
 		s.Bad = l.Type == "max_deliveries" || l.Type == "term" || l.Type == "expire"
-		s.Message = makePhrase("", strconv.FormatUint(l.Seq, 10), "of stream", l.Stream, "on", l.Server)
+		s.Message = makePhrase("", strconv.FormatUint(l.Seq, 10), "of stream", l.Stream, "on", link.ShortName(l.Server))
 		steps = append(steps, s)
 	}
 	return steps, len(list) - len(shown)

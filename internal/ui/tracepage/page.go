@@ -58,7 +58,8 @@ type page struct {
 	Drawings     []*drawing
 	Legend       []legendEntry
 	Steps        []step
-	End          string           // label for the end of the time axis
+	Ticks        []tick
+	Grid         string           // SVG path of the grid lines in a row of the timeline
 	Later        []streamEventRow // what happened to the message after a stream stored it
 	MoreLater    int              // number of further such events, which are not shown
 	Headers      []header
@@ -87,9 +88,7 @@ func HTML(w io.Writer, r *Report) error {
 	if !r.InIframe {
 		p.Made = "Made by " + r.programVersion() + ". This file is complete: it loads nothing."
 	}
-	if f.end > 0 {
-		p.End = formatDuration(f.end)
-	}
+	p.Ticks, p.Grid = f.ticks()
 	p.Later, p.MoreLater = streamEventRows(r.StreamEvents)
 	if r.Explanation != nil {
 		p.Rules = appliedRules(r.Explanation)

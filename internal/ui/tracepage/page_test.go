@@ -29,7 +29,7 @@ var start = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 // message returns one server's trace of a message. The first event is at start+begin, and the others follow at
 // intervals of one millisecond.
 func message(server, hop string, begin time.Duration, events ...trace.Event) *trace.Message {
-	m := &trace.Message{Server: trace.ServerInfo{Name: server, Cluster: "C"}, Events: events}
+	m := &trace.Message{Server: trace.ServerInfo{Name: server, Cluster: "C", Seq: 1}, Events: events}
 	if hop != "" {
 		m.Request.Header = map[string][]string{trace.HopHeader: {hop}}
 	}

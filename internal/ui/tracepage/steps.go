@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // word is a part of a phrase: the page's own text, or a name from the trace.
@@ -44,11 +45,13 @@ type step struct {
 	Label   string // short form of Phrase, for the drawing
 	Phrase  []word // description of the step
 	Fault   *fault // why the step failed, or nil
+	Warning string // why the trace ends although the message went on
 	Depth   int    // nesting level, for indentation
 	Hop     string // transit time from the previous server
 	At      string // time since the message entered the first server
 	Bars    []bar
 
+	endsUnseen         bool // the trace ends here without showing whether anybody got the message
 	noInterest         bool // a stream did not store the message because no consumer wants it
 	storeResultPending bool // the trace was sent before the stream had decided whether to store the message
 }
@@ -109,6 +112,9 @@ func (w *waterfall) addEvents(i int) {
 	slices.SortStableFunc(own, func(a, b *trace.Event) int { return cmp.Compare(sinceArrival(v.node, a), sinceArrival(v.node, b)) })
 	for _, e := range own {
 		s := w.eventStep(e)
+		if v.isOpaque() && s.Icon == "client" && s.Fault == nil {
+			s.Icon, s.Label, s.Phrase = "inside", "receivers inside", makePhrase(w.deliveryVerb()+" clients or streams inside", v.server())
+		}
 		s.Visit, s.Depth = i, v.depth+1
 		at, from := w.eventTime(v.node, e), w.eventTime(v.node, e)
 		if e.Type == trace.JetStreamType {
@@ -118,16 +124,36 @@ func (w *waterfall) addEvents(i int) {
 		s.Bars = []bar{w.bar(s.iconClass(), from, at)}
 		w.steps = append(w.steps, s)
 	}
-	if i > 0 || v.node.Message.Ingress().Error != "" {
+	w.addEnding(i)
+}
+
+// addEnding adds a step that says why the trace ends at the ith server, if no event shows that.
+func (w *waterfall) addEnding(i int) {
+	v := &w.visits[i]
+	s := step{Visit: i, Depth: v.depth + 1, Icon: "quiet", endsUnseen: true}
+	ending, name := v.node.Ending()
+	switch ending {
+	case link.NoEnding:
 		return
+	case link.AtAPI:
+		s.Icon, s.Label, s.Phrase, s.endsUnseen = "api", name, makePhrase("a request to the "+name+", where the trace ends"), false
+	case link.MaybeService:
+		s.Label, s.Phrase = "the server itself", makePhrase("addressed to the server itself, where the trace ends")
+	case link.InDomain:
+		s.Label, s.Phrase = "no receiver shown", makePhrase("domain", v.server(), "shows no receiver")
+	case link.InAccount:
+		s.Label, s.Phrase = "no receiver shown", makePhrase("account", name, "has no receiver, or does not show it (allow_trace)")
+	case link.NoInterest:
+		s.Fault = &fault{explain.ByInterest, "no interest", explain.NobodySubscribes}
 	}
-	if f := deadEndFault(v.node); f != nil {
-		// Prefer the reason given by midge explain, which has more information than the trace.
-		if w.explanation != nil && w.explanation.Because != nil {
-			f = &fault{w.explanation.Rule, string(w.explanation.Rule), Clean(w.explanation.Because.Text)}
-		}
-		w.steps = append(w.steps, step{Visit: i, Icon: "fault", Label: "goes nowhere", Phrase: makePhrase("went no further"), Fault: f, Depth: 1})
+	// Prefer the reason given by midge explain, which has more information than the trace.
+	if why := w.explanation; why != nil && why.Because != nil && (ending == link.NoInterest || ending == link.InAccount) {
+		s.Fault = &fault{why.Rule, string(why.Rule), Clean(why.Because.Text)}
 	}
+	if s.Fault != nil {
+		s.Icon, s.Label, s.Phrase = "fault", "goes nowhere", makePhrase("went no further")
+	}
+	w.steps = append(w.steps, s)
 }
 
 // addArrival adds the step for the message's arrival at the ith server of its path.
@@ -139,10 +165,20 @@ func (w *waterfall) addArrival(i int) {
 		by = "by " + v.via.Kind.String()
 	}
 	s.Phrase = makePhrase("", v.server(), "in cluster", v.cluster, by)
+	if v.isOpaque() {
+		s.Phrase = makePhrase("opaque domain", v.server(), by)
+	}
 	switch {
 	case v.fault != nil:
 		s.Icon = "fault"
 		s.Phrase = makePhrase("not sent on to", v.server(), by)
+	case v.isGap():
+		s.Phrase = makePhrase("gap: a domain that shows no trace")
+		if d, ok := v.node.TimeSpent(); ok && len(w.skewedServers) == 0 {
+			s.Bars = append(s.Bars, w.bar("gap", v.at, v.at+min(d, w.end-v.at)))
+		}
+	case v.node == nil && v.via.Error != trace.DeliveredNoSupport && trace.IsWarning(v.via.Error):
+		s.Warning = v.via.Error
 	case v.node == nil:
 		s.Phrase = append(s.Phrase, word{Text: "(it cannot trace: what it did is not known)"})
 	case v.node.Missing:
@@ -151,6 +187,9 @@ func (w *waterfall) addArrival(i int) {
 		if s.Fault = faultOf(v.node.Message.Ingress()); s.Fault != nil {
 			s.Phrase = append(s.Phrase, word{Text: "refused the message"})
 		}
+	}
+	if (v.isOpaque() || v.isGap()) && w.timeInDomain(v) != "" {
+		s.Phrase = append(s.Phrase, word{Text: "(" + w.timeInDomain(v) + ")"})
 	}
 	if d, ok := v.transitTime(); ok {
 		s.Hop = formatDuration(d)
@@ -191,7 +230,8 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 	if w.end <= 0 {
 		return bar{class, 0, least}
 	}
-	scale := func(d time.Duration) int { return int(float64(d) / float64(w.end) * whole) }
+	_, length := axisFor(w.end)
+	scale := func(d time.Duration) int { return int(float64(d) / float64(length) * whole) }
 	width := max(least, scale(to)-scale(from))
 	return bar{class, min(scale(from), whole-width), width}
 }
@@ -228,16 +268,20 @@ func (w *waterfall) storedPhrase(e *trace.Event) []word {
 	return makePhrase("stored in stream", e.Stream, "as", e.StoredSubject)
 }
 
+func (w *waterfall) deliveryVerb() string {
+	if w.traceOnly {
+		return "would go to"
+	}
+	return "delivered to"
+}
+
 // describeDelivery fills in s with the description of a delivery to a client.
 func (w *waterfall) describeDelivery(s *step, e *trace.Event) {
 	name := e.Name
 	if name == "" {
 		name = fmt.Sprintf("%v %d", e.Kind, e.CID)
 	}
-	verb := "delivered to"
-	if w.traceOnly {
-		verb = "would go to"
-	}
+	verb := w.deliveryVerb()
 	s.Icon, s.Label = "client", name
 	if s.Fault != nil {
 		verb = "not delivered to"

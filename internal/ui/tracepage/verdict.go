@@ -23,6 +23,7 @@ type verdict struct {
 // conclude returns the verdict: how many clients and streams received the message, or why none did.
 func (w *waterfall) conclude(r *Report) verdict {
 	clients, streams, lost := 0, 0, 0
+	var others []string // receivers that cannot be counted
 	for _, s := range w.steps {
 		switch {
 		case s.Fault != nil:
@@ -31,9 +32,13 @@ func (w *waterfall) conclude(r *Report) verdict {
 			clients++
 		case s.Icon == "stream" && !s.noInterest && !s.storeResultPending:
 			streams++
+		case s.Icon == "inside":
+			others = append(others, "receivers inside "+Clean(w.visits[s.Visit].server()))
+		case s.Icon == "api":
+			others = append(others, "the "+s.Label)
 		}
 	}
-	if clients+streams == 0 {
+	if clients+streams+len(others) == 0 {
 		return w.undeliveredVerdict(r)
 	}
 	var to []string
@@ -43,6 +48,7 @@ func (w *waterfall) conclude(r *Report) verdict {
 	if streams > 0 {
 		to = append(to, formatCount(streams, "stream", "streams"))
 	}
+	to = append(to, abbreviateNames(others)...)
 	v := verdict{Class: "good", Text: "Delivered to " + joinWithAnd(to)}
 	if w.traceOnly {
 		v.Text = "Would be delivered to " + joinWithAnd(to)
@@ -78,6 +84,9 @@ func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 	}
 	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.noInterest }); i >= 0 {
 		return verdict{Class: "bad", Text: notDeliveredSentence("", plainText(w.steps[i].Phrase))}
+	}
+	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.endsUnseen }); i >= 0 {
+		return verdict{Class: "partly", Text: capitalize(plainText(w.steps[i].Phrase)) + "."}
 	}
 	return verdict{Class: "partly", Text: "Nothing is known of who got it."}
 }
@@ -117,10 +126,11 @@ func appliedRules(why *explain.Answer) (list []explain.Step) {
 }
 
 // atLeastPrefix returns the words to put before the number of receivers. They are "at least " if a server omitted
-// events from its trace, because the number may then be too low. Otherwise they are empty.
+// events from its trace or a domain shows nothing, because the number may then be too low.
+// Otherwise they are empty.
 func atLeastPrefix(r *Report) (words string) {
 	r.Root.Walk(func(n *link.Node) {
-		if n.Message.OmittedEvents > 0 {
+		if n.Message.OmittedEvents > 0 || n.IsGap() {
 			words = "at least "
 		}
 	})
@@ -132,23 +142,23 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 	if len(w.skewedServers) > 0 {
 		var names []string
 		for _, n := range w.skewedServers {
-			names = append(names, Clean(n.Message.Server.Name))
+			names = append(names, Clean(n.Name()))
 		}
 		instead := "the order, and the time spent on the server itself (+)."
 		if len(r.ReturnTimes) > 0 {
 			instead = "the order, the time spent on the server itself (+), and how soon its trace was back (within)."
 		}
 		notes = append(notes, fmt.Sprintf("The clocks of %s differ, so the time between them is unknown. Shown instead are %s",
-			joinWithAnd(append(abbreviateNames(names), Clean(r.Root.Message.Server.Name))), instead))
+			joinWithAnd(append(abbreviateNames(names), Clean(r.Root.Name()))), instead))
 	}
 	var missing []string
 	r.Root.Walk(func(n *link.Node) {
-		if n.Missing {
-			missing = append(missing, Clean(n.Message.Server.Name))
+		if n.Missing && !n.IsGap() {
+			missing = append(missing, Clean(n.Name()))
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
 			notes = append(notes, fmt.Sprintf("%s left out %s to keep its trace within max_payload: there are more receivers than are shown.",
-				Clean(n.Message.Server.Name), formatCount(omitted, "event", "events")))
+				Clean(n.Name()), formatCount(omitted, "event", "events")))
 		}
 	})
 	if len(missing) > 0 {
@@ -182,7 +192,7 @@ func headers(r *Report) (list []header) {
 	for _, name := range slices.SortedFunc(maps.Keys(h), func(a, b string) int {
 		return cmp.Or(cmp.Compare(strings.ToLower(a), strings.ToLower(b)), cmp.Compare(a, b))
 	}) {
-		if strings.HasPrefix(name, "Nats-Trace-") || name == trace.RoomHeader || name == trace.AcceptEncodingHeader {
+		if strings.HasPrefix(name, "Nats-Trace-") || strings.HasPrefix(name, "Midge-Trace-") || name == trace.AcceptEncodingHeader {
 			continue
 		}
 		for _, value := range h[name] {

@@ -49,21 +49,45 @@ func collectVisits(root *link.Node, c *clocks) []visit {
 	return all
 }
 
-// server returns the name of the server.
+// server returns the name of the server or tracing domain.
 func (v *visit) server() string {
-	if v.node != nil {
-		return v.node.Message.Server.Name
+	if v.isGap() {
+		return "gap"
 	}
-	return v.via.Name
+	if v.node != nil {
+		return v.node.Name()
+	}
+	return link.ShortName(v.via.Name)
+}
+
+// isOpaque reports whether the visit is to a tracing domain that shows only its borders. [D-5]
+func (v *visit) isOpaque() bool { return v.node != nil && v.node.Domain() != "" }
+
+// isGap reports whether the visit is to a tracing domain that sent no trace. [D-10]
+func (v *visit) isGap() bool { return v.node != nil && v.node.IsGap() }
+
+// timeInDomain describes how long the message was in a tracing domain. It returns "" if that is unknown.
+func (w *waterfall) timeInDomain(v *visit) string {
+	d, ok := v.node.TimeSpent()
+	switch {
+	case ok && v.isOpaque():
+		return formatDuration(d) + " inside"
+	case ok && len(w.skewedServers) == 0:
+		return formatDuration(d) + " across"
+	}
+	return ""
 }
 
 // clusterOf returns the cluster of a visited server, or "" if it has none. A cluster name equal to the server name
 // counts as none, because a standalone server may report itself that way. If the server sent no trace but was reached
 // over a route, it is in the same cluster as the previous server.
 func clusterOf(all []visit, v *visit) string {
+	if v.isOpaque() || v.isGap() {
+		return ""
+	}
 	if v.node != nil && !v.node.Missing {
 		if s := &v.node.Message.Server; s.Cluster != s.Name {
-			return s.Cluster
+			return link.ShortName(s.Cluster)
 		}
 	} else if v.via != nil && v.via.Kind == trace.Route {
 		return all[v.previousVisit].cluster
@@ -77,5 +101,5 @@ func (v *visit) sentNoTrace() bool { return v.fault == nil && (v.node == nil || 
 // transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
 // computing that time.
 func (v *visit) transitTime() (time.Duration, bool) {
-	return v.at - v.sentAt, v.via != nil && v.timeKnown
+	return v.at - v.sentAt, v.via != nil && v.timeKnown && !v.node.Parent.IsGap()
 }

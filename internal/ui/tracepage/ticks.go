@@ -1,0 +1,40 @@
+package tracepage
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// maxTicks is the number of labels that fit on the time axis of a phone.
+const maxTicks = 6
+
+// tick is a labelled mark on the time axis.
+type tick struct {
+	X     string // as a percentage of the chart's width
+	Label string
+}
+
+// axisFor returns the distance between ticks, and the length of a time axis that ends at the first tick from end on.
+// The distance is 1, 2 or 5 times a power of ten.
+func axisFor(end time.Duration) (step, length time.Duration) {
+	for power := time.Duration(1); ; power *= 10 {
+		for _, step := range []time.Duration{power, 2 * power, 5 * power} {
+			if intervals := (end + step - 1) / step; intervals < maxTicks {
+				return step, intervals * step
+			}
+		}
+	}
+}
+
+// ticks returns the marks of the time axis, and the SVG path of the grid lines that continue them through a row.
+func (w *waterfall) ticks() (list []tick, grid string) {
+	step, length := axisFor(w.end)
+	var path strings.Builder
+	for at := time.Duration(0); length > 0 && at <= length; at += step {
+		share := float64(at) / float64(length)
+		list = append(list, tick{fmt.Sprintf("%.1f%%", 100*share), formatDuration(at)})
+		fmt.Fprintf(&path, "M%.0f 0v14", 1000*share)
+	}
+	return list, path.String()
+}
