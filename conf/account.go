@@ -1,6 +1,10 @@
 package conf
 
-import "time"
+import (
+	"time"
+
+	"github.com/midge-nats/midge/trace"
+)
 
 // Account is one configured account.
 type Account struct {
@@ -11,8 +15,10 @@ type Account struct {
 	Imports            []*Import
 	Limits             *AccountLimits
 	DefaultPermissions *Permissions
-	TraceDest          string // subject for the traces of messages that a traceparent header selects
-	TraceSampling      int    // percentage to trace of the messages whose traceparent has the sampled flag
+	TraceDest          string     // subject for the traces of messages that a traceparent header selects
+	TraceSampling      int        // percentage to trace of the messages whose traceparent has the sampled flag
+	TraceView          trace.View // applies if it is stricter than the server's view [D-2]
+	TraceViewPos       Pos
 	JetStream          *JetStreamLimits
 	Pos                Pos
 

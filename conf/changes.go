@@ -100,6 +100,7 @@ func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.ReconnectErrorReports != next.ReconnectErrorReports, "reconnect_error_reports", next.ReconnectErrorReports)
 	// The new OTLP settings are not logged, because their HTTP headers may contain credentials.
 	c.addIf(optionsDiffer(old.OTLP, next.OTLP), "otlp")
+	c.addIf(optionsDiffer(old.MsgTrace, next.MsgTrace), "message tracing")
 	c.addIf(old.ProxyProtocol != next.ProxyProtocol || !slices.Equal(old.ProxyProtocolTrusted, next.ProxyProtocolTrusted), "proxy_protocol", next.ProxyProtocol)
 	c.addIf(old.DefaultSentinel != next.DefaultSentinel, "default_sentinel")
 	c.addIf(optionsDiffer(old.Tags, next.Tags), "tags")

@@ -131,7 +131,7 @@ func (d *decoder) accountLimits(f *field) *AccountLimits {
 // maxTraceSampling is both the default and the maximum sampling percentage for an account's message traces.
 const maxTraceSampling = 100
 
-// decodeMsgTrace decodes an account's trace destination and sampling. [T-12]
+// decodeMsgTrace decodes an account's trace destination, sampling and view. [T-12] [D-2]
 func (d *decoder) decodeMsgTrace(a *Account, f *field) {
 	switch v := f.Node.Value.(type) {
 	case string:
@@ -151,6 +151,7 @@ func (d *decoder) decodeMsgTrace(a *Account, f *field) {
 				sampled = true
 				a.TraceSampling = d.traceSampling(f)
 			},
+			"view": func(d *decoder, a *Account, f *field) { a.TraceView, a.TraceViewPos = d.traceView(f), Pos(f.Pos) },
 		}, a, v, unknownMsgTraceKey)
 		switch {
 		case a.TraceDest == "" && sampled:

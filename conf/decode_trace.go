@@ -1,5 +1,14 @@
 package conf
 
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+)
+
 // decodeTrace decodes the trace option. A boolean enables or disables protocol logging, whereas a map configures
 // message tracing.
 func decodeTrace(d *decoder, o *Options, f *field) {
@@ -14,6 +23,18 @@ func decodeTrace(d *decoder, o *Options, f *field) {
 // traceFields holds the decoders for the options in the trace block.
 var traceFields = block[Options]{
 	"otlp": decodeOTLP,
+	"domain": func(d *decoder, o *Options, f *field) {
+		o.MsgTrace.Domain, _ = typedValue[string](d, f)
+		d.failOnError(f.Pos, checkTraceDomain(o.MsgTrace.Domain))
+	},
+	"view": func(d *decoder, o *Options, f *field) {
+		o.MsgTrace.View, o.MsgTrace.ViewPos = d.traceView(f), Pos(f.Pos)
+	},
+	"insiders": func(d *decoder, o *Options, f *field) {
+		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.checkedStrings(f, checkInsider), Pos(f.Pos)
+	},
+	"redact": func(d *decoder, o *Options, f *field) { o.MsgTrace.Redact = d.checkedStrings(f, checkRedactedHeader) },
+	"sample": decodeTraceSamples,
 	"jetstream": func(d *decoder, o *Options, f *field) {
 		switch v := f.Node.Value.(type) {
 		case string:
@@ -28,4 +49,70 @@ var traceFields = block[Options]{
 		}
 		d.fail(f.Pos, "Expected 'lifecycle' or 'stored' for how messages in streams are traced")
 	},
+}
+
+// traceView decodes the view of the server or of an account. [D-2]
+func (d *decoder) traceView(f *field) trace.View {
+	name, isText := f.Node.Value.(string)
+	view, ok := trace.ParseView(strings.ToLower(name))
+	switch {
+	case !isText:
+		d.fail(f.Pos, "view should be full, opaque or none, got %s", typeName(f.Node.Value))
+	case !ok:
+		d.fail(f.Pos, "view should be full, opaque or none, got %q", name)
+		d.problems[len(d.problems)-1].Hint = nearestWord(name, []string{"full", "opaque", "none"})
+	}
+	return view
+}
+
+// decodeTraceSamples decodes the list of standing watches. [D-26]
+func decodeTraceSamples(d *decoder, o *Options, f *field) {
+	for _, n := range d.mapList(f, "sample should", "sample entry") {
+		s, before := TraceSample{Rate: watch.DefaultRate}, len(d.problems)
+		decodeBlock(d, traceSampleFields, &s, n.Value.(*tree), unknownField)
+		switch {
+		case len(d.problems) > before:
+		case s.Rate == 0:
+			d.failOnError(n.ErrorPos(), errSampleRate)
+		default:
+			d.failOnError(n.ErrorPos(), s.check())
+		}
+		o.MsgTrace.Sample = append(o.MsgTrace.Sample, s)
+	}
+}
+
+var traceSampleFields = block[TraceSample]{
+	"account": stringOption(func(s *TraceSample) *string { return &s.Account }),
+	"subject": stringOption(func(s *TraceSample) *string { return &s.Subject }),
+	"client":  stringOption(func(s *TraceSample) *string { return &s.Client }),
+	"user":    stringOption(func(s *TraceSample) *string { return &s.User }),
+	"rate":    intOption(func(s *TraceSample) *int { return &s.Rate }),
+	"failed":  boolOption(func(s *TraceSample) *bool { return &s.Failed }),
+	"slower":  durationOption(func(s *TraceSample) *time.Duration { return &s.Slower }),
+}
+
+// checkReplacedTraceBlocks reports a view or redact option that is lost because t repeats the key of its block. The
+// last value of a key wins, so a "trace: true" added for debugging would otherwise open the domain.
+func (d *decoder) checkReplacedTraceBlocks(t *tree) {
+	last := map[string]*field{}
+	for _, f := range slices.Backward(t.Fields) {
+		if !slices.Contains([]string{"trace", "msg_trace", "trace_dest"}, strings.ToLower(f.Key)) {
+			continue
+		}
+		if last[f.Key] == nil {
+			last[f.Key] = f
+		}
+		for _, option := range []string{"view", "redact"} {
+			if hasOption(f, option) && !hasOption(last[f.Key], option) {
+				d.fail(last[f.Key].Pos, "%q replaces the block at %s, whose %q would be ignored: write one block, and use the flag -V to log the protocol",
+					f.Key, Pos(f.Pos), option)
+			}
+		}
+	}
+}
+
+// hasOption reports whether the value of f is a block that has the given key.
+func hasOption(f *field, key string) bool {
+	t, ok := f.Node.Value.(*tree)
+	return ok && slices.ContainsFunc(t.Fields, func(f *field) bool { return strings.EqualFold(f.Key, key) })
 }

@@ -74,7 +74,11 @@ const maxProblemsWithHints = 100
 // decodeBlock decodes the fields of the map t with the decoders in b. An unknown key is an error, unless the file
 // refers to it as a variable ($name).
 func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownKeyFormat) {
-	for _, f := range t.EffectiveFields() {
+	fields := t.EffectiveFields()
+	if len(fields) < len(t.Fields) {
+		d.checkReplacedTraceBlocks(t)
+	}
+	for _, f := range fields {
 		if decode := b[strings.ToLower(f.Key)]; decode != nil {
 			decode(d, to, f)
 		} else if !f.UsedAsVariable {
@@ -89,6 +93,12 @@ func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownK
 
 func (d *decoder) fail(at position, format string, v ...any) {
 	d.problems = append(d.problems, Problem{Pos: Pos(at), Text: fmt.Sprintf(format, v...)})
+}
+
+func (d *decoder) failOnError(at position, err error) {
+	if err != nil {
+		d.fail(at, "%v", err)
+	}
 }
 
 func (d *decoder) warn(at position, format string, v ...any) {
@@ -238,6 +248,15 @@ func (d *decoder) stringList(f *field) []string {
 	texts := make([]string, len(list))
 	for i, w := range list {
 		texts[i] = w.text
+	}
+	return texts
+}
+
+// checkedStrings is like stringList, and reports the error that check returns for a string at that string's position.
+func (d *decoder) checkedStrings(f *field, check func(string) error) (texts []string) {
+	for _, w := range d.stringsWithPos(f) {
+		d.failOnError(w.pos, check(w.text))
+		texts = append(texts, w.text)
 	}
 	return texts
 }

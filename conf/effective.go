@@ -49,6 +49,7 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 	f.checkLinkPasswords(o)
 	f.checkClientTLS(o)
 	f.checkOtherTLS(o)
+	f.checkMsgTrace(o)
 	_, mqtt := o.positions["mqtt"]
 	f.warnIf(mqtt || o.MQTT.Port != 0, "mqtt", "midge does not speak MQTT")
 	f.warnIf(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",

@@ -132,6 +132,8 @@ type Options struct {
 
 	// OTLP configures the export of traced messages as OpenTelemetry spans. It is nil if the file has no otlp option.
 	OTLP *OTLP
+	// MsgTrace configures the tracing domain, the redaction of headers, and standing watches.
+	MsgTrace MsgTraceOpts
 
 	// The following fields configure the HTTP monitoring listener.
 	HTTPHost     string

@@ -63,6 +63,7 @@ var exampleTemplates = map[string]configTemplate{
 	"jetstream/max_memory_store": "jetstream { max_memory_store: 1\n%s }",
 	"jetstream/max_file_store":   "jetstream { max_file_store: 1\n%s }",
 	"trace":                      "jetstream: true, trace { %s }",
+	"sample":                     "trace { sample: [{ account: OTHER, subject: other\n%s }] }",
 	"otlp-tls":                   "trace { otlp { tls { cert_file: other, key_file: other\n%s } } }",
 }
 

@@ -19,7 +19,7 @@ func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
 		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkJetStream, o.checkWebsocket, o.checkMQTT, o.checkOTLP, o.checkOCSP,
-		o.checkNoSecurityOptionIgnored,
+		o.checkMsgTrace, o.checkNoSecurityOptionIgnored,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -30,6 +30,7 @@ type Conn struct {
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
 	authTimer       atomic.Pointer[time.Timer]       // closes the connection if the handshake takes too long
+	traceDomains    link.TraceDomains
 
 	interest     remoteInterest // the other cluster's interest, on a dialed connection
 	sentAccounts sentAccounts   // accounts whose interest has been sent, on an accepted connection
@@ -150,6 +151,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
 	c.conn.SetPeerSupportsIntents(info.Intents)
+	c.traceDomains.SetPeer(c.conn, info)
 }
 
 // formatWithoutOrigin appends the control line of a message without its origin cluster, for a server that does not

@@ -88,6 +88,8 @@ func (m *Manager) learnURLs(r *remote, urls []string, replace bool) {
 func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	m := c.manager
 	switch {
+	case info.TraceUpdate:
+		c.traceDomains.SetPeer(c.conn, info)
 	case !c.IsOutbound():
 		if info.GatewayCmd == 0 && info.Gateway != "" {
 			m.DiscoverCluster(info.Gateway, info.GatewayURLs)

@@ -27,7 +27,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	}
 	c.Parser.ConnectFirst = true // the peer must begin with CONNECT [G-2]
 	c.urls = m.clusterURLs()
-	c.conn.Send(m.infoLine())
+	c.conn.Send(c.traceDomains.Handshake(m.info()))
 	c.authTimer.Store(time.AfterFunc(limit, func() { c.conn.Fail(protocol.ErrAuthTimeout) })) // [G-6]
 	c.conn.Serve()
 }
@@ -110,6 +110,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	c.registered.Store(true)
 	m := c.manager
 	m.registerInbound(c)
+	c.traceDomains.Announce(c.conn, m.deps.Info) // a reload may have changed it during the handshake
 	// Record the remote cluster before sending gossip. Then, if two clusters connect at the same time, at least one
 	// of them is told about the other. [G-8]
 	m.DiscoverCluster(info.Gateway, info.GatewayURLs)
@@ -118,7 +119,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	if !slices.Equal(c.urls, m.clusterURLs()) {
 		// This cluster's addresses have changed during the handshake, so send them again. [G-11]
-		c.conn.Send(m.infoLine())
+		c.conn.Send(m.info().Marshal())
 	}
 	c.conn.Send(m.gossipLines(info.Gateway))
 	c.sendAllInterest()
@@ -142,12 +143,13 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		return link.CloseSilently(protocol.TLSHandshakeFailure)
 	}
-	c.conn.Send(m.infoLine())
+	c.conn.Send(c.traceDomains.Handshake(m.info()))
 	if !m.registerOutbound(c) {
 		return link.CloseSilently(protocol.WrongGateway)
 	}
 	c.registered.Store(true)
-	// Send the credentials again if a reload has changed them during the handshake.
+	// Send the credentials and the tracing domain again if a reload has changed them during the handshake.
+	c.traceDomains.Announce(c.conn, m.deps.Info)
 	c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust)
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()

@@ -221,23 +221,30 @@ func (m *Manager) ClusterChanged() {
 	if same {
 		return
 	}
-	line := m.infoLine()
+	line := m.info().Marshal()
 	for _, c := range m.Inbound() {
 		c.conn.Send(line)
 	}
 }
 
-// infoLine returns this server's complete INFO for gateways.
-func (m *Manager) infoLine() []byte {
+// AnnounceTraceDomain sends the tracing domain of Deps.Info on all connections, if it has changed. [D-14]
+func (m *Manager) AnnounceTraceDomain() {
+	for _, c := range slices.Concat(m.Outbound(), m.Inbound()) {
+		c.traceDomains.Announce(c.conn, m.deps.Info)
+	}
+}
+
+// info returns this server's complete INFO for gateways.
+func (m *Manager) info() *protocol.Info {
 	base := m.deps.Info()
 	i := protocol.Info{
 		ServerID: base.ServerID, ServerName: base.ServerName, Version: base.Version, Proto: trace.Level, Go: base.Go,
 		GitCommit: base.GitCommit, Headers: true, MaxPayload: base.MaxPayload, AuthRequired: m.settings().Username != "",
 		TLSRequired: m.settings().TLS != nil, TLSVerify: m.settings().TLS != nil, Gateway: m.settings().Name,
 		GatewayURLs: m.clusterURLs(), GatewayURL: m.URL(), GatewayNewReply: true, GatewayIOM: true, GatewayOrigin: true,
-		CanStaple: m.settings().TLS != nil, Intents: true,
+		CanStaple: m.settings().TLS != nil, Intents: true, TraceControl: true, TraceDomain: base.TraceDomain,
 	}
 	i.Host, i.Port = m.address()
 	i.MaxControlLine = protocol.AnnouncedControlLine(m.settings().MaxControlLine)
-	return i.Marshal()
+	return &i
 }

@@ -88,6 +88,8 @@ type LinkConnect struct {
 	// Intents is a midge extension. It shows that the dialing leafnode understands intents: special queue names, such
 	// as $_O, that mark a message as published by a server and not by a client.
 	Intents bool `json:"midge_intents,omitempty"`
+	// TraceControl is a midge extension. It shows that the dialing leafnode supports watches. [D-22]
+	TraceControl bool `json:"midge_tracing,omitempty"`
 }
 
 // ParseLinkConnect parses the argument of CONNECT on a link. It returns the same errors as ParseConnect, but accepts

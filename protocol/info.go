@@ -55,6 +55,12 @@ type Info struct {
 	// Intents is a midge extension for links. It shows that the sender understands intents: special queue names, such
 	// as $_O, that mark a message as published by a server and not by a client. [P-31]
 	Intents bool `json:"midge_intents,omitempty"`
+	// TraceControl is a midge extension for links. It shows that the sender supports watches and tracing domains. [D-22]
+	TraceControl bool `json:"midge_tracing,omitempty"`
+	// TraceDomain is a midge extension for routes and gateways: the sender's tracing domain. [D-1]
+	TraceDomain string `json:"midge_trace_domain,omitempty"`
+	// TraceUpdate marks an INFO that only announces a new TraceDomain. Only servers with TraceControl receive one.
+	TraceUpdate bool `json:"midge_trace_update,omitempty"`
 
 	// The following fields are used on routes. [route.md 3.1]
 	LeafOrigin      bool   `json:"lnoc,omitempty"`  // the sender understands the origin cluster in LS+ and LMSG

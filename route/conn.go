@@ -58,6 +58,8 @@ type Conn struct {
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]    // closes the connection if CONNECT or INFO does not arrive in time
 
+	traceDomains link.TraceDomains
+
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
 
@@ -90,6 +92,9 @@ func (c *Conn) Core() *core.Conn { return c.conn }
 
 // Info returns the other server's INFO, nil before it has arrived.
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
+
+// TracePeer returns what the other server has announced about tracing.
+func (c *Conn) TracePeer() core.TracePeer { return c.traceDomains.Peer() }
 
 // Solicited reports whether this server dialed the connection, and whether it did so because of a configured route.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.configured }

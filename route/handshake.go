@@ -30,8 +30,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		return
 	}
 	c.Parser.ConnectFirst = true
-	info := m.info()
-	c.conn.Send(info.Marshal())
+	c.conn.Send(c.traceDomains.Handshake(m.info()))
 	if m.settings().Username != "" && m.settings().AuthTimeout > 0 {
 		c.authTimer.Store(time.AfterFunc(m.settings().AuthTimeout, func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	} else {
@@ -180,7 +179,7 @@ func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err e
 	}
 	own := c.manager.info()
 	own.Compression = c.compressionMode
-	line := own.Marshal()
+	line := c.traceDomains.Handshake(own)
 	wrap := func(nc net.Conn) net.Conn {
 		c.compressedConn = link.NewConn(nc, c.compressionMode, s)
 		return c.compressedConn

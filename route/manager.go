@@ -46,6 +46,8 @@ type Deps struct {
 	URLsChanged func()
 	// ClusterRenamed is called when the cluster's name has changed.
 	ClusterRenamed func()
+	// TraceDomainChanged is called when another server has announced a new tracing domain. It may be nil.
+	TraceDomainChanged func()
 }
 
 // Manager manages all route connections of a server.
@@ -187,6 +189,15 @@ func (m *Manager) AnnounceLameDuck() {
 	}
 }
 
+// AnnounceTraceDomain sends the tracing domain of Deps.Info on all connections, if it has changed. [D-14]
+func (m *Manager) AnnounceTraceDomain() {
+	for _, c := range m.Conns() {
+		if c.open.Load() {
+			c.traceDomains.Announce(c.conn, m.deps.Info)
+		}
+	}
+}
+
 // info returns the INFO that this server sends on routes.
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
@@ -201,7 +212,7 @@ func (m *Manager) info() *protocol.Info {
 	i.Headers, i.MaxControlLine = true, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
-	i.CanStaple, i.Intents = i.TLSRequired, true
+	i.CanStaple, i.Intents, i.TraceControl = i.TLSRequired, true, true
 	i.Cluster, i.Dynamic = m.settings().Name, m.settings().DynamicName
 	i.Import, i.Export = m.Permissions()
 	i.LeafOrigin, i.LeafOriginUnsub, i.LeafNoOrigin = true, true, true

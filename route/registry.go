@@ -26,12 +26,13 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	if c.url != nil {
 		own := m.info()
 		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicatedAccount, c.gossipMode
-		c.conn.Send(own.Marshal())
+		c.conn.Send(c.traceDomains.Handshake(own))
 	}
 	c.registered = true
 	c.open.Store(true)
-	// A reload may have changed the credentials during the handshake.
+	// A reload may have changed the credentials or the tracing domain during the handshake.
 	c.renewLogin()
+	c.traceDomains.Announce(c.conn, m.deps.Info)
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
@@ -64,6 +65,7 @@ func (c *Conn) setFormat(info *protocol.Info) {
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
 	c.conn.SetPeerSupportsIntents(info.Intents)
+	c.traceDomains.SetPeer(c.conn, info)
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 
@@ -105,6 +107,11 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 		return link.CloseSilently(protocol.DuplicateRoute)
 	case c.manager.hasOtherClusterName(info):
 		return link.CloseSilently(protocol.ClusterNameConflict)
+	case info.TraceUpdate:
+		c.traceDomains.SetPeer(c.conn, info)
+		if changed := c.manager.deps.TraceDomainChanged; changed != nil {
+			changed()
+		}
 	case info.RouteAccReqID != "":
 		c.moveToDedicatedRoute(known.ServerID, info.RouteAccount)
 		info.RouteAccount = ""

@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/trace"
 )
 
 // compiledAccounts is the compiled form of the options for accounts and users. It is built completely before any of it is
@@ -24,6 +25,7 @@ type compiledAccount struct {
 	account        *core.Account
 	mappings       *subject.Mappings
 	tracing        *core.Tracing
+	traceView      trace.View
 	limits         core.AccountLimits
 	exports        []*core.Export
 	streamImports  []*core.StreamImport
@@ -78,7 +80,7 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 // buildAccount compiles an account's limits, tracing and subject mappings. The domains argument holds the mappings of
 // the JetStream API, which precede the configured mappings.
 func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (compiledAccount, error) {
-	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited}
+	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited, traceView: a.TraceView}
 	if l := a.Limits; l != nil {
 		as.limits = core.AccountLimits{Connections: l.MaxConn, Leafnodes: l.MaxLeafs, Subscriptions: l.MaxSubs, PayloadBytes: l.MaxPayload}
 	}
@@ -191,6 +193,7 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 func (s *Server) applyAccounts(st *compiledAccounts) error {
 	for _, a := range st.accounts {
 		a.account.SetMappings(a.mappings)
+		a.account.SetTraceView(a.traceView)
 		a.account.SetTracing(a.tracing)
 		a.account.SetLimits(a.limits)
 		a.account.SetExports(a.exports)

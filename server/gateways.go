@@ -18,7 +18,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		return nil
 	}
 	return gateway.New(gateway.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillBaseInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
+		Broker: s.broker, Info: newInfoFunc(s.fillGatewayInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
 		CheckStaple: s.stapleCheck(revocation.KindGateway), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
@@ -53,9 +53,16 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 	return set
 }
 
-// fillRouteInfo fills in the INFO that this server sends on routes: fillBaseInfo plus the server's gateway address.
-func (s *Server) fillRouteInfo(info *protocol.Info) {
+// fillGatewayInfo fills in the INFO that this server sends on gateways: fillBaseInfo plus the tracing domain, which is
+// not announced to clients and leafnodes.
+func (s *Server) fillGatewayInfo(info *protocol.Info) {
 	s.fillBaseInfo(info)
+	info.TraceDomain = s.traceDomain()
+}
+
+// fillRouteInfo fills in the INFO that this server sends on routes: fillGatewayInfo plus the server's gateway address.
+func (s *Server) fillRouteInfo(info *protocol.Info) {
+	s.fillGatewayInfo(info)
 	if s.gateways != nil {
 		info.GatewayURL = s.gateways.URL()
 	}

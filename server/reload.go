@@ -101,6 +101,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	s.applyLinks(links)
 	s.closeUntrustedConns(old, next)
 	s.logUnusedOptions(next)
+	s.logTraceDomainNotices()
 	for _, line := range changes.Lines {
 		s.log.Noticef("%s", line)
 	}
@@ -114,6 +115,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	before := s.auth.Rules()
 	s.options.Store(next)
 	s.optionsLoadedAt.Store(time.Now().UnixNano())
+	s.applyTracePolicy()
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}

@@ -28,7 +28,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		AccountExists: func(account string) bool {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
-		CheckStaple: s.stapleCheck(revocation.KindRouter), Trust: s.keepIfTrusted,
+		CheckStaple: s.stapleCheck(revocation.KindRouter), Trust: s.keepIfTrusted, TraceDomainChanged: s.logTraceDomainNotices,
 		Authorize: func(user, password string) bool {
 			return acceptsLinkCredentials(s.getOpts().Cluster.Users(), user, password)
 		},
@@ -109,6 +109,7 @@ const randomClusterNameLen = 22
 // clusterChanged is called when the cluster's servers change. It notifies the gateway and leafnode managers, and
 // sends clients the new list of servers to connect to.
 func (s *Server) clusterChanged() {
+	s.logTraceDomainNotices()
 	if s.gateways != nil && s.Running() {
 		s.gateways.ClusterChanged()
 	}
@@ -137,6 +138,7 @@ func (s *Server) clusterRenamed() {
 	if s.system != nil {
 		s.broker.SetServer(s.describeServer(opts))
 	}
+	s.applyTracePolicy() // the tracing domain may be named after the cluster
 	s.leafnodes.ClusterRenamed()
 }
 

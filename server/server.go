@@ -73,20 +73,21 @@ type Server struct {
 	stopping  chan struct{} // closed when Shutdown begins
 	stopped   chan struct{} // closed when Shutdown is done
 
-	mu              sync.Mutex // guards the fields below
-	state           state
-	clientListener  net.Listener
-	http            *httpServer    // monitoring server; nil without a monitoring port
-	profile         *httpServer    // pprof server; nil unless prof_port is set
-	signals         chan os.Signal // nil unless the server handles signals
-	logOutput       logOutput      // opened by ConfigureLogger, or nil
-	ownsLogger      bool           // the logger was set up by ConfigureLogger
-	hasCustomLogger bool           // the logger was installed with SetLogger
-	logLevels       *logLevels     // set by SetLogger; nil if the levels in the options apply
-	tempStoreDir    string         // temporary store directory that chooseStoreDir created, if any
-	startErr        error
-	reloadMu        sync.Mutex   // serializes reloads
-	optionsLoadedAt atomic.Int64 // when the current options were loaded, in Unix nanoseconds
+	mu                 sync.Mutex // guards the fields below
+	state              state
+	clientListener     net.Listener
+	http               *httpServer    // monitoring server; nil without a monitoring port
+	profile            *httpServer    // pprof server; nil unless prof_port is set
+	signals            chan os.Signal // nil unless the server handles signals
+	logOutput          logOutput      // opened by ConfigureLogger, or nil
+	ownsLogger         bool           // the logger was set up by ConfigureLogger
+	hasCustomLogger    bool           // the logger was installed with SetLogger
+	logLevels          *logLevels     // set by SetLogger; nil if the levels in the options apply
+	tempStoreDir       string         // temporary store directory that chooseStoreDir created, if any
+	startErr           error
+	reloadMu           sync.Mutex               // serializes reloads
+	optionsLoadedAt    atomic.Int64             // when the current options were loaded, in Unix nanoseconds
+	loggedTraceNotices atomic.Pointer[[]string] // see logTraceDomainNotices
 }
 
 // state is the stage of a server's lifecycle.

@@ -40,7 +40,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.loadedAt, ConfigDigest: s.configDigest,
 		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.monitoredStreams,
-		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
+		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err
@@ -56,6 +56,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		return err
 	}
 	s.broker.AddSubscriptionObserver(s.leafnodes)
+	s.applyTracePolicy()
 	events := observers{s.monitor}
 	if !opts.NoSystemAccount {
 		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, systemAdapter{s}, s.ID())

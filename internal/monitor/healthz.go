@@ -64,7 +64,13 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 		}
 		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
 	}
-	return m.jetStreamHealth(o)
+	h, code := m.jetStreamHealth(o)
+	if o.Details && m.TraceDomainNotices != nil {
+		for _, text := range m.TraceDomainNotices() { // [D-13]
+			h.Notices = append(h.Notices, HealthzError{Type: "TRACE_DOMAIN", Error: text})
+		}
+	}
+	return h, code
 }
 
 // jetStreamHealth returns the health of JetStream and the corresponding HTTP status code. [J-57]

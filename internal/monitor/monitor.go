@@ -57,6 +57,9 @@ type Source struct {
 	// IsLameDuck reports whether the server is in lame duck mode. The function may be nil if the server never enters
 	// that mode.
 	IsLameDuck func() bool
+	// TraceDomainNotices describes the servers of the cluster that are outside this server's tracing domain. The
+	// function may be nil.
+	TraceDomainNotices func() []string
 }
 
 // Monitor builds the monitoring pages of a server. It observes connection events, so that it can also list closed

@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/trace"
 	"github.com/nats-io/jwt/v2"
 )
 
@@ -25,9 +26,10 @@ type account struct {
 
 	defaultRules access.Rules // permissions for users that have none of their own
 	// exports lists the exports in the order of the claims, without those that failed to compile.
-	exports  []export
-	mappings *subject.Mappings
-	tracing  *core.Tracing
+	exports   []export
+	mappings  *subject.Mappings
+	tracing   *core.Tracing
+	traceView trace.View
 
 	// Guarded by Manager.mu.
 	expiryTimer    *time.Timer // closes connections when the claims expire; nil if the claims have no expiry
@@ -89,6 +91,7 @@ func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
 // be compiled is skipped and its error is returned, so that the rest of the account still works.
 func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *account, problems []error) {
 	a = &account{id: id, token: token, claims: c, defaultRules: convertPermissions(&c.DefaultPermissions)}
+	a.traceView, problems = traceViewOf(c.Tags)
 	for _, e := range c.Exports {
 		if !subject.Valid(string(e.Subject)) {
 			problems = append(problems, fmt.Errorf("export of %q: invalid subject", e.Subject))

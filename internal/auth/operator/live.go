@@ -18,6 +18,7 @@ import (
 func (m *Manager) applyClaims(a *account) {
 	a.core.SetDisplayName(a.claims.Name)
 	a.core.SetMappings(a.mappings)
+	a.core.SetTraceView(a.traceView)
 	a.core.SetTracing(a.tracing)
 	exports := make([]*core.Export, 0, len(a.exports))
 	for _, e := range a.exports {

@@ -56,7 +56,7 @@ var graph = []layer{
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol", "internal/pubsub/subject"}},
 	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
-	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", jwt)},
+	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", compress}}, // they work with trace messages from any server
 
@@ -112,9 +112,9 @@ var graph = []layer{
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
-	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
+	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
-	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "internal/pubsub/subject"}},
+	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "trace", "internal/pubsub/subject"}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},

@@ -96,6 +96,7 @@ type Model struct {
 	users      map[string]*user
 	maxPayload int64
 	cluster    string
+	msgTrace   conf.MsgTraceOpts
 	interest   Interest // nil if there is no running server
 }
 
@@ -111,7 +112,7 @@ type user struct {
 func New(o *conf.Options, extraAccounts []*conf.Account, interest Interest) *Model {
 	w := &Model{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
-		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, interest: interest,
+		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, msgTrace: o.MsgTrace, interest: interest,
 	}
 	w.accounts[conf.GlobalAccount] = &conf.Account{Name: conf.GlobalAccount, Mappings: o.Mappings}
 	for _, a := range slices.Concat(extraAccounts, o.Accounts) {
@@ -155,6 +156,7 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	case ByPermission, ByImport, ByInterest:
 		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
 	}
+	k.result.Notes = append(k.result.Notes, w.traceViewNotes(acc, q.User)...)
 	return k.result, nil
 }
 

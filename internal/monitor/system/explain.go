@@ -22,10 +22,10 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	return explain.New(o, more, brokerInterest{s.broker}).Ask(q)
 }
 
-// toConfAccount converts the limits, mappings, service exports and service imports of a running account to a conf.Account.
-// It is needed for accounts that are not in the configuration.
+// toConfAccount converts the trace view, limits, mappings, service exports and service imports of a running account to
+// a conf.Account. It is needed for accounts that are not in the configuration.
 func toConfAccount(acc *core.Account) *conf.Account {
-	a := &conf.Account{Name: acc.Name()}
+	a := &conf.Account{Name: acc.Name(), TraceView: acc.OutsiderView()}
 	l := acc.Limits()
 	a.Limits = &conf.AccountLimits{MaxConn: l.Connections, MaxLeafs: l.Leafnodes, MaxSubs: l.Subscriptions, MaxPayload: l.PayloadBytes}
 	for _, m := range acc.Mappings().List() {

@@ -1,0 +1,184 @@
+package conf
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Limits of the trace block. The lists are searched for each traced message, and the samples for each message.
+const (
+	maxTraceDomainBytes = 256
+	maxTraceInsiders    = 1024
+	maxRedactedHeaders  = 256
+	maxTraceSamples     = 64
+)
+
+// MsgTraceOpts configures who sees message traces, and which messages the server traces without being asked. The zero
+// value shows everything to every publisher. [trace-control.md 1]
+type MsgTraceOpts struct {
+	// Domain names the tracing domain. If it is empty and View is not trace.ViewFull, the cluster's name is used, or
+	// else the server's. [D-13]
+	Domain string
+	// View is how much of the domain a trace shows to everybody but the insiders.
+	View    trace.View
+	ViewPos Pos
+	// Insiders lists who may ask for full traces, each as ACCOUNT or ACCOUNT/USER. In operator mode both are public keys.
+	Insiders    []string
+	InsidersPos Pos
+	// Redact lists the headers whose values no trace shows. A name that ends in * is a prefix. [D-12]
+	Redact []string
+	// Sample lists the standing watches. [D-26]
+	Sample []TraceSample
+}
+
+// TraceSample selects messages that are traced for the OTLP export and the live page. [D-26]
+type TraceSample struct {
+	Account string
+	Subject string        // may contain wildcards
+	Client  string        // the publisher's connection name; empty for any
+	User    string        // the publisher's user; empty for any
+	Rate    int           // maximum number of messages per second; 0 selects the default
+	Failed  bool          // only messages that reached nobody, or that were dropped for some receiver
+	Slower  time.Duration // only messages that took longer
+}
+
+func checkTraceDomain(name string) error {
+	switch {
+	case len(name) > maxTraceDomainBytes:
+		return fmt.Errorf("the name of a tracing domain can have at most %d bytes", maxTraceDomainBytes)
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }):
+		return fmt.Errorf("the tracing domain %q cannot contain spaces or control characters", name)
+	}
+	return nil
+}
+
+func checkTraceView(v trace.View) error {
+	if v > trace.ViewNone {
+		return fmt.Errorf("view should be full, opaque or none, got %d", v)
+	}
+	return nil
+}
+
+func checkInsider(entry string) error {
+	if account, user, hasUser := strings.Cut(entry, "/"); account == "" || hasUser && user == "" {
+		return fmt.Errorf("an insider should be ACCOUNT or ACCOUNT/USER, got %q", entry)
+	}
+	return nil
+}
+
+// checkRedactedHeader refuses a pattern that cannot match, because the header that was meant would stay visible.
+func checkRedactedHeader(pattern string) error {
+	name := strings.TrimSuffix(pattern, "*")
+	if pattern == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(":*,", r) }) {
+		return fmt.Errorf(`redact should list header names, or prefixes such as "X-Api-*", got %q`, pattern)
+	}
+	return nil
+}
+
+var errSampleRate = fmt.Errorf("the rate of a sample should be between 1 and %d messages a second", watch.MaxRate)
+
+func (s TraceSample) check() error {
+	switch {
+	case s.Account == "":
+		return fmt.Errorf("a sample needs an account; on a server without accounts it is %q", GlobalAccount)
+	case !subject.Valid(s.Subject):
+		return fmt.Errorf(`a sample needs a subject such as "orders.>", got %q`, s.Subject)
+	case s.Rate < 0 || s.Rate > watch.MaxRate:
+		return errSampleRate
+	case s.Slower < 0:
+		return errors.New("slower cannot be negative")
+	}
+	return nil
+}
+
+// checkMsgTrace validates the trace block and the accounts' views. It repeats the decoder's checks for the sake of
+// options that an embedding program has built. [D-14]
+func (o *Options) checkMsgTrace() error {
+	var problems []Problem
+	report := func(path string, err error) {
+		if err != nil {
+			problems = append(problems, Problem{Pos: o.positions[path], Text: fmt.Sprintf("%s: %v", path, err)})
+		}
+	}
+	t := &o.MsgTrace
+	report("trace.domain", checkTraceDomain(t.Domain))
+	report("trace.view", checkTraceView(t.View))
+	report("trace.insiders", checkList(t.Insiders, maxTraceInsiders, checkInsider))
+	report("trace.redact", checkList(t.Redact, maxRedactedHeaders, checkRedactedHeader))
+	report("trace.sample", checkList(t.Sample, maxTraceSamples, func(s TraceSample) error {
+		return cmp.Or(s.check(), o.checkAccountReference(s.Account))
+	}))
+	for _, a := range o.Accounts {
+		report("accounts."+a.Name+".msg_trace", checkTraceView(a.TraceView))
+	}
+	if len(problems) > 0 {
+		return &Errors{problems}
+	}
+	return nil
+}
+
+// checkList returns an error if the list has more than limit entries, or else the first error that check returns.
+func checkList[T any](list []T, limit int, check func(T) error) error {
+	if len(list) > limit {
+		return fmt.Errorf("%d entries are too many: the limit is %d", len(list), limit)
+	}
+	for _, entry := range list {
+		if err := check(entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkAccountReference returns an error if the server cannot have an account with the given name.
+func (o *Options) checkAccountReference(name string) error {
+	switch {
+	case name == GlobalAccount, name == cmp.Or(o.SystemAccount, DefaultSystemAccount), o.account(name) != nil:
+	case !o.hasOperators():
+		return fmt.Errorf("there is no account %q", name)
+	case !validAccountKey(name):
+		return fmt.Errorf("in operator mode an account is named by its public key, not by %q", name)
+	}
+	return nil
+}
+
+// checkInsiderExists returns an error if an entry of insiders cannot match any client.
+func (o *Options) checkInsiderExists(entry string) error {
+	account, name, hasUser := strings.Cut(entry, "/")
+	if err := o.checkAccountReference(account); err != nil || !hasUser {
+		return err
+	}
+	isAccount := func(a *Account) bool { return a == nil && account == GlobalAccount || a != nil && a.Name == account }
+	switch {
+	case o.hasOperators() && !validUserKey(name):
+		return fmt.Errorf("in operator mode a user is named by its public key, not by %q", name)
+	case o.hasOperators(), o.AuthCallout != nil: // the users are not known in advance
+	case name == o.Username && account == GlobalAccount:
+	case slices.ContainsFunc(o.Users, func(u *User) bool { return u.Username == name && isAccount(u.Account) }):
+	case slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name && isAccount(u.Account) }):
+	default:
+		return fmt.Errorf("account %q has no user %q", account, name)
+	}
+	return nil
+}
+
+// checkMsgTrace looks for entries of the trace block that have no effect. An unknown insider is only a warning, because
+// it reveals nothing, and must not block the reload that removes a user.
+func (f *ineffectiveOptions) checkMsgTrace(o *Options) {
+	for _, entry := range o.MsgTrace.Insiders {
+		if err := o.checkInsiderExists(entry); err != nil {
+			f.warnings = append(f.warnings, Problem{Pos: o.MsgTrace.InsidersPos, Text: fmt.Sprintf("the insider %q matches nobody: %v", entry, err)})
+		}
+	}
+	f.warnIf(o.NoSystemAccount && len(o.MsgTrace.Sample) > 0, "trace.sample", "watches need the system account")
+}

@@ -1,0 +1,78 @@
+package conf
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// Each mistake in the trace options is reported with its line. [D-14]
+func TestMsgTraceMistakes(t *testing.T) {
+	for text, want := range map[string]string{
+		`trace { view: opak }`:                                      `full, opaque or none, got "opak"`,
+		`trace { view: false }`:                                     "full, opaque or none",
+		`trace { view: "" }`:                                        "full, opaque or none",
+		`trace { domain: "a b" }`:                                   "cannot contain spaces",
+		`trace { insiders: ["A/"] }`:                                "ACCOUNT/USER",
+		`trace { insiders: [B] }`:                                   `there is no account "B"`,
+		`trace { insiders: ["A/bob"] }`:                             `has no user "bob"`,
+		`trace { redact: ["*-Key"] }`:                               "header names",
+		`trace { redact: "Cookie,Token" }`:                          "header names",
+		`trace { redact: "Cookie:" }`:                               "header names",
+		`trace { view: none }, trace: true`:                         `"view" would be ignored`,
+		`trace { redact: a }, trace { view: none }`:                 `"redact" would be ignored`,
+		`trace { sample: [{subject: a}] }`:                          "needs an account",
+		`trace { sample: [{account: A, subject: "a..b"}] }`:         "needs a subject",
+		`trace { sample: [{account: B, subject: a}] }`:              `there is no account "B"`,
+		`trace { sample: [{account: A, subject: a, rate: 0}] }`:     "between 1 and 1000",
+		`trace { sample: [{account: A, subject: a, rate: 1001}] }`:  "between 1 and 1000",
+		`accounts { A { msg_trace { view: hidden } } }`:             "full, opaque or none",
+		`accounts { A { msg_trace { view: none }, msg_trace: t } }`: `"view" would be ignored`,
+
+		"trace { domain: " + strings.Repeat("d", 257) + " }":    "at most 256 bytes",
+		"trace { redact: [" + strings.Repeat("a,", 257) + "] }": "the limit is 256",
+	} {
+		o, _, err := Parse("accounts { A { users: [{user: alice, password: p}] } }\n"+text, "t.conf")
+		if err == nil {
+			o.SetDefaults()
+			if err = o.Validate(); err == nil {
+				err = &Errors{o.Unused()}
+			}
+		}
+		if got := err.Error(); !strings.HasPrefix(got, "t.conf:2:") || !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want line 2 and %q", text, got, want)
+		}
+	}
+}
+
+func TestMsgTraceOfEmbeddedOptionsIsValidated(t *testing.T) {
+	for i, o := range []*Options{
+		{MsgTrace: MsgTraceOpts{View: 3}},
+		{MsgTrace: MsgTraceOpts{Domain: "a\r\n"}},
+		{MsgTrace: MsgTraceOpts{Insiders: []string{""}}},
+		{MsgTrace: MsgTraceOpts{Redact: []string{"a*b"}}},
+		{MsgTrace: MsgTraceOpts{Sample: []TraceSample{{Account: GlobalAccount, Subject: "a", Rate: -1}}}},
+		{Accounts: []*Account{{Name: "A", TraceView: 9}}},
+	} {
+		o.SetDefaults()
+		if err := o.Validate(); err == nil || !strings.Contains(err.Error(), "trace") {
+			t.Errorf("case %d: got %v", i, err)
+		}
+	}
+}
+
+func TestAccountViewNeedsNoDestination(t *testing.T) {
+	a := options(t, "accounts { HR { msg_trace { view: None } } }").account("HR")
+	if a.TraceView != trace.ViewNone || a.TraceDest != "" || a.TraceSampling != 0 {
+		t.Errorf("got %+v", a)
+	}
+}
+
+func TestCloneCopiesMsgTrace(t *testing.T) {
+	o := options(t, "trace { redact: a }")
+	o.Clone().MsgTrace.Redact[0] = "b"
+	if o.MsgTrace.Redact[0] != "a" {
+		t.Error("the clone shares its list with the original")
+	}
+}

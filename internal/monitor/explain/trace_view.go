@@ -1,0 +1,35 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/trace"
+)
+
+// viewEffects says what a publisher learns under each restricted view.
+var viewEffects = map[trace.View]string{
+	trace.ViewOpaque: "a trace shows the tracing domain as one hop",
+	trace.ViewNone:   "a trace shows nothing of the tracing domain",
+}
+
+// traceViewNotes returns notes on the settings that decide what a trace shows to a user of acc, or nil if nothing
+// restricts it. The user's name may be empty. [D-2] [D-14]
+func (w *Model) traceViewNotes(acc *conf.Account, userName string) []Step {
+	view, owner, at := w.msgTrace.View, "the server", w.msgTrace.ViewPos
+	if acc.TraceView > view {
+		view, owner, at = acc.TraceView, "account "+acc.Name, acc.TraceViewPos
+	}
+	if view == trace.ViewFull {
+		return nil
+	}
+	notes := []Step{{Text: fmt.Sprintf("the trace view of %s is %s: %s", owner, view, viewEffects[view]), At: at.String()}}
+	for _, entry := range []string{acc.Name, acc.Name + "/" + userName} {
+		if slices.Contains(w.msgTrace.Insiders, entry) {
+			text := fmt.Sprintf("%s is an insider, and gets the full view by asking for it, as midge trace does", entry)
+			return append(notes, Step{Text: text, At: w.msgTrace.InsidersPos.String()})
+		}
+	}
+	return notes
+}
