@@ -40,9 +40,13 @@ func (c *Conn) responseRule(reply []byte) *access.Responses {
 }
 
 // useResponsePermission reports whether allow_responses permits a response on subj, and if so uses up one permitted response.
+// A trace-only message uses up none.
 func (c *Conn) useResponsePermission(subj []byte) bool {
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
+	if c.publisher.handlesTraceOnly() {
+		return c.replies.Permits(subj)
+	}
 	return c.replies.Use(subj)
 }
 

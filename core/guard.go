@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 )
 
 // A panic is a bug in midge, but one request must not crash the server for everybody, so Guard recovers from it. Code
@@ -30,9 +31,14 @@ func (p *Publisher) Guard(what, subject string, f func()) (err error) {
 	return nil
 }
 
-// withPanicRecovery wraps the handler h so that a panic is recovered and the message is reported as not delivered. Hot path.
-func withPanicRecovery(h MsgHandler) MsgHandler {
+// guardHandler wraps the handler h so that a panic is recovered and the message is reported as not delivered. It also
+// keeps trace-only messages from h, unless opts has WithTraceOnly. Hot path.
+func guardHandler(h MsgHandler, opts []HandlerOption) MsgHandler {
+	wantsTraceOnly := slices.Contains(opts, WithTraceOnly)
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
+		if m.IsTraceOnly() && !wantsTraceOnly {
+			return true
+		}
 		var err error
 		defer p.recoverTo(p.checkpoint(), "the handler of", s.subject, &err)
 		if w := m.watchState(); w != nil {

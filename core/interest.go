@@ -91,9 +91,9 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 
 // Handle creates an internal subscription whose messages are passed to h; queue may be empty. The subscription receives
 // messages, and is announced to other servers, in the same way as a client's.
-func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, error) {
+func (a *Account) Handle(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
-	s.handler = withPanicRecovery(h)
+	s.handler = guardHandler(h, opts)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -101,9 +101,9 @@ func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, er
 }
 
 // HandlePrivate is like Handle, but the subscription is announced only to leafnodes.
-func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, error) {
+func (a *Account) HandlePrivate(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
-	s.handler, s.private = withPanicRecovery(h), true
+	s.handler, s.private = guardHandler(h, opts), true
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}

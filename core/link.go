@@ -13,7 +13,8 @@ import (
 // headers and tracing. Call it before Serve or on the read loop, before the connection's first subscription.
 func (c *Conn) SetLink(style ControlLineFormatter, headers, traces bool) {
 	c.style = style
-	c.peerSupportsTracing.Store(traces)
+	// Without its headers, a trace-only message would arrive as a real one.
+	c.peerSupportsTracing.Store(traces && headers)
 	c.SetDeliveryOptions(headers, true)
 	c.SetPeerLimits(0, 0)
 }

@@ -86,7 +86,7 @@ func (c *Conn) recordRequestTime(reply []byte) {
 // reportResponseTime reports the client's response time to the broker's Latencies, if m is the response to a request
 // recorded in t.
 func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
-	if !isLatencyReply(m.Subject) {
+	if !isLatencyReply(m.Subject) || m.IsTraceOnly() {
 		return
 	}
 	began, found := t.End(m.Subject)

@@ -180,11 +180,9 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	im, extras = r.viaImport, r.extras
 	reply = append(dst, r.replySubject()...)
 	switch {
-	case extras != nil && extras.traceReturns != nil:
+	case extras != nil && extras.traceReturns != nil, m.IsTraceOnly():
 	case im.Export.Response == ResponseSingle || m.Size() == 0:
-		if m.Trace == nil || !m.Trace.Only() {
-			t.removeLocked(r)
-		}
+		t.removeLocked(r)
 	default:
 		r.expires = p.now().Sub(t.created) + im.Export.responseThreshold()
 	}

@@ -73,7 +73,7 @@ type Latencies interface {
 
 // MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's
 // goroutine, so it must not block, and it must copy any part of m that it keeps. It reports whether it accepted the
-// message.
+// message. It is not called for trace-only messages; see WithTraceOnly.
 type MsgHandler func(p *Publisher, sub *Subscription, m *Msg) (delivered bool)
 
 // Worker has work that a publisher can run on its own goroutine, after it has flushed the current batch of messages.

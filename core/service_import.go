@@ -97,7 +97,7 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 			continue
 		}
 		im.importer = a
-		sub, err := a.HandlePrivate(im.Local, im.deliver)
+		sub, err := a.HandlePrivate(im.Local, im.deliver, WithTraceOnly)
 		if err != nil {
 			return fmt.Errorf("service import %q: %w", im.Local, err)
 		}

@@ -32,7 +32,7 @@ func (a *Account) responseTable() *responseTable {
 	prefix := append(a.replyToken.Append([]byte(replyPrefix)), '.')
 	t := &responseTable{account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), created: time.Now()}
 	// The subject is generated and always valid, so an error is not expected.
-	if _, err := a.Handle(string(t.prefix)+">", "", t.deliver); err != nil {
+	if _, err := a.Handle(string(t.prefix)+">", "", t.deliver, WithTraceOnly); err != nil {
 		a.broker.log.Errorf("Account %q: %v", a.name, err)
 	}
 	a.responses.Store(t)

@@ -64,8 +64,8 @@ func (a *Account) SetStreamImports(list []*StreamImport) {
 }
 
 // HandleWithImports is like Handle, but the handler also receives matching messages from the account's stream imports.
-func (a *Account) HandleWithImports(subject, queue string, h MsgHandler) (*Subscription, error) {
-	s, err := a.Handle(subject, queue, h)
+func (a *Account) HandleWithImports(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
+	s, err := a.Handle(subject, queue, h, opts...)
 	if err != nil {
 		return nil, err
 	}

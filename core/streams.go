@@ -58,7 +58,7 @@ func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 		return false
 	}
 	if r := m.Trace; r != nil {
-		r.JetStream(stream).Complete(trace.Outcome{Error: trace.NoLeader})
+		r.JetStream(stream).Complete(trace.Outcome{Error: trace.NoLeader, Drop: drops.StreamNoLeader.String()})
 		if r.Only() {
 			return true
 		}

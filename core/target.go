@@ -282,7 +282,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string {
 	reply := line.Reply
 	var permission *access.Responses
-	if len(reply) > 0 && c.hasAllowResponses.Load() {
+	if len(reply) > 0 && c.hasAllowResponses.Load() && !p.handlesTraceOnly() {
 		permission = c.responseRule(PlainReply(reply))
 	}
 	wire := m.Wire

@@ -207,7 +207,7 @@ func (acc *account) RecordRefusal(why error) { acc.engine.reserve.recordRefusal(
 // subscribeAPI subscribes to $JS.API.> in the account itself, with a handler that discards requests. A request to an
 // unknown API subject then times out instead of getting "no responders".
 func (acc *account) subscribeAPI() error {
-	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest)
+	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest, core.WithTraceOnly)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (acc *account) refusePublishers(list []unopenedStream) {
 					p.PublishToUserSubject(acc.core, bytes.Clone(m.Reply), nil, nil, nil, body)
 				}
 				return true
-			})
+			}, core.WithTraceOnly)
 			if err != nil {
 				acc.engine.log.Errorf("JetStream stream '%s > %s': refuse publishers of %q: %v", acc.name, name, subj, err)
 				continue

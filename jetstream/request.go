@@ -125,7 +125,7 @@ func (e *Engine) subscribeAPI() error {
 // to an unknown API subject times out instead of getting "no responders". The handler declines pull requests and direct
 // gets. It also declines trace-only requests, which do not reach the API in the system account. [J-1] [T-43]
 func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	if m.Trace != nil && m.Trace.Only() {
+	if m.IsTraceOnly() {
 		return false
 	}
 	rest := string(m.Subject[min(len(api.Prefix), len(m.Subject)):])

@@ -39,6 +39,12 @@ func (a *Replies) Allow(reply []byte, r *Responses) {
 	a.allowed[string(reply)] = allowed
 }
 
+// Permits reports whether a response to subj is permitted, without counting it.
+func (a *Replies) Permits(subj []byte) bool {
+	r, ok := a.allowed[string(subj)]
+	return ok && (r.expires.IsZero() || !time.Now().After(r.expires))
+}
+
 // Use reports whether a response to subj is permitted and, if so, counts it against the subject's limit.
 func (a *Replies) Use(subj []byte) bool {
 	r, ok := a.allowed[string(subj)]

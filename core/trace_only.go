@@ -1,0 +1,21 @@
+package core
+
+// This file is on the hot path of message handling.
+
+// A trace-only message has no effect, whatever its subject. Every service of the server, from acknowledgements to
+// reloads, receives its messages through a MsgHandler. So handlers do not see such messages unless they ask to, and a
+// new service is safe without knowing about tracing. [T-32] [trace.md 13]
+
+// IsTraceOnly reports whether m is only to be traced, and so must have no effect.
+func (m *Msg) IsTraceOnly() bool { return m.Trace != nil && m.Trace.Only() }
+
+// handlesTraceOnly reports whether the message that p has received is trace-only. It serves the code that sees only a
+// subject, or a copy of that message without its trace.
+func (p *Publisher) handlesTraceOnly() bool { return p.depth > 0 && p.frames[0].IsTraceOnly() }
+
+// HandlerOption changes which messages a MsgHandler receives.
+type HandlerOption uint8
+
+// WithTraceOnly passes trace-only messages to a handler, which must then change nothing for them. Without this option
+// they count as accepted, as they do for a client's subscription.
+const WithTraceOnly HandlerOption = 1
