@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // TraceHeader is the header in which a stored message keeps its trace destination, if lifecycle tracing is on.
@@ -44,6 +45,7 @@ type lifecycleJSON struct {
 	Stream     string    `json:"stream"`
 	Seq        uint64    `json:"seq"`
 	Subject    string    `json:"subject"`
+	To         string    `json:"to,omitempty"`
 	Consumer   string    `json:"consumer,omitempty"`
 	Deliveries uint64    `json:"deliveries,omitempty"`
 }
@@ -67,9 +69,11 @@ type Lifecycle struct {
 	Publisher *core.Publisher
 }
 
-// Report sends a lifecycle event to the message's trace destination. eventType is a constant such as Deliver, and
-// eventTime is in Unix nanoseconds. The consumer and deliveries arguments are zero if no consumer is involved.
-func (r *Lifecycle) Report(eventType string, m *store.Record, consumer string, deliveries uint64, eventTime int64) {
+// Report exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
+// the fields of l that describe the stream and the message.
+func (r *Lifecycle) Report(m *store.Record, l trace.Life) {
+	l.Account, l.Stream, l.Subject, l.Seq = r.Account.Name(), r.Stream, string(m.Subject), m.Seq
+	r.export(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
 	if len(dest) == 0 || !r.Account.HasInterest(dest) {
 		return
@@ -78,9 +82,9 @@ func (r *Lifecycle) Report(eventType string, m *store.Record, consumer string, d
 	if block == nil {
 		return
 	}
-	now := time.Unix(0, eventTime).UTC()
+	now := l.Time.UTC()
 	text, err := json.Marshal(&lifecycleJSON{
-		Type: eventType, Time: now, Account: r.Account.Name(), Stream: r.Stream, Seq: m.Seq, Subject: string(m.Subject), Consumer: consumer, Deliveries: deliveries,
+		Type: string(l.Type), Time: now, Account: l.Account, Stream: l.Stream, Seq: l.Seq, Subject: l.Subject, To: l.To, Consumer: l.Consumer, Deliveries: l.Deliveries,
 	})
 	// This cannot happen, because strings and numbers always encode.
 	if err != nil {

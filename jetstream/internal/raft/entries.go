@@ -110,7 +110,7 @@ func (g *Group) reportLeaderChange() {
 	}
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommittedSizes, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
-		g.lastReadConfirmed = g.lastReadRequested
+		g.lastReadConfirmed, g.timed = g.lastReadRequested, nil
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
 		g.machine.Follow(leader)
@@ -182,6 +182,9 @@ func (g *Group) stepRaft(m *pb.Message) {
 		_ = g.node.Step(m)
 		return nil
 	})
+	if len(g.timed) > 0 {
+		g.timeAck(m)
+	}
 	g.scheduleWork()
 }
 
@@ -230,6 +233,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		g.uncommittedBytes -= g.uncommittedSizes[0]
 		g.uncommittedSizes = g.uncommittedSizes[1:]
 		g.machineIndex = index
+		g.reportTiming(index)
 		return g.machine.Committed(index)
 	case index <= g.machineIndex:
 		if r, ok := g.machine.(Replayer); ok {

@@ -65,6 +65,8 @@ type Group struct {
 	transferTicksLeft      int    // ticks until the leadership transfer times out
 	lastReadBeforeTransfer uint64 // the last read index request before the transfer
 
+	timed []timedEntry // the uncommitted entries that were passed to TimeEntry, oldest first
+
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"math"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
@@ -19,6 +20,11 @@ func (p proposer) Propose(entry func(index uint64) []byte) error {
 			return text
 		})
 	})
+}
+
+// TimeEntry implements stream.Proposer.
+func (p proposer) TimeEntry(index uint64, report func(written, committed time.Time, majority []string)) {
+	p.group.TimeEntry(index, report)
 }
 
 // ReadIndex implements stream.Proposer.

@@ -182,7 +182,7 @@ func (s *Stream) stageMessage(b *atomicBatch, p *publication) {
 		return
 	}
 	m := publication{
-		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload),
+		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload), storedTrace: p.storedTrace,
 	}
 	m.headers.Parse(m.header)
 	b.msgs = append(b.msgs, m)
@@ -229,7 +229,9 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
-	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}, trace.Outcome{Subject: string(last.subject)})
+	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}, trace.Outcome{
+		Subject: string(last.subject), StreamDetail: trace.StreamDetail{Seq: s.lastSeq},
+	})
 }
 
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.

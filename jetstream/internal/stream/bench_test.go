@@ -216,7 +216,7 @@ type change struct {
 	bytes []byte
 }
 
-func (l manualLog) Commit(index uint64, changed bool, notes []metadataChange) (uint64, bool, error) {
+func (l manualLog) Commit(index uint64, changed bool, notes []metadataChange, _ *commitTiming) (uint64, bool, error) {
 	if changed || len(notes) > 0 {
 		index++
 	}

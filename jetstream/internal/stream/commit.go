@@ -65,14 +65,14 @@ func (s *Stream) commit() (done bool) {
 
 // commitChanges commits the pending changes, either to the local store or through Raft.
 func (s *Stream) commitChanges() error {
-	index, committed, err := s.log.Commit(s.index, s.hasStagedChanges, s.metadataChanges)
+	index, committed, err := s.log.Commit(s.index, s.hasStagedChanges, s.metadataChanges, s.nextTiming)
 	if errors.Is(err, errNotProposed) {
 		return err
 	}
 	if index != s.index {
 		s.needsLeaderCheck, s.readIndex = false, 0
 	}
-	s.index, s.hasStagedChanges = index, false
+	s.index, s.hasStagedChanges, s.nextTiming = index, false, nil
 	if committed {
 		s.committed = s.index
 	}

@@ -17,10 +17,10 @@ func (sm *StateMachine) Divert(d Diverter) { sm.stream.divert = d }
 // copy that the Diverter gets.
 func (s *Stream) isDiverted(it *item) bool {
 	m := catchup.Publish{Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload}
-	if it.trace.Requested() && len(m.Header) > 0 {
+	if it.asksForTrace() && len(m.Header) > 0 {
 		m.Header = headers.DisableTrace(m.Header)
 	}
-	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.requeued)
+	return (it.traced == nil || !it.traced.recorder.Only()) && s.divert(m, it.requeued)
 }
 
 // RequeuePublishes puts publishes that a Diverter took back into the inbox. They go ahead of the items that have

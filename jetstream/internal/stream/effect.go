@@ -7,7 +7,6 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/trace"
 )
 
 // ErrStreamGone is returned if a stream stops before it can run a function that was queued for it.
@@ -23,11 +22,9 @@ type effect struct {
 	seq          uint64 // the message's sequence; for effectRepublish, the previous sequence on its subject
 	counterValue string // the new value, on a counter stream
 	err          *api.Error
-	batchID      string          // id of an atomic batch
-	batchSize    int             // number of messages in the batch
-	trace        *trace.Recorder // the message's trace, or nil if it is not traced
-	event        *trace.JetStreamEvent
-	outcome      trace.Outcome // the result to record in the trace
+	batchID      string         // id of an atomic batch
+	batchSize    int            // number of messages in the batch
+	traced       *tracedPublish // nil unless the message is traced
 
 	message *outgoingMessage // the message to send, for effectMessage
 	record  *store.Record    // the stored message, for effectRepublish
@@ -75,6 +72,7 @@ const (
 // finishEffects sends the responses and other output for the input just processed. If its changes are not committed
 // yet, it queues the output instead.
 func (s *Stream) finishEffects() {
+	s.nextTiming = nil
 	if s.needsLeaderCheck && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
 	}
@@ -155,9 +153,8 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	if e.fn != nil {
 		e.fn(err)
 	}
-	if e.trace != nil {
-		e.event.Complete(e.outcome)
-		s.publisher.FinishTrace(e.trace)
+	if e.traced != nil {
+		s.finishTraced(e.traced, err)
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
@@ -165,6 +162,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 			s.countDropped(drops.SubjectTooLong, 1, e.record.Subject)
 		} else if subj != nil {
 			s.SendNow(subj, nil, nil, header, payload)
+			s.reportRepublish(e.record, subj)
 		}
 	case e.kind == effectMessage:
 		s.SendNow(e.message.to, e.message.reply, e.message.deliverSubject, e.message.header, e.message.payload)
@@ -205,9 +203,10 @@ func (s *Stream) handleCommitFailure(err error) {
 		case undone && full:
 			s.Env.Host.RecordRefusal(err)
 			e.kind, e.err = effectRefused, api.ErrInsufficientResources
-			e.outcome.Error = traceError(e.err)
+			e.traced.fail(traceError(e.err), drops.StreamLimits)
 		case undone || e.kind == effectEmpty:
-			e.kind, e.outcome.Error = effectNothing, err.Error()
+			e.kind = effectNothing
+			e.traced.fail(err.Error(), drops.StreamRefused)
 		case e.kind == effectRepublish || e.kind == effectMessage:
 			e.kind = effectNothing
 		}

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -145,16 +146,17 @@ func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastR
 
 // refuseFastMessage reports to the publisher that a message was not stored.
 func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.FastReply, why *refusal) {
-	if why.err == nil {
-		why.err = api.ErrStreamDuplicateMessageConflict
+	err := cmp.Or(why.err, api.ErrStreamDuplicateMessageConflict)
+	if p.item != nil { // otherwise the store has refused the message, which is counted already
+		s.countRefused(p, why.err)
 	}
 	if r.FailOnGap && b.count == 0 && r.Seq == 1 {
 		s.closeFastBatch(b)
-		s.refuse(p, why)
+		s.queueReply(p, &effect{kind: effectRefused, err: err, seq: why.seq}, why.outcome(cmp.Or(why.traceText, traceError(err))))
 		return
 	}
-	s.queueTraceOutcome(p, trace.Outcome{Error: traceError(why.err)})
-	text := why.err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
+	s.queueTraceOutcome(p, why.outcome(traceError(err)))
+	text := err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
 	s.respondWhenDurable(p, string(append(text, '}')))
 	if r.FailOnGap || r.Op == headers.FastCommit {
 		s.endFastBatch(p, b)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
-	"github.com/midge-nats/midge/trace"
 )
 
 // item is one entry of a stream's inbox. The slices point into the inbox's memory and are valid until the item's batch
@@ -31,10 +30,7 @@ type item struct {
 	attempt    string
 	isResponse bool
 
-	// These fields are set for a traced publish. The stream keeps the trace open until it has handled the message, and
-	// records the outcome in event.
-	trace *trace.Recorder
-	event *trace.JetStreamEvent
+	traced *tracedPublish // nil unless the item is a traced publish
 }
 
 // size returns how many bytes the item occupies in the inbox's chunks.

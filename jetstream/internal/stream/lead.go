@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -33,6 +34,7 @@ type leaderState struct {
 	metadataChanges  []metadataChange // pending changes to metadata, such as the configuration
 	effects          []effect         // responses and other output that wait for the next commit
 	waitingTurns     []waitingTurn    // processed batches whose Raft entries are not committed yet
+	nextTiming       *commitTiming    // timing of the next commit; nil unless a traced message waits for it
 	spareBuffers     []turnBuffers    // buffers of finished batches, for reuse
 	lastCommittedSeq uint64           // sequence of the last committed message
 
@@ -116,7 +118,8 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	for _, o := range s.waitingTurns {
 		for i := range o.effects {
 			e := &o.effects[i]
-			e.kind, e.outcome.Error = effectNothing, ErrNotLeader.Error()
+			e.kind = effectNothing
+			e.traced.fail(ErrNotLeader.Error(), drops.StreamNoLeader)
 			s.finishEffect(e, ErrNotLeader)
 		}
 	}

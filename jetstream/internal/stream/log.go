@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -18,7 +19,9 @@ type entryLog interface {
 	// StateMachine.Committed reports the commit later.
 	//
 	// If Commit returns errNotProposed, the turn stays open and is committed together with the next changes.
-	Commit(last uint64, changed bool, metadata []metadataChange) (index uint64, committed bool, err error)
+	//
+	// If timing is not nil, it is filled in by the time the entry is committed.
+	Commit(last uint64, changed bool, metadata []metadataChange, timing *commitTiming) (index uint64, committed bool, err error)
 	// ReadIndex asks the Raft group to confirm that this replica is still the leader. The stream needs that
 	// confirmation to respond to a read when it has nothing to commit. ReadIndex returns a number that identifies the
 	// request, or 0 if no confirmation is needed.
@@ -42,11 +45,15 @@ var errNotProposed = errors.New("the changes of this turn cannot be proposed yet
 type localLog struct{ Messages store.Stream }
 
 // Commit implements entryLog.
-func (l localLog) Commit(last uint64, changed bool, _ []metadataChange) (index uint64, committed bool, err error) {
+func (l localLog) Commit(last uint64, changed bool, _ []metadataChange, timing *commitTiming) (index uint64, committed bool, err error) {
 	if changed {
 		last++
 	}
-	return last, true, l.Messages.Commit(last)
+	err = l.Messages.Commit(last)
+	if timing != nil {
+		timing.written = time.Now()
+	}
+	return last, true, err
 }
 
 // ReadIndex implements entryLog.
@@ -56,6 +63,8 @@ func (localLog) ReadIndex() uint64 { return 0 }
 type Proposer interface {
 	// Propose calls next with the next log index and proposes the entry that it returns, like raft.Group.Propose.
 	Propose(next func(index uint64) []byte) error
+	// TimeEntry is like raft.Group.TimeEntry. Only the function that was passed to Propose may call it.
+	TimeEntry(index uint64, report func(written, committed time.Time, majority []string))
 	// ReadIndex requests a confirmation of the leadership; see entryLog.ReadIndex.
 	ReadIndex() (request uint64)
 }
@@ -67,7 +76,7 @@ type groupLog struct {
 }
 
 // Commit implements entryLog.
-func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange) (index uint64, committed bool, err error) {
+func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange, timing *commitTiming) (index uint64, committed bool, err error) {
 	if !changed && len(metadata) == 0 {
 		return last, false, nil
 	}
@@ -87,6 +96,9 @@ func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange) (
 		}
 		if failed = err; text != nil {
 			index = next
+			if timing != nil {
+				l.TimeEntry(index, timing.set)
+			}
 		}
 		return text
 	})

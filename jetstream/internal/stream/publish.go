@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -27,10 +28,11 @@ type publication struct {
 	headers      headers.Publish
 	ttl          time.Duration
 	rollup       store.Rollup
-	counterValue string // the new value on a counter stream, for the acknowledgement
-	item         *item  // the inbox item, or nil if the stream itself produced the message
-	sourced      bool   // the message comes from another stream; its lifecycle tracing headers are kept
-	traceOnly    bool   // the message is only checked and traced, not stored [T-41]
+	counterValue string       // the new value on a counter stream, for the acknowledgement
+	item         *item        // the inbox item, or nil if the stream itself produced the message
+	storedTrace  *storedTrace // nil unless the message's headers ask for a trace
+	sourced      bool         // the message comes from another stream; its lifecycle tracing headers are kept
+	traceOnly    bool         // the message is only checked and traced, not stored [T-41]
 }
 
 // pendingAck holds what is needed to acknowledge a publish once its message has been appended to the store.
@@ -46,7 +48,7 @@ type pendingAck struct {
 func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	if r := m.Trace; r != nil {
-		it.trace, it.event = r, r.JetStream(s.Name)
+		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now()}
 		r.Hold()
 	}
 	if s.inbox.enqueue(it, p.DeferClientWork(s)) {
@@ -56,13 +58,13 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 		return true
 	}
 	gone := s.stopping.Load()
-	if it.trace != nil {
-		o := trace.Outcome{Error: api.ErrStreamTooManyRequests.Description}
+	if it.traced != nil {
+		o := trace.Outcome{Error: api.ErrStreamTooManyRequests.Description, Drop: drops.TooManyRequests.String()}
 		if gone {
-			o.Error = ErrStreamGone.Error()
+			o = trace.Outcome{Error: ErrStreamGone.Error()}
 		}
-		it.event.Complete(o)
-		p.FinishTrace(it.trace)
+		it.traced.event.Complete(o)
+		p.FinishTrace(m.Trace)
 	}
 	if gone {
 		return false
@@ -81,8 +83,8 @@ var tooManyRequestsHeader = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 // publish processes one message from a client.
 func (s *Stream) publish(it *item) {
 	p := publication{subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it}
-	if it.trace != nil {
-		p.traceOnly = it.trace.Only()
+	if it.traced != nil {
+		p.traceOnly, p.storedTrace = it.traced.recorder.Only(), s.newStoredTrace(it)
 	}
 	if s.isFastBatch(it.reply) {
 		s.handleFastBatch(&p)
@@ -114,7 +116,7 @@ func (s *Stream) acceptOrRefuse(p *publication) {
 	switch {
 	case p.traceOnly:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
-		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
+		if !unwanted && p.item != nil && p.item.traced.recorder.AsksForRoom() {
 			// The trace reports whether the message would fit. Append the messages accepted before it first, because
 			// they may use up the remaining space.
 			s.appendAccepted()
@@ -140,27 +142,33 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 	} else if text == "" {
 		text = traceError(why.err)
 	}
-	s.queueReply(p, &e, trace.Outcome{Error: text})
+	s.queueReply(p, &e, why.outcome(text))
 }
 
 // queueReply queues e, the response to message p, until the next commit. If the message has an unfinished trace,
 // sending e also completes that trace with outcome o.
 func (s *Stream) queueReply(p *publication, e *effect, o trace.Outcome) {
-	if !s.Config().NoAck {
-		e.reply = p.reply
-	}
 	s.needsLeaderCheck = s.needsLeaderCheck || e.kind == effectRefused
-	if p.item != nil && p.item.trace != nil {
-		e.trace, e.event, e.outcome = p.item.trace, p.item.event, o
+	if p.item != nil && p.item.traced != nil {
+		e.traced, p.item.traced.outcome = p.item.traced, o
 		p.item = nil
+	}
+	s.queueEffect(e, p.reply)
+}
+
+// queueEffect queues e until the next commit. It is then sent to reply, unless the stream sends no acknowledgements.
+func (s *Stream) queueEffect(e *effect, reply []byte) {
+	if !s.Config().NoAck {
+		e.reply = reply
 	}
 	s.effects = append(s.effects, *e)
 }
 
 // queueTraceOutcome completes a message's trace without queuing a reply.
 func (s *Stream) queueTraceOutcome(p *publication, o trace.Outcome) {
-	if p.item != nil && p.item.trace != nil {
-		s.effects = append(s.effects, effect{trace: p.item.trace, event: p.item.event, outcome: o})
+	if p.item != nil && p.item.traced != nil {
+		p.item.traced.outcome = o
+		s.effects = append(s.effects, effect{traced: p.item.traced})
 		p.item = nil
 	}
 }
@@ -186,7 +194,9 @@ func (s *Stream) skipWithoutInterest(p *publication) {
 	if s.isReplicated() {
 		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataMsgID, ID: msgIDRecord{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
 	}
-	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
+	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{
+		Subject: string(p.subject), NoInterest: true, Drop: drops.StreamNoInterest.String(), StreamDetail: trace.StreamDetail{Seq: s.lastSeq},
+	})
 }
 
 // accept queues a message that has passed all checks. appendAccepted later appends it to the store.
@@ -227,14 +237,14 @@ func (s *Stream) storedHeader(p *publication) []byte {
 			return nil
 		}
 	}
-	if p.item != nil && p.item.trace.Requested() {
+	if p.storedTrace != nil {
 		hdr = headers.DisableTrace(hdr)
 	}
 	if h.HasStatus {
 		hdr = headers.StripStatus(hdr)
 	}
 	if !p.sourced {
-		hdr = s.addLifecycleHeaders(p, events.StripLifecycleHeaders(hdr))
+		hdr = p.storedTrace.addLifecycleHeaders(events.StripLifecycleHeaders(hdr))
 	}
 	return hdr
 }
@@ -263,7 +273,6 @@ func (s *Stream) appendAccepted() {
 // finishAppended queues the acknowledgement for a record that was passed to the store, or the error response if the
 // store refused it.
 func (s *Stream) finishAppended(r *store.Record, o *pendingAck, err error) {
-	p := publication{reply: o.reply, item: o.item}
 	if r.Err == nil && err != nil {
 		r.Err = err
 	}
@@ -275,18 +284,22 @@ func (s *Stream) finishAppended(r *store.Record, o *pendingAck, err error) {
 		if errors.Is(r.Err, store.ErrFull) {
 			s.Env.Host.RecordRefusal(r.Err)
 		}
-		s.queueReply(&p, &effect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{Subject: string(r.Subject), Error: r.Err.Error()})
+		p := publication{reply: o.reply, item: o.item}
+		s.queueReply(&p, &effect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{
+			Subject: string(r.Subject), Error: r.Err.Error(), Drop: events.StoreDropReason(r.Err).String(),
+		})
 		return
 	}
 	s.dedupe.lastID = o.msgID
 	if o.msgID != "" {
 		s.dedupe.setSeq(o.msgID, r.Seq)
 	}
-	outcome := trace.Outcome{}
-	if o.item != nil && o.item.trace != nil {
-		outcome.Subject = string(r.Subject)
+	e := effect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
+	if o.item != nil && o.item.traced != nil {
+		e.traced = o.item.traced
+		e.traced.outcome.Subject, e.traced.outcome.Seq = string(r.Subject), r.Seq
 	}
-	s.queueReply(&p, &effect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}, outcome)
+	s.queueEffect(&e, o.reply)
 	s.armMessageTimers(r)
 }
 

@@ -120,12 +120,12 @@ type failingLog struct {
 	failed bool
 }
 
-func (l *failingLog) Commit(last uint64, changed bool, notes []metadataChange) (uint64, bool, error) {
+func (l *failingLog) Commit(last uint64, changed bool, notes []metadataChange, timing *commitTiming) (uint64, bool, error) {
 	if !l.failed {
 		l.failed = true
 		return last, false, store.ErrFull
 	}
-	return l.entryLog.Commit(last, changed, notes)
+	return l.entryLog.Commit(last, changed, notes, timing)
 }
 
 // A leader that fails to propose a batch of changes (a turn) acknowledges none of its messages, although the stream

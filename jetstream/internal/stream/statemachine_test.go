@@ -151,6 +151,11 @@ func (m *member) Propose(entry func(index uint64) []byte) error {
 	return m.host.Group(groupName).Propose(entry)
 }
 
+// TimeEntry implements Proposer.
+func (m *member) TimeEntry(index uint64, report func(written, committed time.Time, majority []string)) {
+	m.host.Group(groupName).TimeEntry(index, report)
+}
+
 // ReadIndex implements Proposer.
 func (m *member) ReadIndex() uint64 {
 	if m.host != nil && m.host.Group(groupName) != nil {

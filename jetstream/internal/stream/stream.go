@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -335,13 +336,19 @@ func (s *Stream) commitTurn() {
 func (s *Stream) handleItem(it *item) {
 	switch it.kind {
 	case itemPublish:
-		// During a leader change, s.divert may take over the publish, so that it is stored later. If it does not and
-		// this replica is a follower, the publish is dropped and the client retries.
-		if s.divert != nil && s.isDiverted(it) || !s.isLeading() {
-			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
-			return
+		if it.traced != nil {
+			s.startTraced(it.traced)
 		}
-		s.publish(it)
+		switch {
+		case s.divert != nil && s.isDiverted(it):
+			// The leader is changing. The publish is stored later, but its trace ends here.
+			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
+		case !s.isLeading():
+			// The publish is dropped, and the client retries.
+			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
+		default:
+			s.publish(it)
+		}
 		return
 	case itemSource:
 		it.source.Handle(&source.Message{Attempt: it.attempt, IsResponse: it.isResponse, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})

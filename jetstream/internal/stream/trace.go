@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"time"
+
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -8,18 +10,38 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// addLifecycleHeaders adds the headers for lifecycle tracing to the header block of a traced message that is about to
-// be stored. It adds the trace's destination subject only if the trace belongs to the stream's account.
-func (s *Stream) addLifecycleHeaders(p *publication, hdr []byte) []byte {
-	if !s.Env.TraceLifecycle || p.item == nil || !p.item.trace.Requested() || p.item.trace.View() != trace.ViewFull { // [D-9] [D-11]
-		return hdr
+// storedTrace holds the values of the lifecycle headers that are stored with a traced message. It outlives the trace,
+// because a message of an atomic batch is stored only when the batch is committed.
+type storedTrace struct{ span, dest string }
+
+// asksForTrace reports whether the item's own headers asked for its trace. Only then may tracing change them.
+func (it *item) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
+
+// newStoredTrace returns nil unless the item asks for a trace. The result has the trace's destination subject only if
+// the trace belongs to the stream's account.
+func (s *Stream) newStoredTrace(it *item) *storedTrace {
+	if !it.asksForTrace() {
+		return nil
 	}
-	r := p.item.trace
-	hdr = events.WithSpanHeader(hdr, r, p.item.event)
-	if r.Account() != s.Env.Account.Name() || r.Dest() == "" {
-		return hdr
+	t := new(storedTrace)
+	if r := it.traced.recorder; s.Env.TraceLifecycle && r.View() == trace.ViewFull { // [D-9] [D-11]
+		t.span = events.StoreSpan(r, it.traced.event)
+		if r.Account() == s.Env.Account.Name() {
+			t.dest = r.Dest()
+		}
 	}
-	return protocol.AppendWithHeader(nil, hdr, events.TraceHeader, r.Dest())
+	return t
+}
+
+// addLifecycleHeaders adds the headers for lifecycle tracing to a header block. t may be nil.
+func (t *storedTrace) addLifecycleHeaders(hdr []byte) []byte {
+	if t != nil && t.span != "" {
+		hdr = protocol.AppendWithHeader(nil, hdr, trace.ParentHeader, t.span)
+	}
+	if t != nil && t.dest != "" {
+		hdr = protocol.AppendWithHeader(nil, hdr, events.TraceHeader, t.dest)
+	}
+	return hdr
 }
 
 // TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. For an event that involves no
@@ -40,12 +62,29 @@ func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, del
 }
 
 func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
-	if s.Env.TraceLifecycle {
+	if s.hasLifecycle(m) {
 		c := s.consumers[consumer]
-		r := events.Lifecycle{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
-		r.Export(what, m, consumer, deliveries, at, c != nil && c.Config().AckPolicy != api.AckNone)
-		r.Report(what, m, consumer, deliveries, at)
+		s.lifecycle().Report(m, trace.Life{
+			Type: trace.LifeType(what), Time: time.Unix(0, at), Consumer: consumer, Deliveries: deliveries,
+			Acknowledged: c != nil && c.Config().AckPolicy != api.AckNone,
+		})
 	}
+}
+
+// reportRepublish reports that the committed message m was republished on subj. [J-91]
+func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
+	if s.hasLifecycle(m) {
+		s.lifecycle().Report(m, trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.Read()), To: string(subj)})
+	}
+}
+
+// hasLifecycle reports whether the lifecycle of m is traced.
+func (s *Stream) hasLifecycle(m *store.Record) bool {
+	return s.Env.TraceLifecycle && events.HasLifecycleHeader(m.Header)
+}
+
+func (s *Stream) lifecycle() *events.Lifecycle {
+	return &events.Lifecycle{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
 }
 
 // TraceSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next

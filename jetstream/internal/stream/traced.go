@@ -1,0 +1,75 @@
+package stream
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/trace"
+)
+
+// tracedPublish follows a traced message through the stream, which keeps the trace open until it responds. Items and
+// effects only point to it, so that it costs other messages nothing. [T-39] [D-30]
+type tracedPublish struct {
+	recorder *trace.Recorder
+	event    *trace.JetStreamEvent
+	outcome  trace.Outcome
+
+	queued, started time.Time     // when the message entered the inbox, and when the stream began to process it
+	commit          *commitTiming // shared by the traced messages of one turn
+}
+
+// commitTiming records how a turn was committed. It stays zero if the turn changed nothing. The Raft group of a
+// replicated stream fills it in on another goroutine, so the stream may read it only after a successful commit.
+type commitTiming struct {
+	written   time.Time // when this server had written the changes
+	committed time.Time // when a majority had them; zero if the stream is not replicated
+	majority  trace.ServerNames
+}
+
+func (c *commitTiming) set(written, committed time.Time, majority []string) {
+	*c = commitTiming{written, committed, trace.JoinServerNames(majority)}
+}
+
+// startTraced notes that the stream begins to process a traced message.
+func (s *Stream) startTraced(t *tracedPublish) {
+	if s.nextTiming == nil {
+		s.nextTiming = new(commitTiming)
+	}
+	t.started, t.commit = time.Now(), s.nextTiming
+}
+
+// outcome returns the refusal as the outcome of a trace, with the given error text.
+func (why *refusal) outcome(text string) trace.Outcome {
+	return trace.Outcome{
+		Error: text, Drop: events.DropReason(why.err).String(), StreamDetail: trace.StreamDetail{Seq: why.seq, Duplicate: why.err == nil},
+	}
+}
+
+// fail records that the message's turn could not be committed. It does nothing if t is nil.
+func (t *tracedPublish) fail(text string, why drops.Reason) {
+	if t != nil {
+		t.outcome.Error, t.outcome.Drop, t.outcome.StreamDetail = text, why.String(), trace.StreamDetail{}
+	}
+}
+
+// finishTraced completes the message's trace. err is the result of the commit that the message waited for.
+func (s *Stream) finishTraced(t *tracedPublish, err error) {
+	o, c := &t.outcome, t.commit
+	o.TurnWait = t.started.Sub(t.queued)
+	switch {
+	case err != nil:
+	case !c.committed.IsZero():
+		// The followers write in parallel with the leader, and may form a majority before it has finished.
+		o.DiskWait = max(c.written.Sub(t.started), 0)
+		o.MajorityWait, o.Replicas = max(c.committed.Sub(t.started)-o.DiskWait, 0), c.majority
+	case len(s.waitingTurns) > 0:
+		// The turn had no entry of its own. It waited for earlier entries, or for a majority to confirm the leader.
+		o.MajorityWait = time.Since(t.started)
+	case !c.written.IsZero() && s.Config().Storage == api.FileStorage && s.Config().PersistMode != api.AsyncPersist:
+		o.DiskWait = c.written.Sub(t.started)
+	}
+	t.event.Complete(*o)
+	s.publisher.FinishTrace(t.recorder)
+}
