@@ -13,9 +13,13 @@ import (
 
 const requireVerifiedClientCert = tls.RequireAndVerifyClientCert
 
+// inProcessTLSFallback is how long a server with handshake_first and no fallback of its own waits for the handshake of
+// an in-process client, before it sends INFO without TLS.
+const inProcessTLSFallback = 500 * time.Millisecond
+
 // Serve serves a client connection on the caller's goroutine until the connection closes.
 func (s *Server) Serve(nc net.Conn) {
-	if s.tlsThrottle.exceedsLimit(s.Settings().MaxTLSHandshakeRate) {
+	if !netx.IsPipe(nc) && s.tlsThrottle.exceedsLimit(s.Settings().MaxTLSHandshakeRate) {
 		s.Refuse(nc, protocol.ErrThrottled)
 		return
 	}
@@ -44,7 +48,7 @@ func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c.conn.Uncount()
 	// An error in reading the PROXY header is ignored, because the connection is refused in any case.
 	_ = c.readProxyHeader(refusedHeaderTimeout)
-	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst {
+	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst || c.inProcess {
 		info := c.newInfo()
 		defer info.free()
 		c.conn.Send(info.text())
@@ -63,7 +67,11 @@ func (e handshakeError) Unwrap() error { return e.error }
 func (c *Conn) startTransport(nc net.Conn) error {
 	s := c.server.Settings()
 	if s.TLS != nil && s.HandshakeFirst {
-		first, err := c.waitForTLS(nc, s.TLSFallback)
+		fallback := s.TLSFallback
+		if c.inProcess && fallback <= 0 {
+			fallback = inProcessTLSFallback
+		}
+		first, err := c.waitForTLS(nc, fallback)
 		if err != nil {
 			return err
 		}
@@ -88,7 +96,7 @@ func (c *Conn) startTransport(nc net.Conn) error {
 	if err := c.readProxyHeader(proxyHeaderTimeout); err != nil || s.TLS == nil {
 		return err
 	}
-	if s.AllowNonTLS {
+	if s.AllowNonTLS || c.inProcess {
 		peeked, isTLS, err := netx.PeekTLS(nc, s.TLSTimeout)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):

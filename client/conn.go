@@ -16,8 +16,9 @@ import (
 // core.Peer interface.
 type Conn struct {
 	// Immutable after construction.
-	conn   *core.Conn
-	server *Server
+	conn      *core.Conn
+	server    *Server
+	inProcess bool // the client is part of this process, so it may use TLS but need not
 
 	// Owned by the read loop.
 	core.Operations
@@ -32,13 +33,14 @@ type Conn struct {
 	proxy         *netx.ProxyConn            // the socket; nil unless the listener accepts the PROXY protocol
 	firstPongSent atomic.Bool                // whether the client has been sent the PONG for its first PING after CONNECT
 	authTimer     atomic.Pointer[time.Timer] // enforces the authentication timeout
+	traceInbox    atomic.Pointer[string]     // prefix of the destinations that AllowTraceInbox has allowed
 }
 
 // nonceBytes is the number of random bytes in the nonce that INFO carries. In base64 they take 15 characters. [P-22]
 const nonceBytes = 11
 
 func (s *Server) newConn(nc net.Conn) *Conn {
-	c := &Conn{server: s, verbose: true, pedantic: true}
+	c := &Conn{server: s, inProcess: netx.IsPipe(nc), verbose: true, pedantic: true}
 	c.proxy, _ = nc.(*netx.ProxyConn)
 	c.conn = s.broker.NewConn(nc, core.KindClient, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Client, c)

@@ -31,8 +31,8 @@ func (c *Conn) newInfo() *infoLine {
 	i.Nonce = c.conn.Nonce()
 	i.AuthRequired = s.AuthRequired && !s.HasNoAuthUser
 	if s.TLS != nil {
-		i.TLSRequired = !s.AllowNonTLS
-		i.TLSAvailable = s.AllowNonTLS
+		i.TLSAvailable = s.AllowNonTLS || c.inProcess
+		i.TLSRequired = !i.TLSAvailable
 		i.TLSVerify = s.TLS.ClientAuth == requireVerifiedClientCert
 	}
 	return i

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"math/rand/v2"
+	"strings"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -20,11 +21,26 @@ func (c *Conn) startTrace(m *core.Msg) (process bool) {
 // error if not. Without this check, a client could make the server publish trace messages to a subject that is denied
 // to the client. [T-14] [T-15]
 func (c *Conn) mayTrace(dest string) bool {
+	if inbox := c.traceInbox.Load(); inbox != nil && strings.HasPrefix(dest, *inbox) {
+		return true
+	}
 	if c.isReservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
 	}
 	return true
+}
+
+// AllowTraceInbox lets the in-process client with the given connection id use the subjects below inbox as trace
+// destinations, whatever its permissions. It returns the client's connection, or nil if there is no such client.
+func (s *Server) AllowTraceInbox(id uint64, inbox string) *core.Conn {
+	found, _ := s.conns.Load(id)
+	c, ok := found.(*Conn)
+	if !ok || !c.inProcess || c.conn.Grant() == nil {
+		return nil
+	}
+	c.traceInbox.Store(new(inbox + "."))
+	return c.conn
 }
 
 // Refused logs the error when the parser rejects input from the client. If the input is a message that exceeds the

@@ -9,8 +9,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// maxBusiestConsumers is the number of consumers that are shown for each of the busiest streams.
-const maxBusiestConsumers = 3
+// The busiest streams share a budget of consumers to show, within a minimum and a maximum for each stream.
+const (
+	busiestConsumersBudget = 300
+	minBusiestConsumers    = 3
+	maxBusiestConsumers    = 20
+)
 
 // streamBacklog is the outstanding work of a stream's consumers.
 type streamBacklog struct {
@@ -34,25 +38,26 @@ func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 	}
 	slices.SortStableFunc(all, func(a, b streamBacklog) int { return cmp.Compare(b.outstandingMsgs, a.outstandingMsgs) })
 	details := make(map[*account]*api.AccountDetail)
-	for _, b := range all[:min(limit, len(all))] {
+	all = all[:min(limit, len(all))]
+	for _, b := range all {
 		d := details[b.account]
 		if d == nil {
 			d = b.account.jszDetail(api.JszOptions{})
 			details[b.account], p.Details = d, append(p.Details, d)
 		}
-		if sd := b.describe(); sd != nil {
+		if sd := b.describe(min(maxBusiestConsumers, max(minBusiestConsumers, busiestConsumersBudget/len(all)))); sd != nil {
 			d.Streams = append(d.Streams, sd)
 		}
 	}
 }
 
 // describe returns the details of the stream and its busiest consumers, or nil if the stream was closed.
-func (b *streamBacklog) describe() *api.StreamDetail {
+func (b *streamBacklog) describe(maxConsumers int) *api.StreamDetail {
 	d := b.account.streamDetail(b.stream, api.JszOptions{})
 	if d == nil || b.stream.Inspect(func() {
 		list := b.stream.VisibleConsumers()
 		slices.SortStableFunc(list, func(x, y *consumer.Consumer) int { return cmp.Compare(y.Backlog(), x.Backlog()) })
-		for _, c := range list[:min(maxBusiestConsumers, len(list))] {
+		for _, c := range list[:min(maxConsumers, len(list))] {
 			i := c.Info()
 			i.Config = nil
 			d.Consumers = append(d.Consumers, i)

@@ -11,7 +11,7 @@ import (
 // With Busiest, /jsz shows only the streams with the largest backlogs, each with a few consumers.
 func TestBusiestStreams(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
-	const streams, consumers, shown = 20, 5, 2
+	const streams, consumers, shown = 14, maxBusiestConsumers + 1, 2
 	for i := range streams {
 		name := fmt.Sprintf("S%02d", i)
 		must(t, b.createStream(streamConfig{"name": name, "subjects": []string{name + ".*"}, "storage": "memory"}))

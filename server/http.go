@@ -12,13 +12,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/monitor/system"
-	"github.com/midge-nats/midge/protocol"
-	"github.com/midge-nats/midge/trace"
 )
 
 // httpServer is a running HTTP endpoint, for monitoring or for profiling.
@@ -167,34 +164,6 @@ func (s *Server) Explain(q explain.Question) (*explain.Answer, error) {
 		return nil, errNoSurvey
 	}
 	return s.system.Explain(q)
-}
-
-// WatchTraces subscribes to the trace destination of every account that has one, and calls receive for each trace
-// message until stop is called. The receive function gets the body of the message and its content encoding; it may be
-// called concurrently and must return quickly. WatchTraces is meant for HTTP handlers in other midge packages.
-func (s *Server) WatchTraces(receive func(account string, body []byte, encoding string)) (stop func(), err error) {
-	var ends []func()
-	stop = func() {
-		for _, end := range ends {
-			end()
-		}
-	}
-	for acc := range s.broker.Accounts() {
-		t := acc.Tracing()
-		if t == nil || t.Dest == "" {
-			continue
-		}
-		sub, err := acc.Handle(t.Dest, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			receive(acc.DisplayName(), bytes.Clone(m.Payload()), string(protocol.HeaderValue(m.Header(), trace.ContentEncodingHeader)))
-			return true
-		})
-		if err != nil {
-			stop()
-			return nil, fmt.Errorf("traces of account %q: %w", acc.DisplayName(), err)
-		}
-		ends = append(ends, func() { acc.RemoveHandler(sub) })
-	}
-	return stop, nil
 }
 
 // isReady reports whether the server has finished starting and has not been shut down.

@@ -103,7 +103,7 @@ func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 	p, state := tlsPolicyOf(c, next), tlsState(c)
 	switch {
-	case p.config == nil:
+	case p.config == nil, !state.HandshakeComplete && netx.IsPipe(c.Transport()): // an in-process client needs no TLS
 		return nil
 	case p.mutual && len(state.PeerCertificates) == 0:
 		return errNoCertificate

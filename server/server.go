@@ -343,7 +343,7 @@ func (s *Server) NumClients() int { return s.broker.ConnCount(core.KindClient) }
 func (s *Server) NumSubscriptions() uint32 { return uint32(s.broker.Totals().Subscriptions) }
 
 // InProcessConn opens an in-memory connection to the server and returns the client's end. The client option
-// nats.InProcessServer calls it.
+// nats.InProcessServer calls it. The connection needs no TLS, even if the server requires TLS of other clients.
 func (s *Server) InProcessConn() (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

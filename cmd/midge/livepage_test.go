@@ -60,3 +60,43 @@ func TestPageTracesAsUser(t *testing.T) {
 		})
 	}
 }
+
+// startPageServer starts a server with the given configuration, and a subscriber "packer" of the user shop.
+func startPageServer(t *testing.T, config string) *server.Server {
+	t.Helper()
+	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
+	t.Cleanup(s.stop)
+	if err := s.start(demoServer{"one", func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config }}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.connect(demoClient{"one", "shop", "packer", "orders.>", ""}); err != nil {
+		t.Fatal(err)
+	}
+	return s.servers["one"]
+}
+
+// A user with an allow list needs no permission for the page's trace destination, and gains no other permission.
+func TestPageTracesForUserWithAllowList(t *testing.T) {
+	srv := startPageServer(t, `accounts { SHOP { users: [
+		{user: shop, password: demo}
+		{user: till, password: demo, permissions: {publish: "orders.new", subscribe: {deny: ">"}}}
+	] } }`)
+	for subject, want := range map[string]string{
+		"orders.new": "Would be delivered to 1 client.", "orders.old": "Not delivered (permission)", "_INBOX.x": "Not delivered (permission)",
+	} {
+		report, err := pageTracer{srv}.trace(t.Context(), livepage.TraceRequest{Subject: subject, User: "till", Password: "demo"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := tracepage.Conclude(report).Text; !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %q, want %q", subject, got, want)
+		}
+	}
+	z, err := srv.Connz(&server.ConnzOptions{User: "shop"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := srv.OpenTraceInbox(z.Conns[0].Cid, "inbox", nil); err == nil {
+		t.Error("a client on a socket got a trace inbox")
+	}
+}

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/internal/ui/livepage"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/trace"
 )
 
 // pageTracer traces messages for the live page, the server's web UI. It connects with the credentials that a user has
@@ -32,35 +31,44 @@ var errHasSideEffects = errors.New("subjects below $JS. and $SYS. are not traced
 
 // trace returns the path that a message would take, and the configuration rules that determine that path.
 func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracepage.Report, error) {
-	f := &traceFlags{timeout: pageTraceTimeout, connect: connectFlags{server: nats.DefaultURL, user: q.User, password: q.Password}}
-	request, err := f.request([]string{q.Subject})
+	request, err := new(traceFlags).request([]string{q.Subject})
 	if err != nil {
 		return nil, err
 	}
-	options := []nats.Option{nats.InProcessServer(inProcessDialer(t))}
-	if q.User == "" {
-		f.connect.token = q.Password
-	}
-	if q.Credentials != "" {
-		f.connect.user, f.connect.token = "", ""
-		options = append(options, nats.UserCredentialBytes([]byte(q.Credentials)))
-	}
-	tr, err := f.connectTracer(request, options...)
-	if errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) {
-		return nil, livepage.ErrCredentials
-	}
+	request.Header.Set(trace.ViewHeader, "full") // granted only to insiders [D-2]
+	refusals := make(chan error, 1)
+	nc, err := t.connect(q, refusals)
 	if err != nil {
 		return nil, err
 	}
-	defer tr.Conn().Close()
-	why, err := t.explain(tr.Conn(), q.Subject)
+	defer nc.Close()
+	id, err := nc.GetClientID()
+	if err != nil {
+		return nil, fmt.Errorf("id of the tracing connection: %w", err)
+	}
+	// The page receives the traces itself, because a user with an allow list may not trace to an inbox. [T-14]
+	var closeInbox func()
+	tr, err := tracer.NewWithInbox(nc, request, refusals, func(inbox string, traces chan *nats.Msg) (err error) {
+		closeInbox, err = t.server.OpenTraceInbox(id, inbox, func(dest string, body []byte, encoding string) {
+			select {
+			case traces <- &nats.Msg{Subject: dest, Data: body, Header: nats.Header{trace.ContentEncodingHeader: {encoding}}}:
+			default: // the page shows this server's trace as missing
+			}
+		})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer closeInbox()
+	why, err := t.explain(id, q.Subject)
 	if err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(append(why.Subjects, q.Subject), func(s string) bool { r := tracer.Request{Subject: s}; return r.HasSideEffects() }) {
 		return nil, errHasSideEffects
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	ctx, cancel := context.WithTimeout(ctx, pageTraceTimeout)
 	defer cancel()
 	s, err := tr.Trace(ctx)
 	if err != nil {
@@ -72,13 +80,31 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 	}, nil
 }
 
-// explain returns the rules that apply when the user of nc publishes to subject. If that user is not in the
-// configuration, it returns the rules for the user's account.
-func (t pageTracer) explain(nc *nats.Conn, subject string) (*explain.Answer, error) {
-	id, err := nc.GetClientID()
-	if err != nil {
-		return nil, fmt.Errorf("id of the tracing connection: %w", err)
+// connect connects within the process. It uses only the credentials in q, never those of the server's environment.
+func (t pageTracer) connect(q livepage.TraceRequest, refusals chan<- error) (*nats.Conn, error) {
+	login := nats.UserInfo(q.User, q.Password)
+	switch {
+	case q.Credentials != "":
+		login = nats.UserCredentialBytes([]byte(q.Credentials))
+	case q.User == "":
+		login = nats.Token(q.Password)
 	}
+	nc, err := nats.Connect("", login, nats.InProcessServer(t.server), nats.Name("live page"), nats.NoReconnect(), nats.Timeout(pageTraceTimeout),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+			select {
+			case refusals <- err:
+			default: // the first error is enough
+			}
+		}))
+	if errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) {
+		return nil, livepage.ErrCredentials
+	}
+	return nc, err
+}
+
+// explain returns the rules that apply when the client with the given connection id publishes to subject. If its user
+// is not in the configuration, it returns the rules for the user's account.
+func (t pageTracer) explain(id uint64, subject string) (*explain.Answer, error) {
 	z, err := t.server.Connz(&server.ConnzOptions{CID: id, Username: true})
 	if err != nil || len(z.Conns) != 1 {
 		return nil, errors.New("the tracing connection is closed")
@@ -89,38 +115,4 @@ func (t pageTracer) explain(nc *nats.Conn, subject string) (*explain.Answer, err
 		why, err = t.server.Explain(explain.Question{Subject: subject, Account: cmp.Or(c.Account, conf.GlobalAccount)})
 	}
 	return why, err
-}
-
-// inProcessDialer connects to a server without a socket.
-type inProcessDialer struct{ server *server.Server }
-
-// InProcessConn implements nats.InProcessConnProvider.
-func (p inProcessDialer) InProcessConn() (net.Conn, error) {
-	c, err := p.server.InProcessConn()
-	return &connectBufferingConn{Conn: c}, err
-}
-
-// connectBufferingConn buffers the CONNECT line and writes it together with the PING that follows. nats.go writes the
-// two separately, which can deadlock on the unbuffered in-process connection: a server that rejects the user blocks
-// writing the error while the client blocks writing the PING.
-type connectBufferingConn struct {
-	net.Conn
-	connectLine []byte
-}
-
-// Write implements net.Conn.
-func (c *connectBufferingConn) Write(data []byte) (int, error) {
-	if bytes.HasPrefix(data, []byte("CONNECT ")) {
-		c.connectLine = bytes.Clone(data)
-		return len(data), nil
-	}
-	if c.connectLine == nil {
-		return c.Conn.Write(data)
-	}
-	whole := append(c.connectLine, data...)
-	c.connectLine = nil
-	if _, err := c.Conn.Write(whole); err != nil {
-		return 0, err
-	}
-	return len(data), nil
 }

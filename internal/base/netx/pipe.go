@@ -18,6 +18,9 @@ func Pipe() (a, b net.Conn) {
 	return &pipeEnd{in: back, out: there}, &pipeEnd{in: there, out: back}
 }
 
+// IsPipe reports whether nc is an end of a Pipe, or wraps one.
+func IsPipe(nc net.Conn) bool { return nc != nil && nc.LocalAddr() == pipeAddr{} }
+
 type pipeEnd struct{ in, out *pipeBuffer }
 
 type pipeAddr struct{}

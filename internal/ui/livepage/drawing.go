@@ -21,7 +21,7 @@ const cardHeight = 64
 
 // drawingSizes are the display sizes for which drawings are made: a desktop screen and a phone.
 var drawingSizes = []diagram.Options{
-	{BoxWidth: 168, Width: 1060, Height: 900, Undirected: true},
+	{BoxWidth: 184, Width: 1000, Height: 900, Undirected: true},
 	{BoxWidth: 150, Width: 370, Undirected: true},
 }
 
@@ -44,7 +44,7 @@ type Line struct {
 func (v *View) draw() {
 	v.Drawings = []*Drawing{}
 	if len(v.Servers) > maxDrawnServers {
-		v.Notes = append(v.Notes, fmt.Sprintf("A drawing shows %d servers at most, and there are %d. The lists below have them.", maxDrawnServers, len(v.Servers)))
+		v.Notes = append(v.Notes, fmt.Sprintf("A drawing shows %d servers at most, and there are %d. The list of servers has them all.", maxDrawnServers, len(v.Servers)))
 		return
 	}
 	boxes := make([]diagram.Box, len(v.Servers))

@@ -16,6 +16,7 @@ type DropView struct {
 	Reason   string            `json:"reason"` // the reason's name, as in /metrics
 	Text     string            `json:"text"`   // explanation; "" for a reason unknown to this version
 	Messages int64             `json:"messages"`
+	Rate     float64           `json:"rate"` // per second, or -1 if unknown
 	Last     []DropExampleView `json:"last"` // recent examples, newest first
 }
 
@@ -36,14 +37,23 @@ func dropsOf(all []*server) []DropView {
 	type key struct{ account, reason string }
 	sums := make(map[key]*DropView)
 	for _, s := range all {
-		for _, l := range s.dropz.Accounts {
+		previous := make(map[key]int64)
+		for _, l := range s.dropz.previous.Accounts {
+			for reason, n := range l.Dropped {
+				previous[key{l.ID, reason}] = n
+			}
+		}
+		for _, l := range s.dropz.latest.Accounts {
 			for reason, n := range l.Dropped {
 				v := sums[key{l.Account, reason}]
 				if v == nil {
-					v = &DropView{Account: tracepage.Clean(l.Account), Reason: tracepage.Clean(reason), Text: drops.Explain(reason), Last: []DropExampleView{}}
+					v = &DropView{Account: tracepage.Clean(l.Account), Reason: tracepage.Clean(reason), Text: drops.Explain(reason), Rate: unknown, Last: []DropExampleView{}}
 					sums[key{l.Account, reason}] = v
 				}
 				v.Messages += n
+				if s.silence == 0 {
+					v.Rate = addRates(v.Rate, s.dropz.rate(previous[key{l.ID, reason}], n))
+				}
 				for _, x := range l.Last[reason] {
 					v.Last = append(v.Last, exampleView(&x, s.Name))
 				}
@@ -62,6 +72,16 @@ func dropsOf(all []*server) []DropView {
 	return list
 }
 
+// total returns the number of messages that a server has dropped.
+func (z *dropz) total() (sum int64) {
+	for _, a := range z.Accounts {
+		for _, n := range a.Dropped {
+			sum += n
+		}
+	}
+	return sum
+}
+
 // latest returns the time of the newest example, or the zero time if there are no examples.
 func (v *DropView) latest() time.Time {
 	if len(v.Last) == 0 {
@@ -71,7 +91,7 @@ func (v *DropView) latest() time.Time {
 }
 
 func exampleView(x *drops.Example, server string) DropExampleView {
-	v := DropExampleView{Time: x.Time, Subject: tracepage.Clean(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: tracepage.Clean(server)}
+	v := DropExampleView{Time: x.Time, Subject: tracepage.Clean(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: serverName(server)}
 	if x.From != nil {
 		v.User = tracepage.Clean(x.From.User)
 	}

@@ -10,13 +10,17 @@ import (
 
 // contentSecurityPolicy is the Content-Security-Policy of the live page. The page may load only its own files, and may not be
 // embedded in a frame.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
 
 // requestGuard wraps a handler and rejects requests that other web sites make through a user's browser.
 type requestGuard struct {
 	host     string // the host that the server listens on
 	postOnly bool   // accept only POST, instead of only GET and HEAD
 	next     http.Handler
+
+	// anyOrigin is set for scripts, which contain no data. Browsers request modules with an Origin, which cannot be
+	// checked behind every proxy.
+	anyOrigin bool
 }
 
 // ServeHTTP sets security headers, and passes the request on if it comes from the live page itself or from a user
@@ -31,9 +35,11 @@ func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "no-store")
 	switch {
 	case !g.isSafeHost(r.Host):
-		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine.", http.StatusForbidden)
-	case !isOwnOrigin(r):
-		http.Error(w, "Other pages may not use this one.", http.StatusForbidden)
+		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine. "+
+			"A reverse proxy must send one of these as Host.", http.StatusForbidden)
+	case !g.anyOrigin && !isOwnOrigin(r):
+		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'self'") // so that the form's iframe shows the remedy
+		http.Error(w, "Other pages may not use this one. A reverse proxy must send the browser's Host as X-Forwarded-Host.", http.StatusForbidden)
 	case g.postOnly && r.Method != http.MethodPost:
 		h.Set("Allow", "POST")
 		http.Error(w, "This address accepts only the form of the live page.", http.StatusMethodNotAllowed)
@@ -66,17 +72,22 @@ func (g *requestGuard) isSafeHost(host string) bool {
 
 // isOwnOrigin reports whether a request comes from the live page itself, from a user navigating to the page, or from
 // a client that is not a browser.
+//
+// A reverse proxy changes the host and the scheme, so the browser's own judgment in Sec-Fetch-Site comes first. Browsers
+// send that header only over HTTPS and to localhost. Otherwise Origin must name the host that the browser asked for.
+// Another site cannot forge X-Forwarded-Host, because that takes a CORS preflight, which is never granted.
 func isOwnOrigin(r *http.Request) bool {
-	if origin := r.Header.Get("Origin"); origin != "" {
-		scheme := "http://"
-		if r.TLS != nil {
-			scheme = "https://"
-		}
-		return strings.EqualFold(origin, scheme+r.Host)
-	}
-	switch r.Header.Get("Sec-Fetch-Site") {
-	case "", "same-origin", "none":
+	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
+	switch {
+	case site == "same-origin":
 		return true
+	case origin == "":
+		followsLink := r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
+		return site == "" || site == "none" || followsLink
+	case site != "":
+		return false
 	}
-	return r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" // the user followed a link
+	scheme, host, _ := strings.Cut(origin, "://")
+	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each further proxy appends a name
+	return host != "" && (strings.EqualFold(host, strings.TrimSpace(forwarded)) || strings.EqualFold(host, r.Host) && (r.TLS == nil || scheme == "https"))
 }

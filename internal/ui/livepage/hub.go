@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
@@ -26,18 +27,28 @@ var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: 
 // hub shares one polling loop among all listeners, which are the browsers that have the page open. The loop runs only
 // while there is at least one listener.
 type hub struct {
-	startSurvey SurveyStarter
-	watch       Watcher
+	system System
 
-	mu        sync.Mutex // guards the fields below
+	mu        sync.Mutex // guards the fields below; held while a loop starts or stops, so that only one uses the records
 	listeners int
-	loop      *pollLoop // nil while there are no listeners
+	loop      *pollLoop   // nil while there are no listeners
+	expiry    *time.Timer // releases the records after the last listener has left
+
+	records atomic.Pointer[records] // nil if the page has not been open lately
+}
+
+// records is what polling has collected. It outlives the polling loop by historySpan, so that reloading the page or
+// looking at another tab does not empty the charts and the list of traces.
+type records struct {
+	state  *systemState
+	traces traceStore
 }
 
 // pollLoop polls the servers and builds the views that are sent to all listeners.
 type pollLoop struct {
+	*records
 	survey     Survey
-	unwatch    func() // stops the Watcher
+	closers    []func() // end the survey and the subscriptions to traces
 	stop       chan struct{}
 	goroutines group.Group
 
@@ -45,8 +56,6 @@ type pollLoop struct {
 	view        []byte        // the latest View, encoded as JSON
 	viewChanged chan struct{} // closed and replaced when a new view is published
 	inbox       inbox
-
-	traces traceStore
 }
 
 // addListener registers a listener and returns the polling loop, which it starts if this is the first listener.
@@ -57,15 +66,16 @@ func (h *hub) addListener() (*pollLoop, error) {
 		return nil, errTooManyListeners
 	}
 	if h.loop == nil {
-		l := &pollLoop{stop: make(chan struct{}), viewChanged: make(chan struct{})}
-		var err error
-		if l.survey, err = h.startSurvey(l.receive); err != nil {
+		l := &pollLoop{records: h.records.Load(), stop: make(chan struct{}), viewChanged: make(chan struct{})}
+		if l.records == nil {
+			// IDs start at the time, so that the address of an old trace does not lead to a new one.
+			l.records = &records{state: newSystemState(), traces: traceStore{lastID: time.Now().UnixMilli()}}
+		}
+		if err := l.subscribe(h.system); err != nil {
+			l.unsubscribe()
 			return nil, err
 		}
-		if l.unwatch, err = h.watch(l.traces.receive); err != nil {
-			l.survey.Close()
-			return nil, err
-		}
+		h.records.Store(l.records)
 		l.goroutines.Go("live page", l.run)
 		h.loop = l
 	}
@@ -77,15 +87,45 @@ func (h *hub) addListener() (*pollLoop, error) {
 // for it to exit.
 func (h *hub) removeListener(l *pollLoop) {
 	h.mu.Lock()
-	h.listeners--
-	last := h.listeners == 0
-	if last {
-		h.loop = nil
+	defer h.mu.Unlock()
+	if h.listeners--; h.listeners > 0 {
+		return
 	}
-	h.mu.Unlock()
-	if last {
-		close(l.stop)
-		l.goroutines.Wait()
+	h.loop = nil
+	close(l.stop)
+	l.goroutines.Wait()
+	if h.expiry != nil {
+		h.expiry.Stop()
+	}
+	h.expiry = time.AfterFunc(historySpan, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.loop == nil {
+			h.records.Store(nil)
+		}
+	})
+}
+
+// subscribe connects the loop to its sources. Call unsubscribe even if it fails.
+func (l *pollLoop) subscribe(s System) (err error) {
+	if l.survey, err = s.StartSurvey(l.receive); err != nil {
+		return err
+	}
+	l.closers = append(l.closers, l.survey.Close)
+	stop, err := s.Watch(l.traces.receive)
+	if err != nil {
+		return err
+	}
+	l.closers = append(l.closers, stop)
+	if stop, err = s.WatchSamples(l.traces.receiveSample); err == nil {
+		l.closers = append(l.closers, stop)
+	}
+	return err
+}
+
+func (l *pollLoop) unsubscribe() {
+	for _, stop := range l.closers {
+		stop()
 	}
 }
 
@@ -107,9 +147,9 @@ func (l *pollLoop) receive(page string, body []byte) {
 // run polls the servers until the loop is stopped. Just before each new poll, it builds and publishes a view from the
 // responses received since the previous poll.
 func (l *pollLoop) run() {
-	defer l.survey.Close()
-	defer l.unwatch()
-	known, pace := newSystemState(), newPollSchedule()
+	defer l.unsubscribe()
+	l.state.pollingSince = time.Now()
+	pace := newPollSchedule()
 	wait := firstInterval
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -125,15 +165,15 @@ func (l *pollLoop) run() {
 		l.inbox = inbox{}
 		l.mu.Unlock()
 		pace.addResponseSizes(&in)
-		v := known.update(&in, time.Now())
-		v.Traces = l.traces.view()
+		v := l.state.update(&in, time.Now())
+		v.Traces, v.SkippedTraces = l.traces.view(), l.traces.numSkipped()
 		if err != nil {
 			v.Notes = append(v.Notes, err.Error())
 		}
 		l.publish(v)
 		wait = min(2*wait, defaultInterval)
 		if wait == defaultInterval {
-			wait = min(maxInterval, defaultInterval*time.Duration(1+len(known.servers)/serversPerIntervalStep))
+			wait = l.state.pollInterval()
 		}
 		timer.Reset(wait)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // serverExpiry is how long a server stays on the page after its last response.
-const serverExpiry = time.Minute
+const serverExpiry = historySpan
 
 // maxServers is the maximum number of servers that are tracked. It is larger than the number that the page shows, so
 // that the page can report the total.
@@ -15,40 +15,70 @@ const maxServers = 2000
 // server is the latest state of one server.
 type server struct {
 	serverIdentity
-	lastHeard time.Time // when its last STATSZ response arrived
+	firstHeard, lastHeard time.Time     // when its first and its last response arrived
+	silence               time.Duration // time since lastHeard, or 0 if the server is responding
 
-	serverStats
-	hasStats        bool    // statistics have arrived at least once
-	inRate, outRate float64 // messages per second, or -1 if not known yet
-
-	routez   routez
-	gatewayz gatewayz
-	leafz    leafz
-	connz    connz
-	jsz      jsz
-	dropz    dropz
+	statsz   polled[serverStats]
+	routez   polled[routez]
+	gatewayz polled[gatewayz]
+	leafz    polled[leafz]
+	connz    polled[connz]
+	jsz      polled[jsz]
+	dropz    polled[dropz]
 }
 
-// systemState holds the latest state of all servers in the system, by server ID.
-type systemState struct{ servers map[string]*server }
+// systemState holds the latest state of all servers in the system. Only the polling loop uses it, except for history.
+type systemState struct {
+	servers      map[string]*server // by ID
+	pollingSince time.Time          // when the page was last opened
+	lastUpdate   time.Time
+	history      history
+}
 
 func newSystemState() *systemState { return &systemState{servers: make(map[string]*server)} }
 
-// update applies the responses in the inbox, removes servers that have stopped responding, and returns the new view.
+// pollInterval returns the time between two polls of a system of this size.
+func (k *systemState) pollInterval() time.Duration {
+	return min(maxInterval, defaultInterval*time.Duration(1+len(k.servers)/serversPerIntervalStep))
+}
+
+// update applies the responses in the inbox, and returns the new view, whose figures it also adds to the history.
 func (k *systemState) update(in *inbox, now time.Time) *View {
 	for _, a := range in.responses {
 		k.addResponse(a)
 	}
-	for id, s := range k.servers {
-		if now.Sub(s.lastHeard) > serverExpiry {
-			delete(k.servers, id)
-		}
-	}
+	k.findSilentServers(now)
 	v := k.view(now)
 	if in.numDropped > 0 {
 		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+plural(in.numDropped, "response is", "responses are")+" left out.")
 	}
+	k.history.record(v, k.lastUpdate)
+	v.Findings = findingsOf(v, &k.history)
+	k.lastUpdate = now
 	return v
+}
+
+// findSilentServers marks the servers that have missed several polls. It removes those that have expired, and those
+// that have restarted: they are back under the same name with a new ID.
+func (k *systemState) findSilentServers(now time.Time) {
+	newest := make(map[[2]string]time.Time)
+	for _, s := range k.servers {
+		if name := [2]string{s.Cluster, s.Name}; s.firstHeard.After(newest[name]) {
+			newest[name] = s.firstHeard
+		}
+	}
+	const toleratedPolls = 3
+	tolerated := toleratedPolls * k.pollInterval()
+	for id, s := range k.servers {
+		switch quiet := now.Sub(s.lastHeard); {
+		case quiet > serverExpiry, newest[[2]string{s.Cluster, s.Name}].Sub(s.lastHeard) > defaultInterval/2:
+			delete(k.servers, id)
+		case quiet <= tolerated:
+			s.silence = 0
+		case s.silence > 0 || now.Sub(k.pollingSince) > tolerated: // nobody asked while the page was closed
+			s.silence = quiet
+		}
+	}
 }
 
 // addResponse updates a server's state from one of its responses. Invalid responses are ignored.
@@ -62,37 +92,26 @@ func (k *systemState) addResponse(a response) {
 		if len(k.servers) == maxServers {
 			return
 		}
-		s = &server{inRate: -1, outRate: -1, lastHeard: a.receivedAt}
+		s = &server{firstHeard: a.receivedAt}
 		k.servers[e.Server.ID] = s
 	}
-	s.serverIdentity = e.Server
+	s.serverIdentity, s.lastHeard = e.Server, a.receivedAt
 	switch a.page {
 	case "STATSZ":
 		if e.Statsz != nil {
-			s.updateRates(e.Statsz, a.receivedAt)
+			s.statsz.set(*e.Statsz, a.receivedAt)
 		}
 	case "ROUTEZ":
-		decodePage(e.Data, &s.routez)
+		s.routez.decode(e.Data, a.receivedAt)
 	case "GATEWAYZ":
-		decodePage(e.Data, &s.gatewayz)
+		s.gatewayz.decode(e.Data, a.receivedAt)
 	case "LEAFZ":
-		decodePage(e.Data, &s.leafz)
+		s.leafz.decode(e.Data, a.receivedAt)
 	case "CONNZ":
-		decodePage(e.Data, &s.connz)
+		s.connz.decode(e.Data, a.receivedAt)
 	case "JSZ":
-		decodePage(e.Data, &s.jsz)
+		s.jsz.decode(e.Data, a.receivedAt)
 	case "DROPZ":
-		decodePage(e.Data, &s.dropz)
+		s.dropz.decode(e.Data, a.receivedAt)
 	}
-}
-
-// updateRates stores the server's new statistics, and computes message rates from the difference to the previous
-// statistics.
-func (s *server) updateRates(f *serverStats, at time.Time) {
-	in, out := f.messageCounts()
-	wasIn, wasOut := s.messageCounts()
-	if seconds := at.Sub(s.lastHeard).Seconds(); s.hasStats && seconds > 0 && in >= wasIn && out >= wasOut {
-		s.inRate, s.outRate = float64(in-wasIn)/seconds, float64(out-wasOut)/seconds
-	}
-	s.serverStats, s.lastHeard, s.hasStats = *f, at, true
 }

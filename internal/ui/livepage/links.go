@@ -2,10 +2,8 @@ package livepage
 
 import (
 	"cmp"
+	"maps"
 	"slices"
-	"time"
-
-	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
 // The kinds of links, with the names that traces use.
@@ -36,21 +34,7 @@ func (v *View) linksOf(shown []*server) []LinkView {
 		l.byID[s.ID], l.byName[s.Name] = i, i
 	}
 	for i, s := range shown {
-		for _, r := range s.routez.Routes {
-			if to, ok := l.byID[r.ID]; ok {
-				l.addLink(i, to, kindRoute, r.RTT, r.Pending)
-			}
-		}
-		for _, g := range s.gatewayz.Gateways {
-			if to, ok := l.byID[g.Connection.ID]; ok {
-				l.addLink(i, to, kindGateway, g.Connection.RTT, g.Connection.Pending)
-			}
-		}
-		for _, f := range s.leafz.Leafs {
-			if to, ok := l.leafnodeIndex(f.Name); ok {
-				l.addLink(i, to, kindLeafnode, f.RTT, 0)
-			}
-		}
+		l.addLinksOf(i, s)
 	}
 	list := make([]LinkView, 0, len(l.links))
 	for _, link := range l.links {
@@ -71,26 +55,88 @@ func (l *linkBuilder) leafnodeIndex(name string) (int, bool) {
 		return 0, false
 	}
 	l.byName[name] = len(l.view.Servers)
-	l.view.Servers = append(l.view.Servers, ServerView{Name: tracepage.Clean(name), In: -1, Out: -1, Outside: true})
+	l.view.Servers = append(l.view.Servers, ServerView{Name: serverName(name), In: unknown, Out: unknown, BytesIn: unknown, BytesOut: unknown, Drops: unknown, Outside: true})
 	return l.byName[name], true
 }
 
-// addLink merges one connection into the link between two servers, creating the link if necessary.
-func (l *linkBuilder) addLink(from, to int, kind, rtt string, pending int64) {
-	if from == to {
+// linkEnd sums up the connections of one kind from one server to another.
+type linkEnd struct {
+	rtt              float64 // the highest, in milliseconds
+	pending, in, out int64
+}
+
+// linkEnds holds a server's links of one kind, by the other server's ID or, for leafnodes, its name.
+type linkEnds map[string]linkEnd
+
+func (ends linkEnds) add(remote string, c connStats, pending int64) {
+	if pending <= toleratedPendingBytes {
+		pending = 0
+	}
+	e := ends[remote]
+	ends[remote] = linkEnd{max(e.rtt, milliseconds(c.RTT)), e.pending + pending, e.in + c.In, e.out + c.Out}
+}
+
+func (z routez) ends() linkEnds {
+	ends := linkEnds{}
+	for _, r := range z.Routes {
+		ends.add(r.ID, r.connStats, r.Pending)
+	}
+	return ends
+}
+
+func (z gatewayz) ends() linkEnds {
+	ends := linkEnds{}
+	for _, g := range z.Gateways {
+		ends.add(g.Connection.ID, g.Connection.connStats, g.Connection.Pending)
+	}
+	return ends
+}
+
+func (z leafz) ends() linkEnds {
+	ends := linkEnds{}
+	for _, f := range z.Leafs {
+		ends.add(f.Name, f.connStats, 0)
+	}
+	return ends
+}
+
+// addLinksOf adds the links that the server s with the given index reports, unless its reports are out of date.
+func (l *linkBuilder) addLinksOf(index int, s *server) {
+	if s.silence > 0 {
 		return
 	}
-	key := LinkView{From: min(from, to), To: max(from, to), Kind: kind}
-	link := l.links[key]
-	if link == nil {
-		link = &LinkView{From: key.From, To: key.To, Kind: kind}
-		l.links[key] = link
-	}
-	if d, err := time.ParseDuration(rtt); err == nil {
-		link.RTT = max(link.RTT, float64(d)/float64(time.Millisecond))
-	}
-	if pending > toleratedPendingBytes {
-		link.Pending += pending
+	byID := func(id string) (int, bool) { i, ok := l.byID[id]; return i, ok }
+	addLinks(l, index, kindRoute, &s.routez, byID)
+	addLinks(l, index, kindGateway, &s.gatewayz, byID)
+	addLinks(l, index, kindLeafnode, &s.leafz, l.leafnodeIndex)
+}
+
+// addLinks merges one server's report into the links of one kind. The find function returns the index of the server at
+// the other end.
+func addLinks[T interface{ ends() linkEnds }](l *linkBuilder, from int, kind string, report *polled[T], find func(string) (int, bool)) {
+	latest, previous := report.latest.ends(), report.previous.ends()
+	for _, remote := range slices.SortedFunc(maps.Keys(latest), compareNames) {
+		to, ok := find(remote)
+		if !ok || to == from {
+			continue
+		}
+		key := LinkView{From: min(from, to), To: max(from, to), Kind: kind}
+		link := l.links[key]
+		if link == nil {
+			link = &LinkView{From: key.From, To: key.To, Kind: kind, Forward: unknown, Back: unknown}
+			l.links[key] = link
+		}
+		end := latest[remote]
+		link.RTT, link.Pending = max(link.RTT, end.rtt), link.Pending+end.pending
+		sent, received := &link.Forward, &link.Back
+		if from > to {
+			sent, received = received, sent
+		}
+		// The sender's count is preferred, because each direction of a gateway is a connection of its own.
+		*sent = report.rate(previous[remote].out, end.out)
+		if *received == unknown {
+			*received = report.rate(previous[remote].in, end.in)
+		}
 	}
 }
 

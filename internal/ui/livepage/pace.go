@@ -25,7 +25,7 @@ func newPollSchedule() pollSchedule {
 	type options = map[string]any
 	return pollSchedule{
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
-		"CONNZ": {options: options{"sort": "pending", "limit": slowClientsPerServer}, minInterval: expensiveEndpointInterval},
+		"CONNZ": {options: options{"sort": "pending", "limit": clientsPerServer, "auth": true}, minInterval: expensiveEndpointInterval},
 		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
 		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, minInterval: expensiveEndpointInterval},
 	}

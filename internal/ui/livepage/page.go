@@ -1,23 +1,20 @@
 package livepage
 
 import (
-	_ "embed"
+	"embed"
 	"fmt"
 	"net/http"
+	"path"
 	"time"
-
-	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// The files of the page.
-var (
-	//go:embed page.html
-	pageHTML string
-	//go:embed page.css
-	pageCSS string
-	//go:embed page.js
-	pageJS string
-)
+// assets are the files of the page, which browsers load as they are.
+//
+//go:embed assets
+var assets embed.FS
+
+// contentTypes lists the types of the assets. Package mime is not used, because its answers depend on the machine.
+var contentTypes = map[string]string{".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 // Survey requests monitoring pages, such as STATSZ, from all servers of the system.
 type Survey interface {
@@ -36,11 +33,16 @@ type SurveyStarter func(receive func(page string, body []byte)) (Survey, error)
 // called.
 type Watcher func(receive func(account string, body []byte, encoding string)) (stop func(), err error)
 
+// SampleWatcher calls receive with each result of the standing watches, a watch.Result in JSON, until stop is called.
+// The receive function does not retain its argument. [D-26]
+type SampleWatcher func(receive func(result []byte)) (stop func(), err error)
+
 // System holds the functions through which the live page gets its data.
 type System struct {
-	StartSurvey SurveyStarter // polls the monitoring endpoints
-	Watch       Watcher       // receives trace messages
-	Trace       Tracer        // traces a message for the trace form
+	StartSurvey  SurveyStarter // polls the monitoring endpoints
+	Watch        Watcher       // receives trace messages
+	WatchSamples SampleWatcher // receives the results of standing watches
+	Trace        Tracer        // traces a message for the trace form
 }
 
 // sendTimeout is the timeout for writing one view to a browser.
@@ -49,22 +51,26 @@ const sendTimeout = 10 * time.Second
 // Handlers returns the page's HTTP handlers, keyed by URL path. The host argument is the address that the server
 // listens on.
 func Handlers(host string, s System) map[string]http.Handler {
-	h := &hub{startSurvey: s.StartSurvey, watch: s.Watch}
-	file := func(kind, text string) http.Handler {
-		return &requestGuard{host: host, next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", kind+"; charset=utf-8")
-			fmt.Fprint(w, text)
+	h := &hub{system: s}
+	handlers := map[string]http.Handler{
+		"/ui":         &requestGuard{host: host, next: http.HandlerFunc(redirectWithSlash)},
+		"/ui/events":  &requestGuard{host: host, next: http.HandlerFunc(h.serveEvents)},
+		"/ui/history": &requestGuard{host: host, next: http.HandlerFunc(h.serveHistory)},
+		"/ui/trace":   &requestGuard{host: host, next: http.HandlerFunc(h.serveTrace)},
+		"/ui/where":   &requestGuard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
+	}
+	files, _ := assets.ReadDir("assets") // the directory is embedded, so it exists
+	for _, file := range files {
+		address, kind := "/ui/"+file.Name(), path.Ext(file.Name())
+		if kind == ".html" {
+			address = "/ui/"
+		}
+		handlers[address] = &requestGuard{host: host, anyOrigin: kind == ".js", next: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", contentTypes[kind]+"; charset=utf-8")
+			http.ServeFileFS(w, r, assets, "assets/"+file.Name())
 		})}
 	}
-	return map[string]http.Handler{
-		"/ui":          &requestGuard{host: host, next: http.HandlerFunc(redirectWithSlash)},
-		"/ui/":         file("text/html", pageHTML),
-		"/ui/page.css": file("text/css", tracepage.Style()+pageCSS),
-		"/ui/page.js":  file("text/javascript", pageJS),
-		"/ui/events":   &requestGuard{host: host, next: http.HandlerFunc(h.serveEvents)},
-		"/ui/trace":    &requestGuard{host: host, next: http.HandlerFunc(h.serveTrace)},
-		"/ui/where":    &requestGuard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
-	}
+	return handlers
 }
 
 // redirectWithSlash redirects /ui to /ui/. The redirect is relative, so that it keeps any base path.
@@ -85,6 +91,7 @@ func (h *hub) serveEvents(w http.ResponseWriter, r *http.Request) {
 	}
 	defer h.removeListener(l)
 	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the events back until its buffer is full
 	out := http.NewResponseController(w)
 	for {
 		view, next := l.latest()

@@ -64,6 +64,9 @@ func (s *survey) Close() {
 // noopWatcher is a Watcher that never receives a trace, as if no account had a trace destination.
 func noopWatcher(func(string, []byte, string)) (func(), error) { return func() {}, nil }
 
+// noSamples is a SampleWatcher for a system without standing watches.
+func noSamples(func([]byte)) (func(), error) { return func() {}, nil }
+
 // serve starts an HTTP server with the live page at /ui/, and returns the page's URL.
 func serve(t *testing.T, source SurveyStarter) string {
 	t.Helper()
@@ -76,7 +79,7 @@ func serve(t *testing.T, source SurveyStarter) string {
 func serveWithTracer(t *testing.T, source SurveyStarter, trace Tracer) string {
 	t.Helper()
 	mux := http.NewServeMux()
-	for path, h := range Handlers("broker.example.com", System{StartSurvey: source, Watch: noopWatcher, Trace: trace}) {
+	for path, h := range Handlers("broker.example.com", System{StartSurvey: source, Watch: noopWatcher, WatchSamples: noSamples, Trace: trace}) {
 		if path == "/ui/" {
 			path += "{$}"
 		}
@@ -87,8 +90,8 @@ func serveWithTracer(t *testing.T, source SurveyStarter, trace Tracer) string {
 	return srv.URL + "/ui/"
 }
 
-// watch subscribes to the page's server-sent events until stop is called. next returns the next view.
-func watch(t *testing.T, url string) (next func() *View, stop func()) {
+// listen subscribes to the page's server-sent events until stop is called. next returns the next view.
+func listen(t *testing.T, url string) (next func() *View, stop func()) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"events", nil)
@@ -145,6 +148,11 @@ func TestCrossSiteRequestsAreRefused(t *testing.T) {
 		"from another page":               {headers: map[string]string{"Origin": "https://evil.example"}, want: 403},
 		"from a file":                     {headers: map[string]string{"Origin": "null"}, want: 403},
 		"from another port":               {headers: map[string]string{"Origin": "http://127.0.0.1:1"}, want: 403},
+		"through a proxy with TLS":        {headers: map[string]string{"Origin": "https://ops.example", "Sec-Fetch-Site": "same-origin"}, want: 200},
+		"through a proxy without TLS":     {headers: map[string]string{"Origin": "http://ops.example", "X-Forwarded-Host": "ops.example, inner"}, want: 200},
+		"another page through a proxy":    {headers: map[string]string{"Origin": "http://evil.example", "X-Forwarded-Host": "ops.example"}, want: 403},
+		"from a sibling site":             {headers: map[string]string{"Origin": "https://" + own, "Sec-Fetch-Site": "same-site"}, want: 403},
+		"rebound, posing as a proxy":      {host: "evil.example", headers: map[string]string{"X-Forwarded-Host": "localhost"}, want: 403},
 		"typed":                           {headers: map[string]string{"Sec-Fetch-Site": "none", "Sec-Fetch-Mode": "navigate"}, want: 200},
 		"by a link": {headers: map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate",
 			"Sec-Fetch-Dest": "document"}, want: 200},
@@ -195,19 +203,19 @@ func TestAllListenersShareOneView(t *testing.T) {
 			{"time": "2026-12-20T09:30:02Z", "subject": "orders.new", "from": {"kind": "Client", "cid": 8, "name": "shop"}}]}}]}}`},
 	}}
 	url := serve(t, s.startSurvey)
-	next, leave := watch(t, url)
-	other, leaveToo := watch(t, url)
+	next, leave := listen(t, url)
+	other, leaveToo := listen(t, url)
 	v := next()
 	if len(v.Servers) != 2 || v.Servers[0].Clients != 3 || v.Servers[0].Slow != 1 || v.Servers[1].Name != "east-2\ufffd" {
 		t.Errorf("servers %+v", v.Servers)
 	}
-	if len(v.Links) != 1 || v.Links[0] != (LinkView{0, 1, kindRoute, 2, 80000}) {
+	if len(v.Links) != 1 || v.Links[0] != (LinkView{0, 1, kindRoute, 2, 80000, v.Links[0].Forward, v.Links[0].Back}) {
 		t.Errorf("links %+v", v.Links)
 	}
 	if len(v.Slow) != 1 || v.Slow[0] != (SlowClientView{"east-1", "<b>report</b>", 900}) {
 		t.Errorf("slow clients %+v", v.Slow)
 	}
-	if len(v.Streams) != 1 || v.Streams[0].Waiting != 7 || v.Streams[0].Consumers[0] != (ConsumerView{"packer", 5, 2}) {
+	if len(v.Streams) != 1 || v.Streams[0].Waiting != 7 || v.Streams[0].Consumers[0] != (ConsumerView{"packer", 5, 2, 0}) {
 		t.Errorf("streams %+v", v.Streams)
 	}
 	if len(v.Drops) != 2 || v.Drops[0].Messages != 5 || v.Drops[0].Text != "nobody subscribes to it" || v.Drops[1].Reason != "of_2030" {
@@ -230,7 +238,7 @@ func TestAllListenersShareOneView(t *testing.T) {
 // At most maxListeners pages may be open. If the survey cannot be started, the server responds with status 503.
 func TestListenersAreLimited(t *testing.T) {
 	s := &fakeSystem{closed: make(chan struct{}, 1)}
-	h := &hub{startSurvey: s.startSurvey, watch: noopWatcher}
+	h := &hub{system: System{StartSurvey: s.startSurvey, Watch: noopWatcher, WatchSamples: noSamples}}
 	var open []*pollLoop
 	for range maxListeners {
 		l, err := h.addListener()
@@ -351,9 +359,9 @@ func TestPendingBytesDoNotMoveServers(t *testing.T) {
 	views := make([]*View, 2)
 	for i := range views {
 		v := &View{Servers: []ServerView{{Name: "a-1", Cluster: "A"}, {Name: "a-2", Cluster: "A"}, {Name: "a-3", Cluster: "A"}, {Name: "b-1", Cluster: "B"}, {Name: "b-2", Cluster: "B"}}}
-		v.Links = []LinkView{{0, 1, kindRoute, 1, 0}, {0, 2, kindRoute, 1, 0}, {0, 3, kindGateway, 1, 0}, {1, 2, kindRoute, 1, 0}, {1, 4, kindGateway, 1, 0}, {3, 4, kindRoute, 1, 0}}
+		v.Links = []LinkView{{0, 1, kindRoute, 1, 0, 0, 0}, {0, 2, kindRoute, 1, 0, 0, 0}, {0, 3, kindGateway, 1, 0, 0, 0}, {1, 2, kindRoute, 1, 0, 0, 0}, {1, 4, kindGateway, 1, 0, 0, 0}, {3, 4, kindRoute, 1, 0, 0, 0}}
 		if i == 1 { // two links have pending bytes, so they are sorted first
-			v.Links = append([]LinkView{{1, 4, kindGateway, 1, 1 << 20}, {1, 2, kindRoute, 1, 1 << 19}}, v.Links[0], v.Links[1], v.Links[2], v.Links[5])
+			v.Links = append([]LinkView{{1, 4, kindGateway, 1, 1 << 20, 0, 0}, {1, 2, kindRoute, 1, 1 << 19, 0, 0}}, v.Links[0], v.Links[1], v.Links[2], v.Links[5])
 		}
 		v.draw()
 		views[i] = v

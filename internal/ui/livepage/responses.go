@@ -2,6 +2,7 @@ package livepage
 
 import (
 	"encoding/json"
+	"math"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -52,60 +53,76 @@ type serverIdentity struct {
 
 // serverStats are the fields of STATSZ that the page needs.
 type serverStats struct {
-	Connections int     `json:"connections"`
-	CPU         float64 `json:"cpu"`
-	Memory      int64   `json:"mem"`
-	Slow        int64   `json:"slow_consumers"` // number of slow consumers
-	Sent        traffic `json:"sent"`
-	Received    traffic `json:"received"`
+	Connections   int       `json:"connections"`
+	Subscriptions int       `json:"subscriptions"`
+	Start         time.Time `json:"start"`
+	CPU           float64   `json:"cpu"`
+	Memory        int64     `json:"mem"`
+	Slow          int64     `json:"slow_consumers"` // number of slow consumers
+	Sent          traffic   `json:"sent"`
+	Received      traffic   `json:"received"`
 
 	// Traffic of client connections only. Older servers do not report these fields.
 	ToClients   *traffic `json:"sent_to_clients"`
 	FromClients *traffic `json:"received_from_clients"`
 }
 
-// messageCounts returns how many messages the server has received from clients and sent to clients. For older servers the
-// numbers also include traffic between servers.
-func (f *serverStats) messageCounts() (in, out int64) {
+// clientTraffic returns what the server has received from clients and sent to clients. For older servers the numbers
+// also include traffic between servers.
+func (f *serverStats) clientTraffic() (in, out traffic) {
 	if f.FromClients != nil && f.ToClients != nil {
-		return f.FromClients.Msgs, f.ToClients.Msgs
+		return *f.FromClients, *f.ToClients
 	}
-	return f.Received.Msgs, f.Sent.Msgs
+	return f.Received, f.Sent
 }
 
-// traffic is the number of messages that a server has sent or received.
+// traffic is what a server has sent or received.
 type traffic struct {
-	Msgs int64 `json:"msgs"`
+	Msgs  int64 `json:"msgs"`
+	Bytes int64 `json:"bytes"`
+}
+
+// connStats are the fields that the reports of all kinds of connection share.
+type connStats struct {
+	RTT string `json:"rtt"`
+	In  int64  `json:"in_msgs"`  // messages that the reporting server has received
+	Out int64  `json:"out_msgs"` // messages that it has sent
 }
 
 // route, gateway and leafnode are links as reported by one of their servers.
 type route struct {
+	connStats
 	ID      string `json:"remote_id"` // ID of the remote server
-	RTT     string `json:"rtt"`
 	Pending int64  `json:"pending_size"`
 }
 
 type gateway struct {
 	Connection struct {
+		connStats
 		ID      string `json:"name"` // ID of the remote server
-		RTT     string `json:"rtt"`
 		Pending int64  `json:"pending_bytes"`
 	} `json:"connection"`
 }
 
 type leafnode struct {
-	Name    string `json:"name"`
-	Account string `json:"account"`
-	Spoke   bool   `json:"is_spoke"` // the reporting server is the spoke, and the remote server is the hub
-	RTT     string `json:"rtt"`
+	connStats
+	Name string `json:"name"`
 }
 
-// conn is a client's connection.
+// conn is the connection of a client or a leafnode.
 type conn struct {
-	ID      uint64 `json:"cid"`
-	Name    string `json:"name"`
-	IP      string `json:"ip"`
-	Pending int64  `json:"pending_bytes"`
+	connStats
+	ID            uint64 `json:"cid"`
+	Kind          string `json:"kind"`
+	Name          string `json:"name"`
+	IP            string `json:"ip"`
+	Account       string `json:"account"`
+	AccountName   string `json:"name_tag"` // in operator mode, where Account is a public key
+	User          string `json:"authorized_user"`
+	Lang          string `json:"lang"`
+	Version       string `json:"version"`
+	Subscriptions int    `json:"subscriptions"`
+	Pending       int64  `json:"pending_bytes"`
 }
 
 // account is an account and its streams, as JSZ reports them.
@@ -121,17 +138,28 @@ type stream struct {
 		Bytes     uint64 `json:"bytes"`
 		Consumers int    `json:"consumer_count"`
 	} `json:"state"`
-	Cluster *struct {
-		Leader string `json:"leader"`
-	} `json:"cluster"`
+	Cluster   raftGroup  `json:"cluster"`
 	Consumers []consumer `json:"consumer_detail"`
 	Waiting   *uint64    `json:"waiting"` // backlog of all consumers; set only with the "busiest" option
 }
 
+// raftGroup names the servers of a stream or consumer.
+type raftGroup struct {
+	Leader   string `json:"leader"`
+	Replicas []struct {
+		Name    string `json:"name"`
+		Current bool   `json:"current"`
+		Offline bool   `json:"offline"`
+		Lag     uint64 `json:"lag"`
+	} `json:"replicas"`
+}
+
 type consumer struct {
-	Name       string `json:"name"`
-	Pending    uint64 `json:"num_pending"`
-	AckPending int    `json:"num_ack_pending"`
+	Name        string    `json:"name"`
+	Pending     uint64    `json:"num_pending"`
+	AckPending  int       `json:"num_ack_pending"`
+	Redelivered int       `json:"num_redelivered"`
+	Cluster     raftGroup `json:"cluster"`
 }
 
 // routez, gatewayz, leafz, connz, jsz and dropz contain the fields that the live page needs from the monitoring
@@ -160,6 +188,7 @@ type (
 
 // accountDrops holds one server's counts and recent examples of dropped messages for one account.
 type accountDrops struct {
+	ID      string                     `json:"acc"`
 	Account string                     `json:"name"`
 	Dropped map[string]int64           `json:"dropped"` // by reason
 	Last    map[string][]drops.Example `json:"last"`    // recent examples, by reason
@@ -173,10 +202,40 @@ type envelope struct {
 	Data   json.RawMessage `json:"data"`
 }
 
-// decodePage replaces *page with the decoded JSON data. If data is invalid, *page is left unchanged.
-func decodePage[T any](data []byte, page *T) {
-	var now T
-	if json.Unmarshal(data, &now) == nil {
-		*page = now
+// unknown is the value of a rate that cannot be computed yet.
+const unknown = -1
+
+// polled holds a server's last two responses from one monitoring endpoint, so that counters can be turned into rates.
+type polled[T any] struct {
+	latest, previous T
+	at, previousAt   time.Time // when they arrived; zero if they have not
+}
+
+func (p *polled[T]) set(page T, at time.Time) {
+	*p = polled[T]{latest: page, at: at, previous: p.latest, previousAt: p.at}
+}
+
+// decode is like set, but takes JSON. It ignores invalid data.
+func (p *polled[T]) decode(data []byte, at time.Time) {
+	var page T
+	if json.Unmarshal(data, &page) == nil {
+		p.set(page, at)
 	}
+}
+
+// rate returns the growth per second of a counter with the given values in the two responses. It returns unknown if
+// there is only one response, or if the counter was reset.
+func (p *polled[T]) rate(previous, latest int64) float64 {
+	if p.previousAt.IsZero() || !p.at.After(p.previousAt) || latest < previous {
+		return unknown
+	}
+	return math.Round(100*(float64(latest)-float64(previous))/p.at.Sub(p.previousAt).Seconds()) / 100
+}
+
+// addRates returns the sum of those rates that are known.
+func addRates(a, b float64) float64 {
+	if a < 0 || b < 0 {
+		return max(a, b)
+	}
+	return a + b
 }

@@ -29,15 +29,18 @@ const (
 
 // TraceView is one entry in the page's list of traced messages.
 type TraceView struct {
-	ID      int       `json:"id"`
-	Time    time.Time `json:"time"`
-	Account string    `json:"account"`
-	Subject string    `json:"subject"`
-	Server  string    `json:"server"`  // the server that it was published to
-	Text    string    `json:"text"`    // the outcome, as a sentence
-	Lost    bool      `json:"lost"`    // at least one receiver did not get the message
-	Errors  []string  `json:"errors"`  // short reasons for the failed deliveries
-	Servers []string  `json:"servers"` // the servers that it passed through
+	ID       int64     `json:"id"`
+	Time     time.Time `json:"time"`
+	Account  string    `json:"account"`
+	Subject  string    `json:"subject"`
+	Server   string    `json:"server"`   // the server that it was published to
+	Text     string    `json:"text"`     // the outcome, as a sentence
+	Lost     bool      `json:"lost"`     // at least one receiver did not get the message
+	Errors   []string  `json:"errors"`   // short reasons for the failed deliveries
+	Servers  []string  `json:"servers"`  // the servers that it passed through
+	Source   string    `json:"source"`   // "watch" for a standing watch, "account" for an account's trace destination
+	Client   string    `json:"client"`   // the publisher's name, if it has one
+	Duration float64   `json:"duration"` // milliseconds from the ingress to the last event
 }
 
 // traceStore assembles the traces sent by individual servers into traced messages, and keeps the most recent of these
@@ -47,7 +50,10 @@ type traceStore struct {
 	undecoded      []rawTrace
 	undecodedBytes int         // total size of the undecoded traces
 	unmatchedParts []tracePart // decoded traces that arrived before the preceding server's trace
-	lastID         int         // ID of the newest traced message
+	samples        [][]byte    // results of standing watches, not yet decoded
+	sampleBytes    int         // their total size
+	skipped        int         // traces and results that were left out because of a limit
+	lastID         int64       // ID of the newest traced message
 	messages       []*tracedMessage
 }
 
@@ -68,7 +74,8 @@ type tracePart struct {
 
 // tracedMessage is one traced message, with the traces that the servers have sent for it.
 type tracedMessage struct {
-	id                   int
+	id                   int64
+	sample               *link.Node // the whole tree if a watch reported the message; parts and collector are then unused
 	account, traceparent string
 	parts                map[string]*trace.Message // by hop, "" for the first server
 	collector            link.Collector            // links the parts into a tree
@@ -117,37 +124,41 @@ func (t *traceStore) receive(account string, body []byte, encoding string) {
 	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.undecoded) < maxQueuedTraces && t.undecodedBytes+size <= maxTraceMemory {
 		t.undecoded = append(t.undecoded, rawTrace{account, encoding, body})
 		t.undecodedBytes += size
+	} else {
+		t.skipped++
 	}
 }
 
 // decode decodes a trace. It returns false if the body is not a valid trace, which can happen because any client may
-// publish to the trace destination. It removes the headers of the traced message, since viewers of the page may not
-// have permission to receive that message.
+// publish to the trace destination.
 func (r *rawTrace) decode() (tracePart, bool) {
 	m, err := trace.ParseLimited(r.body, r.encoding, maxTraceBytes)
 	if err != nil {
 		return tracePart{}, false
 	}
-	p, hop := tracePart{account: r.account, traceparent: traceparentOf(m), message: m}, m.Hop()
+	p := tracePart{account: r.account, traceparent: traceparentOf(m), message: m}
+	removeHeaders(m)
+	p.bytes = m.Memory() + len(p.traceparent)
+	return p, p.traceparent != "" && m.Ingress() != nil
+}
+
+// removeHeaders removes the headers of the traced message, except for the hop ID, since viewers of the page may not have
+// permission to receive that message.
+func removeHeaders(m *trace.Message) {
+	hop := m.Hop()
 	m.Request.Header = map[string][]string{}
 	if hop != "" {
 		m.Request.Header[trace.HopHeader] = []string{hop}
 	}
-	p.bytes = m.Memory() + len(p.traceparent)
-	return p, p.traceparent != ""
 }
 
 // addPart adds the trace p to the oldest traced message that is waiting for p, and reports whether p was added. A trace
 // from the first server on the path starts a new traced message.
 func (t *traceStore) addPart(p *tracePart) bool {
 	if p.message.Hop() == "" {
-		t.lastID++
-		m := &tracedMessage{id: t.lastID, account: p.account, traceparent: p.traceparent, parts: make(map[string]*trace.Message)}
+		m := &tracedMessage{account: p.account, traceparent: p.traceparent, parts: make(map[string]*trace.Message)}
 		m.addTrace(p)
-		t.messages = append(t.messages, m)
-		if len(t.messages) > maxTracedMessages {
-			t.messages = slices.Delete(t.messages, 0, 1)
-		}
+		t.addMessage(m)
 		return true
 	}
 	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return m.awaits(p) })
@@ -155,6 +166,23 @@ func (t *traceStore) addPart(p *tracePart) bool {
 		t.messages[i].addTrace(p)
 	}
 	return i >= 0
+}
+
+// addMessage gives m an ID and adds it to the list. If the list is full, the oldest message makes room. Failed messages
+// are rare and matter most, so they stay as long as they fill at most half of the list.
+func (t *traceStore) addMessage(m *tracedMessage) {
+	t.lastID++
+	m.id = t.lastID
+	if t.messages = append(t.messages, m); len(t.messages) > maxTracedMessages {
+		i := max(0, slices.IndexFunc(t.messages[:maxTracedMessages/2+1], func(m *tracedMessage) bool { return m.view == nil || !m.view.Lost }))
+		t.messages = slices.Delete(t.messages, i, i+1)
+	}
+}
+
+func (t *traceStore) numSkipped() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.skipped
 }
 
 // assignParts decodes the queued traces and adds them to their messages. A trace that arrives before the preceding
@@ -179,7 +207,6 @@ func (t *traceStore) assignParts() {
 		parts[i].unmatchedViews++
 	}
 	t.unmatchedParts = slices.DeleteFunc(parts, func(p tracePart) bool { return p.unmatchedViews > maxViews })
-	t.evictOldest()
 }
 
 // evictOldest removes the oldest messages until the others fit into maxTraceMemory.
@@ -198,12 +225,15 @@ func (t *traceStore) view() []TraceView {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.assignParts()
+	t.addSamples()
+	t.evictOldest()
 	views := []TraceView{}
 	for _, of := range slices.Backward(t.messages) {
 		if of.view == nil && of.collector.Complete() {
 			of.view = of.summarize()
 		}
-		if of.view != nil {
+		if of.view != nil && !t.hasCompleteCopy(of) {
+			of.view.ID = of.id
 			views = append(views, *of.view)
 		}
 	}
@@ -214,15 +244,34 @@ func (t *traceStore) view() []TraceView {
 func (m *tracedMessage) summarize() *TraceView {
 	r := m.report()
 	c := tracepage.Conclude(r)
+	var took time.Duration
+	r.Root.Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			took = max(took, n.Message.Events[i].Time.Sub(r.Published))
+		}
+	})
 	return &TraceView{
-		ID: m.id, Time: r.Published, Account: tracepage.Clean(m.account), Subject: tracepage.Clean(r.Subject),
-		Server: tracepage.Clean(r.Root.Message.Server.Name), Text: c.Text, Lost: c.Lost, Errors: c.Errors, Servers: c.Servers,
+		Source: "account", Client: tracepage.Clean(r.Root.Message.Ingress().Name), Duration: float64(took) / float64(time.Millisecond),
+		Time: encodable(r.Published), Account: tracepage.Clean(m.account), Subject: tracepage.Clean(r.Subject),
+		Server: serverName(r.Root.Message.Server.Name), Text: c.Text, Lost: c.Lost, Errors: c.Errors, Servers: c.Servers,
 	}
+}
+
+// encodable returns t, or the zero time if JSON cannot represent t. Such a time, in a trace that any client may have
+// forged, would keep the whole view from being sent.
+func encodable(t time.Time) time.Time {
+	if _, err := t.MarshalJSON(); err != nil {
+		return time.Time{}
+	}
+	return t
 }
 
 // report returns the data from which the message's trace page is rendered.
 func (m *tracedMessage) report() *tracepage.Report {
-	root := m.collector.Root()
+	root := m.sample
+	if root == nil {
+		root = m.collector.Root()
+	}
 	in := root.Message.Ingress()
 	return &tracepage.Report{
 		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, InIframe: true,
@@ -235,8 +284,8 @@ var errTraceEvicted = errors.New("this trace is no longer available: newer ones 
 func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return strconv.Itoa(m.id) == id })
-	if i < 0 || !t.messages[i].collector.Complete() {
+	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return strconv.FormatInt(m.id, 10) == id })
+	if i < 0 || t.messages[i].view == nil {
 		return errTraceEvicted
 	}
 	return tracepage.HTML(page, t.messages[i].report())
@@ -244,13 +293,10 @@ func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 
 // serveTrace serves the trace page of one traced message, which the live page shows in an iframe.
 func (h *hub) serveTrace(w http.ResponseWriter, r *http.Request) {
-	h.mu.Lock()
-	l := h.loop
-	h.mu.Unlock()
 	var page bytes.Buffer
 	err := errTraceEvicted
-	if l != nil {
-		err = l.traces.writePage(&page, r.URL.Query().Get("id"))
+	if kept := h.records.Load(); kept != nil {
+		err = kept.traces.writePage(&page, r.URL.Query().Get("id"))
 	}
 	writeIframePage(w, &page, err)
 }

@@ -11,42 +11,54 @@ import (
 
 // Maximum lengths of the lists on the page. The page shows a note if a list is truncated.
 const (
-	maxShownServers      = 200
-	maxShownLinks        = 400
-	maxShownStreams      = 100
-	maxShownSlowClients  = 20
-	maxShownDrops        = 100
-	slowClientsPerServer = 5
-	maxShownConsumers    = 3 // per stream; those furthest behind are shown
-	maxShownExamples     = 3 // dropped messages per account and reason; the newest are shown
+	maxShownServers     = 200
+	maxShownLinks       = 400
+	maxShownStreams     = 100
+	maxShownSlowClients = 20
+	maxShownDrops       = 100
+	maxShownClients     = 300
+	clientsPerServer    = 50 // those with the most pending bytes
+	maxShownConsumers   = 20 // per stream; those furthest behind are shown
+	maxShownExamples    = 3  // dropped messages per account and reason; the newest are shown
 )
 
 // View is the content of the page at one moment. All untrusted strings in it have been sanitized with
 // tracepage.Clean.
 type View struct {
-	Servers  []ServerView     `json:"servers"`
-	Links    []LinkView       `json:"links"`
-	Streams  []StreamView     `json:"streams"`
-	Slow     []SlowClientView `json:"slow"` // clients with pending outbound data
-	Drops    []DropView       `json:"drops"`
-	Traces   []TraceView      `json:"traces"`
-	Notes    []string         `json:"notes"` // remarks, such as that a list is not complete
-	Drawings []*Drawing       `json:"drawings"`
+	Time          int64            `json:"time"`     // Unix milliseconds
+	Findings      []Finding        `json:"findings"` // most urgent first
+	Clients       []ClientView     `json:"clients"`
+	SkippedTraces int              `json:"skippedTraces"` // traces that were left out because of a limit
+	Servers       []ServerView     `json:"servers"`
+	Links         []LinkView       `json:"links"`
+	Streams       []StreamView     `json:"streams"`
+	Slow          []SlowClientView `json:"slow"` // clients with pending outbound data
+	Drops         []DropView       `json:"drops"`
+	Traces        []TraceView      `json:"traces"`
+	Notes         []string         `json:"notes"` // remarks, such as that a list is not complete
+	Drawings      []*Drawing       `json:"drawings"`
 }
 
 // ServerView is one server.
 type ServerView struct {
-	Name    string  `json:"name"`
-	Cluster string  `json:"cluster"`
-	Version string  `json:"version"`
-	In      float64 `json:"in"`  // messages received per second, or -1 if unknown
-	Out     float64 `json:"out"` // messages sent per second, or -1 if unknown
-	Clients int     `json:"clients"`
-	Slow    int64   `json:"slow"`    // slow consumers since the server's start
-	CPU     float64 `json:"cpu"`     // percent
-	Memory  int64   `json:"memory"`  // bytes
-	Silent  int     `json:"silent"`  // seconds since its last response, 0 if it is responding
-	Outside bool    `json:"outside"` // a leafnode server that does not respond in this system account
+	Name          string    `json:"name"`
+	Cluster       string    `json:"cluster"`
+	Version       string    `json:"version"`
+	In            float64   `json:"in"`      // messages received per second, or -1 if unknown
+	Out           float64   `json:"out"`     // messages sent per second, or -1 if unknown
+	BytesIn       float64   `json:"bytesIn"` // per second, or -1 if unknown
+	BytesOut      float64   `json:"bytesOut"`
+	Drops         float64   `json:"drops"`   // dropped messages per second, or -1 if unknown
+	Behind        int       `json:"behind"`  // clients with more than toleratedPendingBytes
+	NewSlow       int64     `json:"newSlow"` // slow consumers since the previous poll
+	Subscriptions int       `json:"subscriptions"`
+	Start         time.Time `json:"start,omitzero"`
+	Clients       int       `json:"clients"`
+	Slow          int64     `json:"slow"`    // slow consumers since the server's start
+	CPU           float64   `json:"cpu"`     // percent
+	Memory        int64     `json:"memory"`  // bytes
+	Silent        int       `json:"silent"`  // seconds since its last response, 0 if it is responding
+	Outside       bool      `json:"outside"` // a leafnode server that does not respond in this system account
 }
 
 // LinkView is the link between two servers, identified by their indexes in View.Servers. Several connections between
@@ -57,32 +69,8 @@ type LinkView struct {
 	Kind    string  `json:"kind"`    // route, gateway or leafnode
 	RTT     float64 `json:"rtt"`     // highest round-trip time among the connections, in milliseconds; 0 if unknown
 	Pending int64   `json:"pending"` // pending bytes, summed over both ends
-}
-
-// StreamView is one stream.
-type StreamView struct {
-	Account   string         `json:"account"`
-	Name      string         `json:"name"`
-	Server    string         `json:"server"`
-	Messages  uint64         `json:"messages"`
-	Bytes     uint64         `json:"bytes"`
-	Waiting   uint64         `json:"waiting"` // undelivered and unacknowledged messages of all consumers
-	Consumers []ConsumerView `json:"consumers"`
-	More      int            `json:"more"` // number of consumers omitted from Consumers
-}
-
-// ConsumerView is the backlog of one consumer.
-type ConsumerView struct {
-	Name    string `json:"name"`
-	Pending uint64 `json:"pending"` // messages not yet delivered
-	Unacked int    `json:"unacked"`
-}
-
-// SlowClientView is a client for which the server has pending outbound data.
-type SlowClientView struct {
-	Server  string `json:"server"`
-	Client  string `json:"client"`
-	Pending int64  `json:"pending"` // bytes
+	Forward float64 `json:"forward"` // messages per second from From to To, or -1 if unknown
+	Back    float64 `json:"back"`    // the same from To to From
 }
 
 // view returns the state of the system for the page.
@@ -94,19 +82,19 @@ func (k *systemState) view(now time.Time) *View {
 	slices.SortFunc(all, func(a, b *server) int {
 		return cmp.Or(compareNames(a.cluster(), b.cluster()), compareNames(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
-	v := &View{Servers: []ServerView{}, Streams: streamsOf(all), Slow: slowClientsOf(all), Drops: dropsOf(all), Notes: []string{}}
+	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), Notes: []string{}}
+	v.Slow = slowClients(v.Clients)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
-		v.Servers = append(v.Servers, s.view(now))
+		v.Servers = append(v.Servers, s.view())
 	}
 	v.Links = v.linksOf(shown)
 	v.Notes = truncateList(v.Notes, &v.Links, maxShownLinks, "links")
 	if len(v.Streams) > maxShownStreams || slices.ContainsFunc(all, (*server).hasMoreStreams) {
 		v.Streams = v.Streams[:min(len(v.Streams), maxShownStreams)]
-		v.Notes = append(v.Notes, fmt.Sprintf("Of the streams those %d are shown whose consumers have most to do.", len(v.Streams)))
+		v.Notes = append(v.Notes, fmt.Sprintf("The %d streams with the largest backlogs are shown.", len(v.Streams)))
 	}
 	v.Notes = truncateList(v.Notes, &v.Drops, maxShownDrops, "accounts and reasons with lost messages")
-	v.Notes = truncateList(v.Notes, &v.Slow, maxShownSlowClients, "clients that messages wait for")
 	if len(all) > len(shown) {
 		v.Notes = append(v.Notes, fmt.Sprintf("%d of %d servers are shown.", len(shown), len(all)))
 	}
@@ -133,78 +121,40 @@ func (s *server) cluster() string {
 	return s.Cluster
 }
 
-func (s *server) view(now time.Time) ServerView {
+func (s *server) view() ServerView {
+	stats := &s.statsz.latest
 	v := ServerView{
-		Name: tracepage.Clean(s.Name), Cluster: tracepage.Clean(s.cluster()), Version: tracepage.Clean(s.Version), In: s.inRate, Out: s.outRate,
-		Clients: s.Connections, Slow: s.Slow, CPU: s.CPU, Memory: s.Memory,
+		Name: serverName(s.Name), Cluster: tracepage.Clean(s.cluster()), Version: tracepage.Clean(s.Version), Start: stats.Start.UTC(),
+		Clients: stats.Connections, Subscriptions: stats.Subscriptions, Slow: stats.Slow, CPU: stats.CPU, Memory: stats.Memory,
+		In: unknown, Out: unknown, BytesIn: unknown, BytesOut: unknown, Drops: unknown, Silent: int(s.silence.Seconds()),
 	}
-	if quiet := now.Sub(s.lastHeard); quiet > maxInterval+defaultInterval {
-		v.Silent = int(quiet.Seconds())
+	if s.silence > 0 {
+		return v
+	}
+	in, out := stats.clientTraffic()
+	wasIn, wasOut := s.statsz.previous.clientTraffic()
+	v.In, v.Out = s.statsz.rate(wasIn.Msgs, in.Msgs), s.statsz.rate(wasOut.Msgs, out.Msgs)
+	v.BytesIn, v.BytesOut = s.statsz.rate(wasIn.Bytes, in.Bytes), s.statsz.rate(wasOut.Bytes, out.Bytes)
+	v.Drops = s.dropz.rate(s.dropz.previous.total(), s.dropz.latest.total())
+	if !s.statsz.previousAt.IsZero() {
+		v.NewSlow = max(0, stats.Slow-s.statsz.previous.Slow)
+		s.statsz.previous.Slow = stats.Slow // so that they are not counted again if the next response is late
+	}
+	for _, c := range s.connz.latest.Conns {
+		if c.Pending > toleratedPendingBytes {
+			v.Behind++
+		}
 	}
 	return v
 }
 
-// slowClientsOf returns the clients that have pending outbound data, those with the most bytes first.
-func slowClientsOf(all []*server) []SlowClientView {
-	list := []SlowClientView{}
-	for _, s := range all {
-		for _, c := range s.connz.Conns {
-			if c.Pending > 0 {
-				list = append(list, SlowClientView{tracepage.Clean(s.Name), tracepage.Clean(cmp.Or(c.Name, fmt.Sprintf("client %d from %s", c.ID, c.IP))), c.Pending})
-			}
-		}
-	}
-	slices.SortStableFunc(list, func(a, b SlowClientView) int { return cmp.Compare(b.Pending, a.Pending) })
-	return list
-}
+// serverName returns the name by which the page shows a server.
+func serverName(name string) string { return tracepage.Clean(name) }
 
-// streamsOf returns the streams of all servers, those with the largest consumer backlog first. For a replicated
-// stream it uses only the leader's report.
-func streamsOf(all []*server) []StreamView {
-	list := []StreamView{}
-	for _, s := range all {
-		for _, a := range s.jsz.Accounts {
-			for _, t := range a.Streams {
-				if t.Cluster == nil || t.Cluster.Leader == "" || t.Cluster.Leader == s.Name {
-					list = append(list, t.view(a.Name, s.Name))
-				}
-			}
-		}
-	}
-	slices.SortStableFunc(list, func(a, b StreamView) int {
-		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), compareNames(a.Account, b.Account), compareNames(a.Name, b.Name))
-	})
-	return list
-}
-
-// hasMoreStreams reports whether the server's list of streams is incomplete.
-func (s *server) hasMoreStreams() bool {
-	listed := 0
-	for _, a := range s.jsz.Accounts {
-		listed += len(a.Streams)
-	}
-	return listed == maxShownStreams && s.jsz.Streams > listed
-}
-
-func (t *stream) view(account, server string) StreamView {
-	v := StreamView{
-		Account: tracepage.Clean(account), Name: tracepage.Clean(t.Name), Server: tracepage.Clean(server),
-		Messages: t.State.Messages, Bytes: t.State.Bytes, Consumers: []ConsumerView{},
-	}
-	for _, c := range t.Consumers {
-		v.Waiting += c.Pending + uint64(max(0, c.AckPending))
-		v.Consumers = append(v.Consumers, ConsumerView{tracepage.Clean(c.Name), c.Pending, c.AckPending})
-	}
-	slices.SortStableFunc(v.Consumers, func(a, b ConsumerView) int {
-		return cmp.Or(cmp.Compare(b.Pending, a.Pending), cmp.Compare(b.Unacked, a.Unacked), compareNames(a.Name, b.Name))
-	})
-	v.More = max(len(v.Consumers), t.State.Consumers)
-	v.Consumers = v.Consumers[:min(len(v.Consumers), maxShownConsumers)]
-	v.More -= len(v.Consumers)
-	if t.Waiting != nil {
-		v.Waiting = *t.Waiting
-	}
-	return v
+// milliseconds converts a round-trip time such as "1.5ms". It returns 0 if the text is not a duration.
+func milliseconds(rtt string) float64 {
+	d, _ := time.ParseDuration(rtt) // 0 on error
+	return float64(d) / float64(time.Millisecond)
 }
 
 // plural formats n followed by the singular or plural form of a noun.

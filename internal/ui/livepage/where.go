@@ -84,7 +84,7 @@ func writeIframePage(w http.ResponseWriter, page *bytes.Buffer, err error) {
 		return
 	}
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'self'"+framed)
-	fmt.Fprintf(w, `<!doctype html><html lang="en"><title>No trace</title><link rel="stylesheet" href="page.css"><p class="verdict bad">%s</p>`,
+	fmt.Fprintf(w, `<!doctype html><html lang="en" class="framed"><title>No trace</title><link rel="stylesheet" href="page.css"><p class="verdict bad">%s</p>`,
 		html.EscapeString(tracepage.Clean(err.Error())))
 }
 

@@ -87,13 +87,22 @@ type Tracer struct {
 // New returns a Tracer that is subscribed to a new inbox. The channel asyncErrors must deliver the connection's
 // asynchronous errors. New returns an error if the server does not support tracing.
 func New(nc *nats.Conn, request Request, asyncErrors <-chan error) (*Tracer, error) {
+	return NewWithInbox(nc, request, asyncErrors, func(inbox string, traces chan *nats.Msg) error {
+		_, err := nc.ChanSubscribe(inbox+".*", traces)
+		return err
+	})
+}
+
+// NewWithInbox is like New, but does not subscribe on nc. Instead, subscribe must arrange for the messages on the
+// subjects one token below inbox to be sent to the channel.
+func NewWithInbox(nc *nats.Conn, request Request, asyncErrors <-chan error, subscribe func(inbox string, traces chan *nats.Msg) error) (*Tracer, error) {
 	if err := checkTracingSupport(nc); err != nil {
 		return nil, err
 	}
 	const backlog = 1024 // number of traces to buffer; every server on the path sends one per message
 	t := &Tracer{nc: nc, request: request, inbox: nc.NewInbox(), traces: make(chan *nats.Msg, backlog),
 		asyncErrors: asyncErrors, byDest: make(map[string]*Message)}
-	if _, err := nc.ChanSubscribe(t.inbox+".*", t.traces); err != nil {
+	if err := subscribe(t.inbox, t.traces); err != nil {
 		return nil, fmt.Errorf("subscribe to trace destination %q: %w", t.inbox+".*", err)
 	}
 	return t, nil

@@ -1,0 +1,42 @@
+// Formats numbers and times. A negative number is one that is not known yet.
+
+const unknown = "–";
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const short = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+/** @param {number} n */
+export const count = n => n < 0 ? unknown : n < 10 ? String(Math.round(n * 10) / 10) : whole.format(n);
+
+/**
+ * Formats a number in at most five characters.
+ * @param {number} n
+ */
+export const compact = n => n < 1000 ? count(n) : short.format(n);
+
+/** @param {number} n @param {string} noun */
+export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+
+/** @param {number} n */
+export function bytes(n) {
+  if (n < 0) return unknown;
+  for (const unit of ["B", "kB", "MB", "GB"]) {
+    if (n < 999.5) return `${count(n)}\u00a0${unit}`;
+    n /= 1000;
+  }
+  return count(n) + "\u00a0TB";
+}
+
+/** @param {number} ms */
+export function duration(ms) {
+  if (ms <= 0) return unknown;
+  /** @type {[string, number][]} */
+  const units = [["d", 86400e3], ["h", 3600e3], ["min", 60e3], ["s", 1000], ["ms", 1]];
+  const [unit, size] = units.find(([, size]) => ms >= size) ?? ["µs", 0.001];
+  return `${count(ms / size)}\u00a0${unit}`;
+}
+
+/** @param {string | number} time */
+export const clock = time => new Date(time).toTimeString().slice(0, 8);
+
+/** Compares names so that n2 comes before n10. */
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;

@@ -1,0 +1,85 @@
+// The entry point: receives the state of the system, and renders the view that the address names.
+import { address, currentAddress, withFilter } from "./address.js";
+import { moveCursor } from "./chart.js";
+import { clients } from "./clients.js";
+import { byID, html, isField, patch } from "./dom.js";
+import { drops } from "./drops.js";
+import { explain } from "./explain.js";
+import { plural } from "./format.js";
+import { fetchHistory, seriesOf } from "./history.js";
+import { links } from "./links.js";
+import { overview } from "./overview.js";
+import { servers } from "./servers.js";
+import { streams } from "./streams.js";
+import { traces } from "./traces.js";
+import { empty, notFound } from "./widgets.js";
+
+const views = new Map(Object.entries({ overview, traces, drops, streams, clients, explain, servers, links }));
+const reconnectMillis = 5000;
+
+/** @type {import("./types.js").System | undefined} */
+let system;
+
+/** @type {EventSource | undefined} */
+let events;
+
+function render() {
+  const { name, item, query } = currentAddress(), view = views.get(name);
+  document.title = [item, view?.title, "midge"].filter(Boolean).join(" · ");
+  for (const tab of document.querySelectorAll("nav a")) tab.ariaCurrent = tab.getAttribute("href") === address(view?.tab ?? name) ? "page" : null;
+  const content = !view ? notFound("view", name) : !system ? empty("Asking the servers…") :
+    view.render({ system, item, query, series: seriesOf(view.history?.(item) ?? "") });
+  patch(byID("view"), html("main", {}, html("div", { id: "view-" + name, class: "stack" }, content),
+    html("ul", { id: "notes" }, system?.notes.map(note => html("li", {}, note)))));
+}
+
+/** Renders the view when its charts are up to date. */
+async function refresh() {
+  const { name, item } = currentAddress(), group = views.get(name)?.history?.(item);
+  if (group) await fetchHistory(group);
+  render();
+}
+
+/** @param {boolean} connected @param {string} text */
+function showState(connected, text) {
+  byID("offline").hidden = connected;
+  byID("state").className = connected ? "good" : "bad";
+  patch(byID("state"), html("p", {}, html("i", { class: "dot" }), text));
+}
+
+/** Listens to the server while the page is visible. A page that nobody looks at asks for nothing. */
+function listen() {
+  events?.close();
+  if (document.hidden) return;
+  const source = events = new EventSource("events");
+  source.onmessage = event => {
+    system = /** @type {import("./types.js").System} */ (JSON.parse(event.data));
+    const responding = system.servers.filter(s => !s.outside && !s.silent);
+    showState(true, `${plural(responding.length, "server")}, ${plural(responding.reduce((n, s) => n + s.clients, 0), "client")}`);
+    refresh();
+  };
+  source.onerror = () => {
+    showState(false, "Disconnected");
+    if (source.readyState === EventSource.CLOSED) setTimeout(listen, reconnectMillis);
+  };
+}
+
+addEventListener("hashchange", ({ oldURL, newURL }) => {
+  render();
+  if (oldURL.split("?")[0] !== newURL.split("?")[0]) {
+    document.querySelector("#traces [aria-current]")?.scrollIntoView({ block: "nearest" });
+    scrollTo(0, 0);
+  }
+  const first = document.querySelector("[data-focus]");
+  if (isField(first)) first.focus();
+  refresh();
+});
+document.addEventListener("input", ({ target }) => {
+  if (!isField(target) || !target.closest("#filter")) return;
+  history.replaceState(null, "", withFilter(target.name, target.value));
+  render();
+});
+document.addEventListener("pointermove", event => moveCursor(event) && render());
+document.addEventListener("visibilitychange", listen);
+render();
+listen();

@@ -1,0 +1,80 @@
+// The Streams view: the list of streams, or one stream with its replicas and consumers.
+import { address } from "./address.js";
+import { chart, maxLines, sparkline } from "./chart.js";
+import { html } from "./dom.js";
+import { bytes, compareNames, count, plural } from "./format.js";
+import { allows, badge, choice, contains, facts, filters, heading, linkTo, name, notFound, numbers, panel, row, search, serverLink, small, table } from "./widgets.js";
+
+/** @typedef {import("./types.js").Context} Context */
+/** @typedef {import("./types.js").Stream} Stream */
+
+/** @type {Record<string, string>} */
+const replicaTones = { leader: "good", current: "plain", behind: "warning", waiting: "warning", offline: "bad" };
+
+/** @param {import("./types.js").Replica} r */
+const replicaBadge = r => html("a", { class: "badge " + replicaTones[r.state], href: address("servers/" + r.server) },
+  name(r.server), r.state === "current" || r.state === "behind" ? ` · lag ${count(r.lag)}` : " · " + r.state);
+
+/**
+ * Returns lines for the first items, sorted by name so that they keep their colours.
+ * @param {import("./chart.js").Line[]} lines
+ */
+const firstLines = lines => lines.slice(0, maxLines).sort((a, b) => compareNames(a.series, b.series));
+
+/** @param {Stream[]} streams @param {string} ifEmpty @param {...import("./widgets.js").Column<Stream>} more */
+export const streamTable = (streams, ifEmpty, ...more) => table("streams", streams, ifEmpty, [
+  { title: "Stream", kind: "full", cell: s => [linkTo("streams/" + s.key, s.name), " ", !s.server && badge("bad", "no leader"), small(name(s.account))] },
+  { title: "Replicas", kind: "full", cell: s => html("div", { class: "badges" }, s.replicas.map(replicaBadge)) },
+  numbers("Messages", s => s.messages, count),
+  numbers("Size", s => s.bytes, bytes, "extra"),
+  numbers("Consumers", s => s.consumers.length + s.more, count),
+  numbers("Backlog", s => s.waiting, count),
+  ...more,
+]);
+
+/** @param {Context} context */
+function list(context) {
+  const { system, query } = context;
+  const shown = system.streams.filter(s => contains(query.get("q"), s.name, ...s.consumers.map(c => c.name)) && allows(query.get("account"), s.account));
+  return [
+    heading("Streams", "The backlog is what consumers have yet to receive or acknowledge.",
+      filters(search("q", "Stream or consumer"), choice("account", { "": "All accounts" }, system.streams.map(s => s.account)))),
+    shown.length > 0 && chart(context, "Largest backlogs", "messages", firstLines(shown.map(s => ({ series: s.key, label: s.name })))),
+    panel(plural(shown.length, "stream"), "", streamTable(shown, system.streams.length ? "No stream matches the filter." : "There are no streams.",
+      { title: "Over time", kind: "extra trend", cell: s => sparkline(context, s.key) })),
+  ];
+}
+
+/** @param {Context} context */
+function detail(context) {
+  const s = context.system.streams.find(stream => stream.key === context.item);
+  if (!s) return notFound("stream", context.item);
+  return [
+    heading(name(s.name), ["Stream of account ", name(s.account)]),
+    facts({
+      Leader: s.server ? serverLink(s.server) : badge("bad", "none"), Replicas: count(s.replicas.length), Messages: count(s.messages), Size: bytes(s.bytes),
+      Consumers: count(s.consumers.length + s.more), Backlog: count(s.waiting),
+    }),
+    row(s.consumers.length > 0 && chart(context, "Backlog by consumer", "messages", firstLines(s.consumers.map(c => ({ series: "consumer/" + c.name, label: c.name })))),
+      chart(context, "Stored", "messages", [{ series: "messages", label: s.name }])),
+    panel("Consumers", s.more > 0 && `and ${count(s.more)} more`, table("consumers", s.consumers, s.more ? "No server reports them." : "This stream has no consumers.", [
+      { title: "Consumer", kind: "full", cell: c => name(c.name) },
+      numbers("Undelivered", c => c.pending, count),
+      numbers("Ack pending", c => c.unacked, count),
+      numbers("Redelivered", c => c.redelivered, count),
+      { title: "Backlog over time", kind: "extra trend", cell: c => sparkline(context, "consumer/" + c.name) },
+    ])),
+    panel("Replicas", "Lag counts entries of the Raft log", table("replicas", s.replicas, "", [
+      { title: "Server", cell: r => serverLink(r.server) },
+      { title: "State", cell: r => badge(replicaTones[r.state], r.state) },
+      numbers("Lag", r => r.lag, count),
+    ])),
+  ];
+}
+
+/** @type {import("./types.js").View} */
+export const streams = {
+  title: "Streams",
+  history: item => item ? "stream/" + item : "streams",
+  render: context => context.item ? detail(context) : list(context),
+};

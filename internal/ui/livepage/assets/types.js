@@ -1,0 +1,44 @@
+// The types that the modules share. Those of the data mirror the Go types of package livepage, which describe the fields.
+export {};
+
+/**
+ * @typedef {{name: string, cluster: string, version: string, in: number, out: number, drops: number, behind: number,
+ *   subscriptions: number, start?: string, clients: number, slow: number, cpu: number, memory: number, silent: number,
+ *   outside: boolean}} Server
+ * @typedef {{from: number, to: number, kind: string, rtt: number, pending: number, forward: number, back: number}} Link
+ * @typedef {{server: string, state: string, lag: number}} Replica
+ * @typedef {{name: string, pending: number, unacked: number, redelivered: number}} Consumer
+ * @typedef {{account: string, name: string, key: string, server: string, replicas: Replica[], messages: number, bytes: number,
+ *   waiting: number, consumers: Consumer[], more: number}} Stream
+ * @typedef {{server: string, id: number, name: string, account: string, user: string, ip: string, library: string,
+ *   subscriptions: number, in: number, out: number, rtt: number, pending: number, behind: boolean}} Client
+ * @typedef {{time: string, subject: string, messages: number, from: string, user: string, to: string, server: string}} DropExample
+ * @typedef {{account: string, reason: string, text: string, messages: number, rate: number, last: DropExample[]}} Drop
+ * @typedef {{id: number, time: string, account: string, subject: string, server: string, text: string, lost: boolean,
+ *   errors: string[], servers: string[], source: string, client: string, duration: number}} Trace
+ * @typedef {{critical: boolean, title: string, detail: string, address: string}} Finding
+ * @typedef {{X: number, Y: number, Width: number, Height: number}} Rect
+ * @typedef {{width: number, height: number, boxes: Rect[], frames: (Rect & {Group: string})[], lines: {link: number, path: string}[]}} Drawing
+ * @typedef {{time: number, findings: Finding[], servers: Server[], links: Link[], streams: Stream[], clients: Client[], drops: Drop[],
+ *   traces: Trace[], skippedTraces: number, notes: string[], drawings: Drawing[]}} System
+ * @typedef {[time: number, value: number]} Point
+ */
+
+/**
+ * @typedef {object} Context What a view is rendered from.
+ * @property {System} system
+ * @property {string} item the part of the address after the view's name, such as a server's name
+ * @property {URLSearchParams} query the filters in the address
+ * @property {Map<string, Point[]>} series the history that the view has asked for
+ */
+
+/**
+ * @typedef {object} View
+ * @property {string} title
+ * @property {string} [tab] the entry of the navigation that it belongs to, if it has none of its own
+ * @property {(item: string) => string} [history] names the group of series that its charts need
+ * @property {(context: Context) => Content} render
+ */
+
+/** @typedef {Node | string | false | undefined} Child */
+/** @typedef {Child | Child[]} Content */

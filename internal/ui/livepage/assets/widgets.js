@@ -1,0 +1,131 @@
+// The parts that several views are made of.
+import { address, currentAddress, withFilter } from "./address.js";
+import { html } from "./dom.js";
+import { compareNames } from "./format.js";
+
+/** @typedef {import("./types.js").Content} Content */
+
+/**
+ * Shows a name or subject in one piece, shortened if it does not fit.
+ * @param {string} text
+ */
+export const name = text => html("bdi", { title: text }, text);
+
+/**
+ * Shows a sentence that may contain names, which a browser would break at a hyphen.
+ * @param {string} text
+ */
+export const sentence = text => text.split(/( )/).map(word => /[-/]|.{24}/.test(word) ? name(word) : word);
+
+/** @param {string} path @param {string} text */
+export const linkTo = (path, text) => html("a", { href: address(path) }, name(text));
+
+/** @param {string} server */
+export const serverLink = server => linkTo("servers/" + server, server);
+
+/** @param {...Content} content */
+export const small = (...content) => html("small", {}, ...content);
+
+/** @param {string} tone good, warning, bad or plain @param {...Content} content */
+export const badge = (tone, ...content) => html("span", { class: "badge " + tone }, ...content);
+
+/** @param {...Content} content */
+export const empty = (...content) => html("p", { class: "empty" }, ...content);
+
+/** @param {Content} title @param {Content} about @param {...Content} tools */
+export const heading = (title, about, ...tools) =>
+  html("header", { class: "heading" }, html("div", {}, html("h1", {}, title), html("p", {}, about)), ...tools);
+
+/** @param {string} title @param {Content} aside @param {...Content} content */
+export const panel = (title, aside, ...content) =>
+  html("section", { class: "panel" }, html("header", {}, html("h2", {}, title), html("div", {}, aside)), ...content);
+
+/**
+ * Puts panels side by side, as far as they fit.
+ * @param {...Content} panels
+ */
+export const row = (...panels) => html("div", { class: "row" }, ...panels);
+
+/** @param {Record<string, Content>} values by label */
+export const facts = values => html("dl", { class: "panel facts" },
+  Object.entries(values).map(([label, value]) => html("div", {}, html("dt", {}, label), html("dd", {}, value))));
+
+/** @param {string} kind @param {string} item */
+export const notFound = (kind, item) =>
+  [heading("Not found", [`The page knows no ${kind} `, name(item), ". Go to the ", linkTo("overview", "overview"), "."])];
+
+/**
+ * @template T
+ * @typedef {object} Column
+ * @property {string} title
+ * @property {(item: T) => Content} cell
+ * @property {string} [kind] classes: number aligns right; on a phone, full takes a line of its own and extra is hidden
+ * @property {(item: T) => number} [order] lets a click on the title sort by this value, the largest first
+ */
+
+/**
+ * @template T
+ * @param {string} id @param {T[]} items @param {Content} ifEmpty @param {Column<T>[]} columns
+ */
+export function table(id, items, ifEmpty, columns) {
+  if (items.length === 0) return empty(ifEmpty);
+  const sorted = columns.find(c => c.title === currentAddress().query.get("sort")), order = sorted?.order;
+  if (order) items = [...items].sort((a, b) => order(b) - order(a));
+  return html("div", { class: "table" }, html("table", {},
+    html("thead", {}, html("tr", {}, columns.map(c => html("th", { scope: "col", class: c.kind, "aria-sort": c === sorted && "descending" },
+      c.order ? html("a", { href: withFilter("sort", c === sorted ? "" : c.title) }, c.title) : c.title)))),
+    html("tbody", { id }, items.map(item => html("tr", {}, columns.map(c => html("td", { class: c.kind, "data-title": c.title }, c.cell(item))))))));
+}
+
+/**
+ * Returns a sortable column of numbers.
+ * @template T
+ * @param {string} title @param {(item: T) => number} value @param {(n: number) => Content} format
+ * @returns {Column<T>}
+ */
+export const numbers = (title, value, format, kind = "") => ({ title, kind: "number " + kind, order: value, cell: item => format(value(item)) });
+
+/**
+ * Groups fields whose values page.js copies into the address.
+ * @param {...Content} fields
+ */
+export const filters = (...fields) => html("div", { id: "filter", role: "search" }, ...fields);
+
+/** @param {string} key @param {string} label */
+export const search = (key, label) => html("input", {
+  name: key, type: "search", value: currentAddress().query.get(key) ?? "", placeholder: label, "aria-label": label,
+  autocomplete: "off", autocapitalize: "none", spellcheck: "false",
+});
+
+/** @param {string} key @param {Record<string, string>} fixed the labels of the first options, by value @param {string[]} values */
+export function choice(key, fixed, values) {
+  const chosen = currentAddress().query.get(key) ?? "";
+  const found = [...new Set([...values, chosen])].filter(v => !Object.hasOwn(fixed, v)).sort(compareNames);
+  return html("select", { name: key, "aria-label": key },
+    [...Object.entries(fixed), ...found.map(v => [v, v])].map(([value, label]) => html("option", { value, selected: value === chosen }, label)));
+}
+
+/**
+ * Reports whether one of the texts contains the search term, in any case.
+ * @param {string | null} term @param {...string} texts
+ */
+export const contains = (term, ...texts) => texts.some(text => text.toLowerCase().includes((term ?? "").trim().toLowerCase()));
+
+/**
+ * Reports whether nothing is chosen, or one of the values.
+ * @param {string | null} chosen @param {...string} values
+ */
+export const allows = (chosen, ...values) => !chosen || values.includes(chosen);
+
+/**
+ * Returns an iframe for a trace page, which is always as high as its content.
+ * @param {import("./dom.js").Attributes} attributes
+ */
+export function traceFrame(attributes) {
+  const frame = /** @type {HTMLIFrameElement} */ (html("iframe", { class: "panel", ...attributes }));
+  frame.addEventListener("load", () => {
+    const page = frame.contentDocument?.documentElement;
+    if (page) new ResizeObserver(() => requestAnimationFrame(() => frame.style.height = `${page.offsetHeight + 3}px`)).observe(page);
+  });
+  return frame;
+}

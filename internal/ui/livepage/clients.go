@@ -1,0 +1,86 @@
+package livepage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// ClientView is one client connection.
+type ClientView struct {
+	Server        string  `json:"server"`
+	ID            uint64  `json:"id"`
+	Name          string  `json:"name"`
+	Account       string  `json:"account"`
+	User          string  `json:"user"`
+	IP            string  `json:"ip"`
+	Library       string  `json:"library"` // language and version
+	Subscriptions int     `json:"subscriptions"`
+	In            float64 `json:"in"`      // messages per second from the client, or -1 if unknown
+	Out           float64 `json:"out"`     // the same to the client
+	RTT           float64 `json:"rtt"`     // milliseconds
+	Pending       int64   `json:"pending"` // bytes
+	Behind        bool    `json:"behind"`  // Pending exceeds toleratedPendingBytes
+}
+
+// SlowClientView is a client for which the server has pending outbound data.
+type SlowClientView struct {
+	Server  string `json:"server"`
+	Client  string `json:"client"`
+	Pending int64  `json:"pending"` // bytes
+}
+
+// clientsOf returns the clients of the responding servers, those with the most pending bytes first.
+func clientsOf(all []*server) []ClientView {
+	type client struct {
+		*conn
+		server *server
+	}
+	var clients []client
+	for _, s := range all {
+		for i := range s.connz.latest.Conns {
+			if c := &s.connz.latest.Conns[i]; s.silence == 0 && (c.Kind != "Leafnode" || c.Pending > toleratedPendingBytes) {
+				clients = append(clients, client{c, s})
+			}
+		}
+	}
+	slices.SortStableFunc(clients, func(a, b client) int { return cmp.Compare(b.Pending, a.Pending) })
+	list := make([]ClientView, min(len(clients), maxShownClients))
+	for i := range list {
+		list[i] = clients[i].view(clients[i].server)
+	}
+	return list
+}
+
+func (c *conn) view(s *server) ClientView {
+	v := ClientView{
+		Server: serverName(s.Name), ID: c.ID, Name: tracepage.Clean(cmp.Or(c.Name, fmt.Sprintf("client %d", c.ID))),
+		Account: tracepage.Clean(cmp.Or(c.AccountName, c.Account)), IP: tracepage.Clean(c.IP),
+		Library: tracepage.Clean(strings.TrimSpace(c.Lang + " " + c.Version)), Subscriptions: c.Subscriptions,
+		In: unknown, Out: unknown, RTT: milliseconds(c.RTT), Pending: c.Pending, Behind: c.Pending > toleratedPendingBytes,
+	}
+	// Other servers may report a client's token as its user. Only midge responds to DROPZ.
+	if !s.dropz.at.IsZero() {
+		v.User = tracepage.Clean(c.User)
+	}
+	for i := range s.connz.previous.Conns {
+		if was := &s.connz.previous.Conns[i]; was.ID == c.ID {
+			v.In, v.Out = s.connz.rate(was.In, c.In), s.connz.rate(was.Out, c.Out)
+		}
+	}
+	return v
+}
+
+// slowClients returns the first of the sorted clients, as far as they have pending bytes.
+func slowClients(clients []ClientView) []SlowClientView {
+	list := []SlowClientView{}
+	for _, c := range clients[:min(len(clients), maxShownSlowClients)] {
+		if c.Pending > 0 {
+			list = append(list, SlowClientView{c.Server, c.Name, c.Pending})
+		}
+	}
+	return list
+}

@@ -1,0 +1,109 @@
+package livepage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Finding is something that needs an operator's attention.
+type Finding struct {
+	Critical bool   `json:"critical"` // something is down or was cut off, rather than slow or refused
+	Title    string `json:"title"`
+	Detail   string `json:"detail"`
+	Address  string `json:"address"` // the view that shows more, such as "servers/EAST-1"
+}
+
+const (
+	maxFindings      = 50
+	findingSpan      = time.Minute // how long a drop or a slow consumer remains a finding, and the period in which a backlog must grow
+	minBacklogGrowth = 100         // messages
+)
+
+// intendedDrops are the reasons for drops that a client or a configuration has asked for. They need no attention.
+var intendedDrops = []string{"no_echo", "auto_unsubscribe", "subscription_closed", "duplicate", "expired", "stream_no_interest"}
+
+type findings []Finding
+
+func (f *findings) add(critical bool, address, title, detail string) {
+	*f = append(*f, Finding{critical, title, detail, address})
+}
+
+// findingsOf returns what needs attention in a view, the critical findings first.
+func findingsOf(v *View, h *history) []Finding {
+	f, since := findings{}, v.Time-findingSpan.Milliseconds()
+	for _, s := range v.Servers {
+		if s.Silent > 0 {
+			f.add(true, "servers/"+s.Name, "Server "+s.Name+" does not respond", fmt.Sprintf("Last heard %v ago", time.Duration(s.Silent)*time.Second))
+		}
+	}
+	for i := range v.Streams {
+		f.addReplicas(&v.Streams[i])
+	}
+	for _, s := range v.Servers {
+		slow := 0
+		for _, p := range h.after("server/"+s.Name, since)["slow"] {
+			slow += int(p[1])
+		}
+		if slow > 0 {
+			f.add(true, "servers/"+s.Name, plural(slow, "slow consumer", "slow consumers")+" on "+s.Name, "Exceeded max_pending or write_deadline")
+		}
+		if s.Behind > 0 {
+			f.add(false, "clients", plural(s.Behind, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
+		}
+	}
+	for _, l := range v.Links {
+		if l.Pending > 0 {
+			f.add(false, "links/"+v.linkKey(l), "A "+l.Kind+" is congested",
+				fmt.Sprintf("%d KB pending between %s and %s", l.Pending>>10, v.Servers[l.From].Name, v.Servers[l.To].Name))
+		}
+	}
+	backlogs := h.after("streams", since)
+	for _, s := range v.Streams {
+		if growth := steadyGrowth(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
+			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing",
+				fmt.Sprintf("Consumer %s is %d messages behind", s.Consumers[0].Name, s.Consumers[0].backlog()))
+		}
+	}
+	f.addDrops(v.Drops, time.UnixMilli(since))
+	rank := map[bool]int{true: 0, false: 1}
+	slices.SortStableFunc(f, func(a, b Finding) int { return rank[a.Critical] - rank[b.Critical] })
+	return f[:min(len(f), maxFindings)]
+}
+
+func (f *findings) addReplicas(s *StreamView) {
+	if s.Server == "" {
+		f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
+		return
+	}
+	for _, r := range s.Replicas {
+		if r.State == replicaOffline || r.State == replicaBehind && r.Lag >= minBacklogGrowth {
+			f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, fmt.Sprintf("On %s, with a lag of %d", r.Server, r.Lag))
+		}
+	}
+}
+
+// addDrops adds the unintended drops since the given time, the most frequent first.
+func (f *findings) addDrops(all []DropView, since time.Time) {
+	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
+		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
+	}) {
+		if slices.Contains(intendedDrops, d.Reason) || d.Rate <= 0 && d.latest().Before(since) {
+			continue
+		}
+		detail := cmp.Or(d.Text, d.Reason)
+		if len(d.Last) > 0 && d.Last[0].Subject != "" {
+			detail = d.Last[0].Subject + ": " + detail
+		}
+		f.add(false, "drops", "Messages of "+d.Account+" are dropped", detail)
+	}
+}
+
+// steadyGrowth returns by how much a series has risen since it last fell.
+func steadyGrowth(points []point) (growth float64) {
+	for i := len(points) - 1; i > 0 && points[i][1] >= points[i-1][1]; i-- {
+		growth += points[i][1] - points[i-1][1]
+	}
+	return growth
+}

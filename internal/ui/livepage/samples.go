@@ -1,0 +1,78 @@
+package livepage
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// maxSampleBytes limits the results of standing watches that are decoded for one view, and with that the CPU time that
+// they cost. Failed messages may use as much again, so that successful ones cannot crowd them out.
+const maxSampleBytes = 64 << 10
+
+// receiveSample queues the result of a standing watch. It is decoded when the next view is built. [D-26]
+func (t *traceStore) receiveSample(result []byte) {
+	limit := maxSampleBytes
+	if bytes.Contains(result, []byte(`"failed":true`)) { // inside a string, the quotes would be escaped
+		limit *= 2
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.sampleBytes >= limit || len(result) > 2*maxSampleBytes || len(t.samples) == maxQueuedTraces {
+		t.skipped++
+		return
+	}
+	t.samples, t.sampleBytes = append(t.samples, bytes.Clone(result)), t.sampleBytes+len(result)
+}
+
+// addSamples decodes the queued results and adds them to the traced messages.
+func (t *traceStore) addSamples() {
+	for _, body := range t.samples {
+		if m := decodeSample(body); m != nil {
+			t.addMessage(m)
+		} else {
+			t.skipped++
+		}
+	}
+	t.samples, t.sampleBytes = nil, 0
+}
+
+// decodeSample returns the message of a watch's result, or nil if the result has no valid trace.
+func decodeSample(body []byte) *tracedMessage {
+	var r watch.Result
+	if json.Unmarshal(body, &r) != nil {
+		return nil
+	}
+	root, parts := r.Tree()
+	if root == nil {
+		return nil
+	}
+	m := &tracedMessage{sample: root, account: r.Account, traceparent: traceparentOf(root.Message)}
+	for _, p := range parts {
+		removeHeaders(p)
+		m.bytes += p.Memory()
+	}
+	m.view = m.summarize()
+	m.view.Source, m.view.Duration = "watch", float64(r.Duration)/float64(time.Millisecond)
+	if r.Failed && !m.view.Lost { // some drops leave no event in a trace
+		for _, reason := range r.Drops {
+			m.view.Errors = append(m.view.Errors, tracepage.Clean(reason))
+			m.view.Text += " A copy was dropped: " + drops.Explain(reason) + "."
+		}
+	}
+	m.view.Lost = r.Failed
+	return m
+}
+
+// hasCompleteCopy reports whether m is what an opaque domain published to an account's destination, and the domain has
+// also reported the whole path. Only an opaque trace lacks the server's ID. [D-6] [D-11]
+func (t *traceStore) hasCompleteCopy(m *tracedMessage) bool {
+	return m.sample == nil && m.parts[""].Server.ID == "" && slices.ContainsFunc(t.messages, func(o *tracedMessage) bool {
+		return o.sample != nil && o.traceparent == m.traceparent && o.view.Subject == m.view.Subject
+	})
+}

@@ -1,0 +1,194 @@
+package livepage
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// StreamView is one stream.
+type StreamView struct {
+	Account   string         `json:"account"`
+	Name      string         `json:"name"`
+	Key       string         `json:"key"`      // identifies the stream in addresses and in the history
+	Server    string         `json:"server"`   // the leader, or "" if there is none that responds
+	Replicas  []ReplicaView  `json:"replicas"` // including the leader
+	Messages  uint64         `json:"messages"`
+	Bytes     uint64         `json:"bytes"`
+	Waiting   uint64         `json:"waiting"` // undelivered and unacknowledged messages of all consumers
+	Consumers []ConsumerView `json:"consumers"`
+	More      int            `json:"more"` // number of consumers omitted from Consumers
+
+	reportedAt time.Time
+}
+
+// ReplicaView is one server's copy of a stream.
+type ReplicaView struct {
+	Server string `json:"server"`
+	State  string `json:"state"`
+	Lag    uint64 `json:"lag"` // entries of the Raft log that it lacks
+}
+
+// The values of ReplicaView.State.
+const (
+	replicaLeader  = "leader"
+	replicaCurrent = "current"
+	replicaBehind  = "behind"
+	replicaOffline = "offline"
+	replicaWaiting = "waiting" // for a leader
+)
+
+// ConsumerView is the backlog of one consumer.
+type ConsumerView struct {
+	Name        string `json:"name"`
+	Pending     uint64 `json:"pending"` // messages not yet delivered
+	Unacked     int    `json:"unacked"`
+	Redelivered int    `json:"redelivered"`
+}
+
+func (c *ConsumerView) backlog() uint64 { return c.Pending + uint64(max(0, c.Unacked)) }
+
+// streamReport is what one server says about a stream.
+type streamReport struct {
+	*stream
+	server *server
+}
+
+// leads reports whether the server responds, and is the stream's leader or its only server.
+func (r streamReport) leads() bool {
+	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0)
+}
+
+// streamsOf returns the streams of all servers, those with the largest consumer backlog first.
+func streamsOf(all []*server) []StreamView {
+	type key struct{ account, name, system string }
+	reports, silent := make(map[key][]streamReport), make(map[string]bool)
+	for _, s := range all {
+		silent[s.Name] = s.silence > 0
+		for _, a := range s.jsz.latest.Accounts {
+			for i := range a.Streams {
+				k := key{a.Name, a.Streams[i].Name, s.jetStreamSystem()}
+				reports[k] = append(reports[k], streamReport{&a.Streams[i], s})
+			}
+		}
+	}
+	namesakes := make(map[key]int)
+	for k := range reports {
+		namesakes[key{k.account, k.name, ""}]++
+	}
+	list := make([]StreamView, 0, len(reports))
+	for k, of := range reports {
+		v := mergeReports(of, silent)
+		v.Account = tracepage.Clean(k.account)
+		if v.Key = v.Account + "/" + v.Name; namesakes[key{k.account, k.name, ""}] > 1 {
+			v.Key += "/" + tracepage.Clean(k.system)
+		}
+		list = append(list, v)
+	}
+	slices.SortFunc(list, func(a, b StreamView) int {
+		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), compareNames(a.Key, b.Key))
+	})
+	return list
+}
+
+// jetStreamSystem returns a name that the servers of a stream's replicas share. Leafnodes with a JetStream of their own
+// often have streams of the same name.
+func (s *server) jetStreamSystem() string { return cmp.Or(s.Cluster, s.Name) }
+
+// mergeReports describes a stream by the report of its leader, or else by the latest one. The silent map has an entry
+// for each known server.
+func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
+	best := slices.MaxFunc(reports, func(a, b streamReport) int {
+		switch {
+		case a.leads() == b.leads():
+			return a.server.jsz.at.Compare(b.server.jsz.at)
+		case a.leads():
+			return 1
+		}
+		return -1
+	})
+	v := StreamView{
+		Name: tracepage.Clean(best.Name), Messages: best.State.Messages, Bytes: best.State.Bytes,
+		Consumers: consumersOf(best, reports), Replicas: best.replicas(silent), reportedAt: best.server.jsz.at,
+	}
+	for _, r := range v.Replicas {
+		if r.State == replicaLeader {
+			v.Server = r.Server
+		}
+	}
+	for _, c := range v.Consumers {
+		v.Waiting += c.backlog()
+	}
+	if best.Waiting != nil {
+		v.Waiting = *best.Waiting
+	}
+	shown := min(len(v.Consumers), maxShownConsumers)
+	v.Consumers, v.More = v.Consumers[:shown], max(len(v.Consumers), best.State.Consumers)-shown
+	return v
+}
+
+// replicas returns the stream's replicas in the order of their names.
+func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
+	leader := r.Cluster.Leader
+	if r.leads() {
+		leader = r.server.Name
+	}
+	var list []ReplicaView
+	add := func(name string, offline, current bool, lag uint64) {
+		v := ReplicaView{serverName(name), replicaCurrent, lag}
+		switch {
+		case offline || silent[name]:
+			v.State = replicaOffline
+		case name == leader:
+			v.State = replicaLeader
+		case leader == "" || silent[leader]:
+			v.State = replicaWaiting
+		case !current && r.leads(): // only the leader knows
+			v.State = replicaBehind
+		}
+		if !slices.ContainsFunc(list, func(o ReplicaView) bool { return o.Server == v.Server }) {
+			list = append(list, v)
+		}
+	}
+	add(r.server.Name, false, true, 0)
+	for _, p := range r.Cluster.Replicas {
+		add(p.Name, p.Offline, p.Current, p.Lag)
+	}
+	if leader != "" {
+		add(leader, false, true, 0)
+	}
+	slices.SortFunc(list, func(a, b ReplicaView) int { return compareNames(a.Server, b.Server) })
+	return list
+}
+
+// consumersOf returns a stream's consumers, those with the largest backlog first. On nats-server a consumer has a leader
+// of its own, whose figures are preferred to those in the best report of the stream.
+func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
+	byName := make(map[string]*consumer)
+	for _, r := range reports {
+		for i := range r.Consumers {
+			if c := &r.Consumers[i]; r == best && byName[c.Name] == nil || c.Cluster.Leader == r.server.Name && r.server.silence == 0 {
+				byName[c.Name] = c
+			}
+		}
+	}
+	list := make([]ConsumerView, 0, len(byName))
+	for _, c := range byName {
+		list = append(list, ConsumerView{tracepage.Clean(c.Name), c.Pending, c.AckPending, c.Redelivered})
+	}
+	slices.SortFunc(list, func(a, b ConsumerView) int {
+		return cmp.Or(cmp.Compare(b.backlog(), a.backlog()), compareNames(a.Name, b.Name))
+	})
+	return list
+}
+
+// hasMoreStreams reports whether the server's list of streams is incomplete.
+func (s *server) hasMoreStreams() bool {
+	listed := 0
+	for _, a := range s.jsz.latest.Accounts {
+		listed += len(a.Streams)
+	}
+	return listed == maxShownStreams && s.jsz.latest.Streams > listed
+}

@@ -1,0 +1,77 @@
+package server
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// WatchTraces subscribes to the trace destination of every account that has one, and calls receive for each trace
+// message until stop is called. The receive function gets the body of the message and its content encoding; it may be
+// called concurrently and must return quickly. WatchTraces is meant for HTTP handlers in other midge packages.
+func (s *Server) WatchTraces(receive func(account string, body []byte, encoding string)) (stop func(), err error) {
+	var ends []func()
+	stop = func() {
+		for _, end := range ends {
+			end()
+		}
+	}
+	for acc := range s.broker.Accounts() {
+		t := acc.Tracing()
+		if t == nil || t.Dest == "" {
+			continue
+		}
+		sub, err := acc.Handle(t.Dest, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			receive(acc.DisplayName(), bytes.Clone(m.Payload()), string(protocol.HeaderValue(m.Header(), trace.ContentEncodingHeader)))
+			return true
+		})
+		if err != nil {
+			stop()
+			return nil, fmt.Errorf("traces of account %q: %w", acc.DisplayName(), err)
+		}
+		ends = append(ends, func() { acc.RemoveHandler(sub) })
+	}
+	return stop, nil
+}
+
+// WatchSamples calls receive with each result of the standing watches of all servers, until stop is called. The receive
+// function may be called concurrently, must return quickly, and must not retain its argument. WatchSamples is meant for
+// HTTP handlers in other midge packages. [D-26]
+func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err error) {
+	acc := s.systemAccount()
+	if acc == nil {
+		return nil, errNoSurvey
+	}
+	sub, err := acc.Handle(watch.SampleSubject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		receive(m.Payload())
+		return true
+	})
+	if err != nil {
+		return nil, fmt.Errorf("results of standing watches: %w", err)
+	}
+	return func() { acc.RemoveHandler(sub) }, nil
+}
+
+// OpenTraceInbox lets the in-process client with the connection id cid trace to the subjects one token below inbox,
+// although its user may not be allowed to publish or subscribe to them. It calls receive for each trace message until
+// stop is called. The receive function may be called concurrently and must return quickly. OpenTraceInbox is meant for
+// HTTP handlers in other midge packages.
+func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest string, body []byte, encoding string)) (stop func(), err error) {
+	c := s.clients.AllowTraceInbox(cid, inbox)
+	if c == nil {
+		return nil, fmt.Errorf("trace inbox: connection %d is not an in-process client", cid)
+	}
+	acc := c.Account()
+	sub, err := acc.Handle(inbox+".*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		receive(string(m.Subject), bytes.Clone(m.Payload()), string(protocol.HeaderValue(m.Header(), trace.ContentEncodingHeader)))
+		return true
+	})
+	if err != nil {
+		return nil, fmt.Errorf("trace inbox: %w", err)
+	}
+	return func() { acc.RemoveHandler(sub) }, nil
+}
