@@ -50,6 +50,14 @@ func (c *Conn) isInsider() bool {
 	return c.Kind().IsClient() && g != nil && (slices.Contains(insiders, g.Account.name) || g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
 }
 
+// WidestTraceView returns the view that the client c gets if it asks for the full one. [D-2]
+func (c *Conn) WidestTraceView() trace.View {
+	if c.isInsider() {
+		return trace.ViewFull
+	}
+	return c.Account().OutsiderView()
+}
+
 // TracePeer is what the other server of a link has announced about tracing.
 type TracePeer struct {
 	ServerID string

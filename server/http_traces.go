@@ -58,12 +58,12 @@ func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err err
 
 // OpenTraceInbox lets the in-process client with the connection id cid trace to the subjects one token below inbox,
 // although its user may not be allowed to publish or subscribe to them. It calls receive for each trace message until
-// stop is called. The receive function may be called concurrently and must return quickly. OpenTraceInbox is meant for
-// HTTP handlers in other midge packages.
-func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest string, body []byte, encoding string)) (stop func(), err error) {
+// stop is called. The receive function may be called concurrently and must return quickly. The view is the one that the
+// client gets if it asks for the full one. OpenTraceInbox is meant for HTTP handlers in other midge packages.
+func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest string, body []byte, encoding string)) (view trace.View, stop func(), err error) {
 	c := s.clients.AllowTraceInbox(cid, inbox)
 	if c == nil {
-		return nil, fmt.Errorf("trace inbox: connection %d is not an in-process client", cid)
+		return view, nil, fmt.Errorf("trace inbox: connection %d is not an in-process client", cid)
 	}
 	acc := c.Account()
 	sub, err := acc.Handle(inbox+".*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -71,7 +71,7 @@ func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest stri
 		return true
 	})
 	if err != nil {
-		return nil, fmt.Errorf("trace inbox: %w", err)
+		return view, nil, fmt.Errorf("trace inbox: %w", err)
 	}
-	return func() { acc.RemoveHandler(sub) }, nil
+	return c.WidestTraceView(), func() { acc.RemoveHandler(sub) }, nil
 }

@@ -180,7 +180,7 @@ func (p *program) demo(d *demoFlags) error {
 		}
 		f.header = append(f.header, span.header())
 	}
-	s, err := startDemo(demoServers, demoClients, d.otlp)
+	s, err := startDemo(d.servers(), demoClients, d.otlp)
 	if s != nil {
 		defer s.stop()
 	}
@@ -200,6 +200,13 @@ func (p *program) demo(d *demoFlags) error {
 		}
 	}
 	fmt.Fprintf(p.stdout, "\nThe same with your own system:  midge trace SUBJECT --server nats://HOST:4222\n")
+	if d.hasTraffic() {
+		stop, err := s.startTraffic()
+		defer stop()
+		if err != nil {
+			return fmt.Errorf("demo traffic: %w", err)
+		}
+	}
 	if d.keepRunning {
 		fmt.Fprintf(p.stdout, "\nRunning until Ctrl-C. Look at it:\n  http://%v/ui/\nTry:\n  midge trace orders.new --server %s --user shop --password demo\n",
 			s.startOrder[0].MonitorAddr(), s.startOrder[0].ClientURL())

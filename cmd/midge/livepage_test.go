@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -96,7 +97,40 @@ func TestPageTracesForUserWithAllowList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := srv.OpenTraceInbox(z.Conns[0].Cid, "inbox", nil); err == nil {
+	if _, _, err := srv.OpenTraceInbox(z.Conns[0].Cid, "inbox", nil); err == nil {
 		t.Error("a client on a socket got a trace inbox")
+	}
+}
+
+// The form shows what the user's own trace would show: everything to an insider, and the domain's view to others. [D-2]
+func TestPageTracesWithUsersView(t *testing.T) {
+	srv := startPageServer(t, `trace { domain: acme, view: opaque, insiders: ["SHOP/alice"] }
+		accounts {
+			SHOP {
+				mappings: {"orders.new": "orders.inner"}
+				users: [ {user: shop, password: demo}, {user: alice, password: demo, permissions: {publish: "orders.*"}}, {user: bob, password: demo, permissions: {publish: "orders.*"}} ]
+			}
+			HR { users: [ {user: hr, password: demo} ], msg_trace: {view: none} }
+		}`)
+	trace := func(user string) (*tracepage.Report, error) {
+		return pageTracer{srv}.trace(t.Context(), livepage.TraceRequest{Subject: "orders.new", User: user, Password: "demo"})
+	}
+	for user, insider := range map[string]bool{"alice": true, "bob": false} {
+		report, err := trace(user)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var page strings.Builder
+		if err := tracepage.HTML(&page, report); err != nil {
+			t.Fatal(err)
+		}
+		for _, inner := range []string{"packer", "orders.inner"} {
+			if shown := strings.Contains(page.String(), inner); shown != insider {
+				t.Errorf("%s is shown %q: %v", user, inner, shown)
+			}
+		}
+	}
+	if _, err := trace("hr"); !errors.Is(err, errNoTraceView) {
+		t.Errorf("a user with the view none gets %v", err)
 	}
 }

@@ -29,6 +29,9 @@ const pageTraceTimeout = 3 * time.Second
 // errHasSideEffects is the error for a request that the server would execute even if it is sent as trace-only.
 var errHasSideEffects = errors.New("subjects below $JS. and $SYS. are not traced here: the server might carry out the request")
 
+// errNoTraceView is the error for a user to whom the tracing domain shows nothing. [D-10]
+var errNoTraceView = errors.New(`this user's trace view is "none": only the insiders in the server's trace block get a trace`)
+
 // trace returns the path that a message would take, and the configuration rules that determine that path.
 func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracepage.Report, error) {
 	request, err := new(traceFlags).request([]string{q.Subject})
@@ -48,8 +51,9 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 	}
 	// The page receives the traces itself, because a user with an allow list may not trace to an inbox. [T-14]
 	var closeInbox func()
+	var view trace.View
 	tr, err := tracer.NewWithInbox(nc, request, refusals, func(inbox string, traces chan *nats.Msg) (err error) {
-		closeInbox, err = t.server.OpenTraceInbox(id, inbox, func(dest string, body []byte, encoding string) {
+		view, closeInbox, err = t.server.OpenTraceInbox(id, inbox, func(dest string, body []byte, encoding string) {
 			select {
 			case traces <- &nats.Msg{Subject: dest, Data: body, Header: nats.Header{trace.ContentEncodingHeader: {encoding}}}:
 			default: // the page shows this server's trace as missing
@@ -61,12 +65,18 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 		return nil, err
 	}
 	defer closeInbox()
+	if view == trace.ViewNone {
+		return nil, errNoTraceView
+	}
 	why, err := t.explain(id, q.Subject)
 	if err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(append(why.Subjects, q.Subject), func(s string) bool { r := tracer.Request{Subject: s}; return r.HasSideEffects() }) {
 		return nil, errHasSideEffects
+	}
+	if view != trace.ViewFull {
+		why = nil // the rules name the mappings, accounts and receivers that the view hides
 	}
 	ctx, cancel := context.WithTimeout(ctx, pageTraceTimeout)
 	defer cancel()

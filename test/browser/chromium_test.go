@@ -32,7 +32,7 @@ type browser struct {
 
 // browserTimeout is the time after which the browser process is killed, so that an unresponsive browser cannot hang the
 // test.
-const browserTimeout = 5 * time.Minute
+const browserTimeout = 10 * time.Minute
 
 // startBrowser starts a browser, which is closed when the test ends.
 func startBrowser(t *testing.T) *browser {
@@ -41,7 +41,7 @@ func startBrowser(t *testing.T) *browser {
 	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 	cmd := exec.CommandContext(ctx, path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",
-		"--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1", // it must reach nothing beyond this host
+		"--host-resolver-rules=MAP proxy.test 127.0.0.1 , MAP * ~NOTFOUND , EXCLUDE 127.0.0.1", // it must reach nothing beyond this host
 		"--user-data-dir="+t.TempDir(), "about:blank")
 	theirs, ours, err := os.Pipe()
 	if err != nil {

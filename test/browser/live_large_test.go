@@ -62,32 +62,31 @@ func checkManyServers(t *testing.T, b *browser) {
 			StartSurvey: func(receive func(string, []byte)) (livepage.Survey, error) {
 				return fakeSurvey{c.clusters, c.servers, c.name, receive}, nil
 			},
-			Watch: func(func(string, []byte, string)) (func(), error) { return func() {}, nil },
+			Watch:        func(func(string, []byte, string)) (func(), error) { return func() {}, nil },
+			WatchSamples: func(func([]byte)) (func(), error) { return func() {}, nil },
 		}) {
 			mux.Handle(path, h)
 		}
 		srv := httptest.NewServer(mux)
 		t.Cleanup(srv.Close)
-		b.allowedURLPrefix = srv.URL + "/ui/"
-		b.visit(b.allowedURLPrefix, screens[0])
-		rows := eval[int](b, `(async () => { for (;;) {
-			const n = document.querySelectorAll("#servers tr").length;
-			if (n > 0) return n;
-			await new Promise(requestAnimationFrame);
-		} })()`)
+		b.openLive(srv.URL+"/ui/", "", screens[0])
+		b.await(`one("#servers")`)
+		rows := eval[int](b, `document.querySelectorAll("#servers tr").length`)
 		cards := eval[int](b, `document.querySelectorAll(".drawing.wide .card").length`)
 		if rows != c.clusters*c.servers || cards != c.drawn {
 			t.Errorf("of %d clusters of %d servers %d are listed and %d drawn", c.clusters, c.servers, rows, cards)
 		}
-		if title, outside := eval[string](b, "document.title"), eval[[]string](b, overflowingTextsScript); title != "midge: the system" || len(outside) > 0 {
-			t.Errorf("of servers called %q the title is %q, and wider than their cards are %q", c.name, title, outside)
-		}
+		b.await(`document.title === "Overview · midge"`)
+		name := fmt.Sprintf("%dx%d-%d", c.clusters, c.servers, len(c.name))
+		b.checkLayout(name)
 		// Messages that were dropped together with a connection have no recorded subject, so the page must not offer
 		// the "Why" button for them.
-		if lost := eval[string](b, `document.querySelector("#drops td:nth-child(3) div").innerText`); !strings.Contains(lost, " 50 messages to report, on ") || strings.Contains(lost, "Why") {
-			t.Errorf("of lost messages the page says %q", lost)
-		}
-		b.screenshot(fmt.Sprintf("live-%dx%d-%d", c.clusters, c.servers, len(c.name)))
+		b.click(`nav [href$="drops"]`)
+		b.await(`/^50 messages\s.* to report on /.test(text(".example")) && !one(".example .button")`)
+		b.openLive(srv.URL+"/ui/", "", liveScreens[2])
+		b.click("#servers a")
+		b.await(fmt.Sprintf(`text("h1").startsWith(%q) && one("#links")`, c.name+"A-1"))
+		b.checkLayout(name + "-server")
 	}
 }
 
@@ -97,15 +96,7 @@ func checkManyClients(t *testing.T, b *browser) {
 	harness.NeedFiles(t, clients+100)
 	srv := harness.StartBinary(t, "ui: true")
 	harness.Crowd{Clients: clients, MessagesPerSecond: 1000}.Start(t, srv)
-	b.allowedURLPrefix = srv.MonitorURL() + "/ui/"
-	b.visit(b.allowedURLPrefix, screens[0])
-	rates := eval[string](b, `(async () => {
-		const cell = n => document.querySelector("#servers td:nth-child(" + n + ")")?.innerText;
-		while (!cell(2) || cell(2) === "0") await new Promise(requestAnimationFrame);
-		return cell(4) + " clients, " + document.querySelector("#state").innerText;
-	})()`)
-	if want := "10,000 clients, 1 server, 10,000 clients"; rates != want {
-		t.Errorf("the page says %q, want %q", rates, want)
-	}
-	b.screenshot("live-clients")
+	b.openLive(srv.MonitorURL()+"/ui/", "#/clients", screens[0])
+	b.await(`text("#state") === "1 server, 10,000 clients" && all("#clients tr").length === 50 && /Of 10,000 clients/.test(text("main"))`)
+	b.checkLayout("many-clients")
 }

@@ -13,15 +13,15 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// readmeScreen is the screen that the pictures in the README are taken from.
+// readmeScreen is the screen that the README's picture of a trace is taken from.
 var readmeScreen = screen{"readme", 1000, 1070, false}
+
+// overviewScreen ends below the charts of the live page's overview.
+var overviewScreen = screen{"readme", 1200, 806, false}
 
 // TestReadmePictures regenerates the screenshots in the README. Run it with "make pictures".
 func TestReadmePictures(t *testing.T) {
@@ -37,27 +37,9 @@ func TestReadmePictures(t *testing.T) {
 	}
 	b.open(file, readmeScreen)
 	b.saveSmallScreenshot(filepath.Join(dir, "trace-page.png"))
-	page, server := startDemo(t, "denied")
-	nc := harness.ConnectTo(t, server, nats.UserInfo("shop", "demo"))
-	stop := make(chan struct{})
-	t.Cleanup(func() { close(stop) })
-	go func() {
-		for tick := time.NewTicker(5 * time.Millisecond); ; {
-			select {
-			case <-tick.C:
-				_ = nc.Publish("orders.new", nil) // a failed publish is merely missing from the screenshot
-			case <-stop:
-				return
-			}
-		}
-	}()
-	b.allowedURLPrefix = page
-	b.visit(page, readmeScreen)
-	eval[bool](b, `(async () => {
-		const busy = () => parseInt(document.querySelector("#servers td:nth-child(2)")?.innerText) > 100;
-		while (!busy() || !document.querySelector("#drops button")) await new Promise(requestAnimationFrame);
-		return true;
-	})()`)
+	b.openLive(startDemo(t, ""), "", overviewScreen)
+	b.awaitChartPoints(60)
+	b.await(`/backlog/.test(text("#findings")) && /slowly/.test(text("#findings"))`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
 }
 

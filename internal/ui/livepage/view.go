@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // Maximum lengths of the lists on the page. The page shows a note if a list is truncated.
@@ -149,7 +150,7 @@ func (s *server) view() ServerView {
 }
 
 // serverName returns the name by which the page shows a server.
-func serverName(name string) string { return tracepage.Clean(name) }
+func serverName(name string) string { return tracepage.Clean(link.ShortName(name)) }
 
 // milliseconds converts a round-trip time such as "1.5ms". It returns 0 if the text is not a duration.
 func milliseconds(rtt string) float64 {
