@@ -9,17 +9,20 @@ services:
   east-1:
     <<: *midge
     command: ["-c", "/etc/midge/east-1.conf"]
+    volumes: ["./:/etc/midge:ro", "east-1:/data"]
     networks: [east, wan, edge]
     ports: ["127.0.0.1:4222:4222", "127.0.0.1:8222:8222"]
 
   east-2:
     <<: *midge
     command: ["-c", "/etc/midge/east-2.conf"]
+    volumes: ["./:/etc/midge:ro", "east-2:/data"]
     networks: [east, wan, edge]
 
   east-3:
     <<: *midge
     command: ["-c", "/etc/midge/east-3.conf"]
+    volumes: ["./:/etc/midge:ro", "east-3:/data"]
     networks: [east, wan, edge]
 
   west-1:
@@ -42,3 +45,9 @@ networks:
   west: {}
   wan: {}
   edge: {}
+
+# The streams outlive the containers. "down --volumes" deletes them.
+volumes:
+  east-1: {}
+  east-2: {}
+  east-3: {}

@@ -54,8 +54,18 @@ func TestLivePageShowsOtherServers(t *testing.T) {
 
 // An account's traced messages are listed on the live page, and each has a page of its own. Their headers are not
 // shown, because a viewer of the page may not be permitted to receive the message.
+// The page's traces are complete, whatever the view of its tracing domain. [D-11]
 func TestLivePageShowsTraces(t *testing.T) {
-	const accounts = `accounts {
+	for _, view := range []string{"full", "opaque", "none"} {
+		t.Run(view, func(t *testing.T) {
+			t.Parallel()
+			checkLivePageTraces(t, view)
+		})
+	}
+}
+
+func checkLivePageTraces(t *testing.T, view string) {
+	accounts := "trace { view: " + view + " }\n" + `accounts {
 		SYS { users: [ {user: sys, password: s} ] }
 		APP { users: [ {user: app, password: a} ], msg_trace: { dest: "trace.app" } }
 	}` + "\nsystem_account: SYS\nui: true\n"
@@ -79,7 +89,7 @@ func TestLivePageShowsTraces(t *testing.T) {
 		}
 		var v struct {
 			Traces []struct {
-				ID                    int
+				ID                    int64
 				Subject, Server, Text string
 			}
 		}
@@ -92,6 +102,9 @@ func TestLivePageShowsTraces(t *testing.T) {
 			harness.PublishMsg(t, shop, m)
 			n++
 			continue
+		}
+		if len(v.Traces) >= n {
+			t.Errorf("%d messages are listed as %+v", n-1, v.Traces)
 		}
 		if got := v.Traces[0]; got.Subject != "orders.new" || got.Server != "here" || !strings.HasPrefix(got.Text, "Delivered to 1 client.") {
 			t.Errorf("the trace is shown as %+v", got)

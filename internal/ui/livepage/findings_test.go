@@ -1,0 +1,43 @@
+package livepage
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+// A replicated stream is listed once, with the figures of its own and its consumers' leaders. The findings follow it from
+// a growing backlog to the loss of its leader.
+func TestStreamsAndFindings(t *testing.T) {
+	jsz := func(server, peers string, pending int) string {
+		return fmt.Sprintf(`%s JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "S", "cluster": {"leader": "a", "replicas": [%s]},
+			"consumer_detail": [{"name": "c", "num_pending": %d, "cluster": {"leader": "b"}}]}]}]}`, server, peers, pending)
+	}
+	var v *View
+	expect := func(want ...string) {
+		t.Helper()
+		var got []string
+		for _, f := range v.Findings {
+			got = append(got, f.Title)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("findings %q, want %q", got, want)
+		}
+	}
+	p := newPoller()
+	for i := range 3 {
+		v = p.poll(jsz("a", `{"name": "b", "lag": 700}`, 0), jsz("b", `{"name": "a"}`, 60*i), fmt.Sprintf(`b STATSZ {"slow_consumers": %d}`, 5+i/2),
+			fmt.Sprintf(`a DROPZ {"accounts": [{"name": "A", "dropped": {"no_interest": %d, "duplicate": %[1]d, "max_payload": 9}}]}`, i))
+	}
+	if len(v.Streams) != 1 || v.Streams[0].Waiting != 120 || !slices.Equal(v.Streams[0].Replicas, []ReplicaView{{"a", replicaLeader, 0}, {"b", replicaBehind, 700}}) {
+		t.Errorf("streams %+v", v.Streams)
+	}
+	if got := p.history.after("stream/A/S", 0)["consumer/c"]; len(got) != 3 || got[1][1] != 60 {
+		t.Errorf("the consumer's backlog over time is %v", got)
+	}
+	expect("1 slow consumer on b", "A replica of S is behind", "The backlog of S is growing", "Messages of A are dropped")
+	for range findingSpan / defaultInterval {
+		v = p.poll(jsz("b", `{"name": "a"}`, 120))
+	}
+	expect("Server a does not respond", "Stream S has no leader")
+}
