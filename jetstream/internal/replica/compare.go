@@ -119,3 +119,11 @@ func (rep *Replica) warn(format string, v ...any) {
 	s := rep.Stream
 	s.Env.Log.Warnf("JetStream stream '%s > %s': %s", s.Env.Account.Name(), s.Name, fmt.Sprintf(format, v...))
 }
+
+// CompareWithFollowers makes the followers compare their totals (catchup.Totals) with those of this replica, to detect a replica
+// that has diverged. It does nothing unless this replica leads.
+func (rep *Replica) CompareWithFollowers() {
+	if rep.Leadership().Leads && rep.opt.CanCompare() {
+		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
+	}
+}

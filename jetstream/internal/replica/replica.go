@@ -13,7 +13,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // Groups gives access to the goroutine that runs this server's Raft groups (jetstream/internal/cluster).
@@ -117,18 +116,6 @@ type Replica struct {
 	leaderlessReportedAt time.Time // when ShouldReportLeaderless last returned true; owned by the goroutine that calls it
 }
 
-// Package raft detects these optional interfaces by type assertion. Without the compile-time checks below, a renamed
-// method would go unnoticed.
-var (
-	_ raft.StateMachine   = (*Replica)(nil)
-	_ raft.Replayer       = (*Replica)(nil)
-	_ raft.Transferrer    = (*Replica)(nil)
-	_ raft.ReadIndexer    = (*Replica)(nil)
-	_ raft.FollowerReader = (*Replica)(nil)
-	_ raft.UnsyncedAcker  = (*Replica)(nil)
-	_ raft.SpaceLimiter   = (*Replica)(nil)
-)
-
 // Leadership is this replica's view of who leads the stream.
 type Leadership struct {
 	Leader string    // the leader's server, or "" if it is unknown
@@ -154,102 +141,11 @@ func (rep *Replica) Group() string { return rep.opt.Group }
 // Leadership returns who leads the stream.
 func (rep *Replica) Leadership() *Leadership { return rep.leadership.Load() }
 
-// Bootstrap creates the group, with this replica as its only member.
-func (rep *Replica) Bootstrap() error {
-	return rep.runOnGroups(func() (err error) {
-		rep.group, err = rep.opt.Groups.Host().Bootstrap(rep.opt.Group, rep)
-		rep.applyDesiredServers()
-		return err
-	})
-}
-
-// Restart reopens the group if this server is already a member, and reports whether it is. If it is not, the group's
-// leader has to add this server.
-func (rep *Replica) Restart() (found bool, err error) {
-	err = rep.runOnGroups(func() (err error) {
-		h := rep.opt.Groups.Host()
-		// The group may be open already, if its leader has added this replica in the meantime.
-		rep.group = h.Group(rep.opt.Group)
-		if found = rep.group != nil || slices.Contains(h.SavedGroups(), rep.opt.Group); found && rep.group == nil {
-			rep.group, err = h.Restart(rep.opt.Group, rep)
-		}
-		// The server may have stopped after the group removed this replica, and before its files were deleted.
-		if !found && !rep.NeverHadMessages() && h.WasRemovedFrom(rep.opt.Group) {
-			rep.removed.Store(true)
-		}
-		rep.applyDesiredServers()
-		return err
-	})
-	return found, err
-}
-
 // runOnGroups runs f on the goroutine of the groups and returns its error.
 func (rep *Replica) runOnGroups(f func() error) error {
 	var err error
 	ended := rep.opt.Groups.Call(func() { err = f() })
 	return cmp.Or(ended, err)
-}
-
-// attachGroup sets rep.group after the group has added this replica as a member. It must be called on the groups'
-// goroutine.
-func (rep *Replica) attachGroup() {
-	if rep.group == nil {
-		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
-		// Clear the removed flag if the group exists: this server may have been removed earlier and added again.
-		rep.removed.Store(rep.removed.Load() && rep.group == nil)
-		rep.applyDesiredServers()
-	}
-}
-
-// SetDesiredServers sets which servers should have a replica.
-func (rep *Replica) SetDesiredServers(servers []string) {
-	rep.lastDesired.Store(&servers)
-	rep.opt.Groups.Enqueue(func() {
-		rep.desiredServers = servers
-		rep.applyDesiredServers()
-	})
-}
-
-// DesiredServers returns the servers that were passed to the last call of SetDesiredServers.
-func (rep *Replica) DesiredServers() []string {
-	if servers := rep.lastDesired.Load(); servers != nil {
-		return *servers
-	}
-	return nil
-}
-
-// AloneFor returns how long this replica has been the only member of its group. The others argument must be the result
-// of Progress. The time is measured from the first call with an empty list.
-func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
-	since := rep.aloneSince.Load()
-	switch {
-	case len(others) > 0:
-		rep.aloneSince.Store(nil)
-	case since == nil:
-		rep.aloneSince.Store(new(time.Now()))
-	default:
-		return time.Since(*since)
-	}
-	return 0
-}
-
-func (rep *Replica) applyDesiredServers() {
-	if rep.group != nil && len(rep.desiredServers) > 0 {
-		rep.group.SetDesiredServers(rep.desiredServers)
-	}
-}
-
-// IsRemoved reports whether this server is no longer a member of the group.
-func (rep *Replica) IsRemoved() bool { return rep.removed.Load() }
-
-// DroppedByRescue reports whether another member has rescued the group and continued without this replica. This replica's data
-// may differ from the group's, so it must be kept but not used.
-func (rep *Replica) DroppedByRescue() bool { return rep.droppedByRescue.Load() }
-
-// AbandonMembership gives up this server's former membership, so that the group can add the server again with a new, empty
-// replica.
-func (rep *Replica) AbandonMembership() error {
-	return rep.runOnGroups(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
 }
 
 // AwaitLeading waits up to timeout for this server to lead and serve the stream, and reports whether it does.
@@ -262,42 +158,6 @@ func (rep *Replica) AwaitLeading(timeout time.Duration) bool {
 	return rep.Leadership().Leads
 }
 
-// AwaitBootstrapped waits up to timeout for this replica to be elected after Bootstrap, and reports whether it was
-// elected. After the election the group is on disk. Unlike AwaitLeading, it does not wait for other servers to join.
-func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
-	select {
-	case <-rep.elected:
-		return true
-	case <-time.After(timeout):
-		return false
-	}
-}
-
-// Progress returns the replication progress of the other members of the group.
-func (rep *Replica) Progress() (list []raft.Progress) {
-	_ = rep.runOnGroups(func() error {
-		if rep.group != nil {
-			list = rep.group.Progress()
-		}
-		return nil
-	})
-	return list
-}
-
-// Leave rolls back uncommitted changes, and closes the group on this server. If forget is true, Leave also removes the
-// group's log from the journal. Pass true if the group was deleted on all servers.
-func (rep *Replica) Leave(forget bool) error {
-	return rep.runOnGroups(func() error {
-		rep.opt.OnRemoved, rep.hasLeft = func() {}, true
-		if h := rep.opt.Groups.Host(); forget {
-			h.Forget(rep.opt.Group)
-		} else {
-			h.Close(rep.opt.Group)
-		}
-		return nil
-	})
-}
-
 // NumFollowerConsumers returns the number of names that FollowerConsumers returns. It may be called on a nil Replica.
 func (rep *Replica) NumFollowerConsumers() int { return len(rep.FollowerConsumers()) }
 
@@ -308,14 +168,6 @@ func (rep *Replica) FollowerConsumers() []string {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
-}
-
-// CompareWithFollowers makes the followers compare their totals (catchup.Totals) with those of this replica, to detect a replica
-// that has diverged. It does nothing unless this replica leads.
-func (rep *Replica) CompareWithFollowers() {
-	if rep.Leadership().Leads && rep.opt.CanCompare() {
-		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
-	}
 }
 
 // closeFailed records that the replica has failed, so that FailedAt reports it, and closes the group on this server.
@@ -352,65 +204,6 @@ func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 
 var errStreamQueueFull = errors.New("the stream does not keep up with its group")
 
-// Applied implements raft.StateMachine.
-func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
-
-// maxInlineEntryBytes is the size of the largest entry that may be applied on the groups' goroutine instead of the
-// stream's goroutine.
-const maxInlineEntryBytes = 16 << 10
-
-// Apply implements raft.StateMachine.
-func (rep *Replica) Apply(index uint64, text []byte) error {
-	rep.addUnsavedBytes(len(text))
-	if !rep.queueOnStream(len(text) <= maxInlineEntryBytes, func() error { return rep.recordDifference(rep.machine.Apply(index, text)) }) {
-		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
-		return errStreamQueueFull
-	}
-	// Start serving direct gets as soon as the replica is current. Waiting for the next call of Maintain could be too
-	// late: the leader may be lost by then, and a replica without a leader does not count as current.
-	rep.serveDirectIfCurrent()
-	return rep.err
-}
-
-// Replay implements raft.Replayer.
-func (rep *Replica) Replay(_ uint64, text []byte) error {
-	rep.queueOnStream(false, func() error { return rep.machine.RecoverMsgIDs(text) })
-	return rep.err
-}
-
-// Committed implements raft.StateMachine.
-func (rep *Replica) Committed(index uint64) error {
-	rep.queueOnStream(true, func() error { return rep.machine.Committed(index) })
-	return rep.err
-}
-
-// ReadIndexConfirmed implements raft.ReadIndexer.
-func (rep *Replica) ReadIndexConfirmed(request uint64) {
-	rep.queueOnStream(true, func() error {
-		rep.machine.ReadIndexConfirmed(request)
-		return nil
-	})
-}
-
-// AcksBeforeSync implements raft.UnsyncedAcker. If sync_interval is set, acknowledgements do not wait for a sync.
-func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
-
-// ServesReads implements raft.FollowerReader. Followers serve direct gets if the stream's configuration allows them.
-func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
-
-// Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that no message
-// is acknowledged while only one server has it.
-func (rep *Replica) Lead(term uint64) {
-	rep.term = term
-	select {
-	case rep.elected <- struct{}{}:
-	default:
-	}
-	rep.servingDeferred.Store(true)
-	rep.servesDirect.Store(true)
-	rep.serveIfReady()
-}
-
 // Maintain does a replica's periodic work: it starts serving as soon as that is allowed, logs damaged messages, and
 // arranges for the replica to be replaced if it differs from the majority. It must always be called from the same
 // goroutine.
@@ -427,59 +220,4 @@ func (rep *Replica) Maintain() {
 func (rep *Replica) NeverHadMessages() bool {
 	c := rep.Stream.Config()
 	return rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
-}
-
-// HasGroup reports whether the replica has bootstrapped or joined its group.
-func (rep *Replica) HasGroup() (yes bool) {
-	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil })
-	return yes
-}
-
-// IsPlaceholder reports whether the replica has not joined its group yet or is still catching up. The contents of such
-// a replica say nothing about the stream.
-func (rep *Replica) IsPlaceholder() (yes bool) {
-	_ = rep.opt.Groups.Call(func() { yes = rep.group == nil || !rep.group.IsVoter() })
-	return yes
-}
-
-// Follow implements raft.StateMachine.
-func (rep *Replica) Follow(leader string) {
-	if rep.term != 0 {
-		rep.servesDirect.Store(false)
-		// Let a former leader serve direct gets right away, without the usual check that it is current. That check
-		// needs a leader, and there may be none.
-		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) })
-	}
-	rep.term = 0
-	rep.servingDeferred.Store(false)
-	rep.queueOnStream(false, func() error {
-		if rep.streamTerm != 0 {
-			rep.keepSubscriptions()
-			defer rep.gate.signalDecided()
-		}
-		rep.streamTerm = 0
-		rep.hasFollowed.Store(true)
-		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
-		return rep.machine.Follow()
-	})
-}
-
-// End implements raft.StateMachine.
-func (rep *Replica) End(err error) {
-	rep.Follow("")
-	rep.group = nil
-	if errors.Is(err, raft.ErrRemoved) {
-		if errors.Is(err, raft.ErrDroppedByRescue) {
-			rep.droppedByRescue.Store(true)
-			s := rep.Stream
-			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has continued without the local replica, which is quarantined", s.Env.Account.Name(), s.Name)
-		}
-		rep.removed.Store(true)
-		rep.opt.OnRemoved()
-		return
-	}
-	if errors.Is(err, raft.ErrClosed) {
-		return
-	}
-	rep.closeFailed(err)
 }

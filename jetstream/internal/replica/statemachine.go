@@ -1,0 +1,125 @@
+package replica
+
+import (
+	"errors"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// This file has the methods that the Raft group calls. They run on the groups' goroutine, and pass their work on to the
+// stream.
+
+// Package raft detects these optional interfaces by type assertion. Without the compile-time checks below, a renamed
+// method would go unnoticed.
+var (
+	_ raft.StateMachine   = (*Replica)(nil)
+	_ raft.Replayer       = (*Replica)(nil)
+	_ raft.Transferrer    = (*Replica)(nil)
+	_ raft.ReadIndexer    = (*Replica)(nil)
+	_ raft.FollowerReader = (*Replica)(nil)
+	_ raft.UnsyncedAcker  = (*Replica)(nil)
+	_ raft.SpaceLimiter   = (*Replica)(nil)
+)
+
+// Applied implements raft.StateMachine.
+func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
+
+// maxInlineEntryBytes is the size of the largest entry that may be applied on the groups' goroutine instead of the
+// stream's goroutine.
+const maxInlineEntryBytes = 16 << 10
+
+// Apply implements raft.StateMachine.
+func (rep *Replica) Apply(index uint64, text []byte) error {
+	rep.addUnsavedBytes(len(text))
+	if !rep.queueOnStream(len(text) <= maxInlineEntryBytes, func() error { return rep.recordDifference(rep.machine.Apply(index, text)) }) {
+		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
+		return errStreamQueueFull
+	}
+	// Start serving direct gets as soon as the replica is current. Waiting for the next call of Maintain could be too
+	// late: the leader may be lost by then, and a replica without a leader does not count as current.
+	rep.serveDirectIfCurrent()
+	return rep.err
+}
+
+// Replay implements raft.Replayer.
+func (rep *Replica) Replay(_ uint64, text []byte) error {
+	rep.queueOnStream(false, func() error { return rep.machine.RecoverMsgIDs(text) })
+	return rep.err
+}
+
+// Committed implements raft.StateMachine.
+func (rep *Replica) Committed(index uint64) error {
+	rep.queueOnStream(true, func() error { return rep.machine.Committed(index) })
+	return rep.err
+}
+
+// ReadIndexConfirmed implements raft.ReadIndexer.
+func (rep *Replica) ReadIndexConfirmed(request uint64) {
+	rep.queueOnStream(true, func() error {
+		rep.machine.ReadIndexConfirmed(request)
+		return nil
+	})
+}
+
+// AcksBeforeSync implements raft.UnsyncedAcker. If sync_interval is set, acknowledgements do not wait for a sync.
+func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
+
+// ServesReads implements raft.FollowerReader. Followers serve direct gets if the stream's configuration allows them.
+func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
+
+// Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that no message
+// is acknowledged while only one server has it.
+func (rep *Replica) Lead(term uint64) {
+	rep.term = term
+	select {
+	case rep.elected <- struct{}{}:
+	default:
+	}
+	rep.servingDeferred.Store(true)
+	rep.servesDirect.Store(true)
+	rep.serveIfReady()
+}
+
+// Follow implements raft.StateMachine.
+func (rep *Replica) Follow(leader string) {
+	if rep.term != 0 {
+		rep.servesDirect.Store(false)
+		// Let a former leader serve direct gets right away, without the usual check that it is current. That check
+		// needs a leader, and there may be none.
+		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) })
+	}
+	rep.term = 0
+	rep.servingDeferred.Store(false)
+	rep.queueOnStream(false, func() error {
+		if rep.streamTerm != 0 {
+			rep.keepSubscriptions()
+			defer rep.gate.signalDecided()
+		}
+		rep.streamTerm = 0
+		rep.hasFollowed.Store(true)
+		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
+		return rep.machine.Follow()
+	})
+}
+
+// End implements raft.StateMachine.
+func (rep *Replica) End(err error) {
+	rep.Follow("")
+	rep.group = nil
+	if errors.Is(err, raft.ErrRemoved) {
+		if errors.Is(err, raft.ErrDroppedByRescue) {
+			rep.droppedByRescue.Store(true)
+			s := rep.Stream
+			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has continued without the local replica, which is quarantined", s.Env.Account.Name(), s.Name)
+		}
+		rep.removed.Store(true)
+		rep.opt.OnRemoved()
+		return
+	}
+	if errors.Is(err, raft.ErrClosed) {
+		return
+	}
+	rep.closeFailed(err)
+}
