@@ -176,7 +176,7 @@ func (f *ineffectiveOptions) checkOtherTLS(o *Options) {
 		f.checkPinnedCerts(l.path, l.block, l.config)
 		f.refuseIf(l.block.RateLimit > 0, l.path+".connection_rate_limit", "only the top-level tls block limits the rate; limit this port in a firewall")
 		f.refuseIf(l.peers && l.block.Map, l.path+".verify_and_map", `restrict servers with "verify_cert_and_check_known_urls" or "pinned_certs"`)
-		f.warnIf(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways send INFO before the handshake")
+		f.warnIf(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways always do the TLS handshake first")
 	}
 	l := &o.LeafNode
 	if l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "" {

@@ -92,7 +92,8 @@ func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info
 }
 
 // handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its
-// addresses or the spoke's permissions change. A spoke sends an INFO only to negotiate compression. [L-15]
+// addresses change. A later INFO replaces the spoke's permissions only if it has some.
+// A spoke sends an INFO only to negotiate compression. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
 	if c.remote == nil {
 		return c.negotiateCompression(arg)
