@@ -40,6 +40,10 @@ type Outcome struct {
 	// Watches report it; it is never part of a trace message. [D-23]
 	Drop string `json:"-"`
 
+	// Deferred is set if the stream's leader is changing, and the message is kept for the next leader. The trace does
+	// not follow it further.
+	Deferred bool `json:"-"`
+
 	StreamDetail
 }
 

@@ -110,3 +110,15 @@ func (r *Request) Context() (SpanContext, bool) {
 	}
 	return c.context, c.found
 }
+
+// SampledContext returns the trace context in a header block, if it has one that is sampled. [O-14]
+func SampledContext(hdr []byte) (SpanContext, bool) {
+	var c traceparentSelector
+	for p := (headerIterator[string]{strings.TrimPrefix(string(hdr), headerLine)}); ; {
+		name, value, ok := p.next()
+		if !ok {
+			return c.context, c.context.Sampled()
+		}
+		c.offer(name, value)
+	}
+}

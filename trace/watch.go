@@ -80,7 +80,7 @@ func (r *Recorder) Summarize() Summary {
 		at, received := e.sinceIngress, e.typ == egressEvent && e.connKind == Client && e.errorText == ""
 		if e.typ == jetStreamEvent {
 			out := e.stream.result(at)
-			at, received = out.sinceIngress, out.Error == "" && !out.NoInterest
+			at, received = out.sinceIngress, out.Deferred || out.Error == "" && !out.NoInterest
 			if out.Drop != "" && !slices.Contains(s.StreamDrops, out.Drop) {
 				s.StreamDrops = append(s.StreamDrops, out.Drop)
 			}

@@ -20,7 +20,11 @@ const TraceHeader = "Midge-Trace-Dest"
 // added only if spans are exported. Clients can neither see nor set it. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
-// lifecycleHeaderPrefix is the common prefix of TraceHeader and spanHeader.
+// InsiderHeader marks a stored message whose TraceHeader comes from an insider's full trace. Where a tracing domain
+// hides its inside, only such messages have lifecycle messages. Clients can neither see nor set it. [D-11]
+const InsiderHeader = "Midge-Trace-Insider"
+
+// lifecycleHeaderPrefix is the common prefix of the headers above.
 var lifecycleHeaderPrefix = []byte("Midge-Trace-")
 
 // The types of lifecycle events: what can happen to a traced message after it is stored.
@@ -55,11 +59,16 @@ func StripLifecycleHeaders(hdr []byte) []byte {
 	if len(hdr) == 0 || !bytes.Contains(hdr, lifecycleHeaderPrefix) {
 		return hdr
 	}
-	return protocol.AppendWithoutHeader(nil, protocol.AppendWithoutHeader(nil, hdr, TraceHeader), spanHeader)
+	return protocol.AppendWithoutHeader(nil, protocol.AppendWithoutHeader(nil, StripInsiderHeader(hdr), TraceHeader), spanHeader)
 }
 
-// HasLifecycleHeader reports whether a header block has a lifecycle header.
-func HasLifecycleHeader(hdr []byte) bool { return bytes.Contains(hdr, lifecycleHeaderPrefix) }
+// StripInsiderHeader returns a header block without InsiderHeader.
+func StripInsiderHeader(hdr []byte) []byte {
+	if !bytes.Contains(hdr, []byte(InsiderHeader)) {
+		return hdr
+	}
+	return protocol.AppendWithoutHeader(nil, hdr, InsiderHeader)
+}
 
 // Lifecycle publishes the lifecycle events of one stream.
 type Lifecycle struct {
@@ -69,6 +78,14 @@ type Lifecycle struct {
 	Publisher *core.Publisher
 }
 
+// Follows reports whether a stored message with the header block hdr may have lifecycle events.
+func (r *Lifecycle) Follows(hdr []byte) bool {
+	return bytes.Contains(hdr, lifecycleHeaderPrefix) || r.isHidden() && trace.Wanted(hdr, true)
+}
+
+// isHidden reports whether outsiders must not learn what happens to the account's messages. [D-11]
+func (r *Lifecycle) isHidden() bool { return r.Account.OutsiderView() != trace.ViewFull }
+
 // Report exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
 // the fields of l that describe the stream and the message.
 func (r *Lifecycle) Report(m *store.Record, l trace.Life) {
@@ -76,6 +93,9 @@ func (r *Lifecycle) Report(m *store.Record, l trace.Life) {
 	r.export(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
 	if len(dest) == 0 || !r.Account.HasInterest(dest) {
+		return
+	}
+	if r.isHidden() && len(protocol.HeaderValue(m.Header, InsiderHeader)) == 0 {
 		return
 	}
 	block := r.Broker.Server()

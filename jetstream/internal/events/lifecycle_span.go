@@ -23,7 +23,12 @@ func StoreSpan(r *trace.Recorder, stored *trace.JetStreamEvent) string {
 
 // export exports a lifecycle event of the message m as a span, if the message's own trace was exported. [otel.md 10]
 func (r *Lifecycle) export(m *store.Record, l trace.Life) {
-	if stored, ok := trace.ParseAnnouncement(string(protocol.HeaderValue(m.Header, trace.ParentHeader))); ok {
+	stored, ok := trace.ParseAnnouncement(string(protocol.HeaderValue(m.Header, trace.ParentHeader)))
+	if !ok && r.isHidden() {
+		// A domain that hides its inside stores none of its span ids, so the parent is the publisher's span. [D-9]
+		stored.SpanContext, ok = trace.SampledContext(m.Header)
+	}
+	if ok {
 		l.Stored, l.Store = time.Unix(0, m.Time), stored.SpanContext
 		r.Broker.ExportLife(&l)
 	}

@@ -226,7 +226,8 @@ var strippedHeaderPrefixes = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Bat
 // are removed, because a trace destination is trusted only from streams of the same account.
 func (src *Source) stripUntrustedTrace(header []byte) []byte {
 	if src.config.External == nil {
-		return header
+		// Even a stream of the same account may be outside this server's tracing domain. [D-4]
+		return events.StripInsiderHeader(header)
 	}
 	return events.StripLifecycleHeaders(header)
 }

@@ -342,7 +342,11 @@ func (s *Stream) handleItem(it *item) {
 		switch {
 		case s.divert != nil && s.isDiverted(it):
 			// The leader is changing. The publish is stored later, but its trace ends here.
-			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
+			o := trace.Outcome{Deferred: true}
+			if it.asksForTrace() {
+				o.Error = ErrNotLeader.Error()
+			}
+			s.queueTraceOutcome(&publication{item: it}, o)
 		case !s.isLeading():
 			// The publish is dropped, and the client retries.
 			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})

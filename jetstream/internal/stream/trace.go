@@ -12,9 +12,12 @@ import (
 
 // storedTrace holds the values of the lifecycle headers that are stored with a traced message. It outlives the trace,
 // because a message of an atomic batch is stored only when the batch is committed.
-type storedTrace struct{ span, dest string }
+type storedTrace struct {
+	span, dest string
+	insider    bool
+}
 
-// asksForTrace reports whether the item's own headers asked for its trace. Only then may tracing change them.
+// asksForTrace reports whether the item's own headers asked for its trace. Only then may tracing change them. [D-21]
 func (it *item) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
 
 // newStoredTrace returns nil unless the item asks for a trace. The result has the trace's destination subject only if
@@ -27,7 +30,7 @@ func (s *Stream) newStoredTrace(it *item) *storedTrace {
 	if r := it.traced.recorder; s.Env.TraceLifecycle && r.View() == trace.ViewFull { // [D-9] [D-11]
 		t.span = events.StoreSpan(r, it.traced.event)
 		if r.Account() == s.Env.Account.Name() {
-			t.dest = r.Dest()
+			t.dest, t.insider = r.Dest(), s.Env.Account.OutsiderView() != trace.ViewFull
 		}
 	}
 	return t
@@ -40,6 +43,9 @@ func (t *storedTrace) addLifecycleHeaders(hdr []byte) []byte {
 	}
 	if t != nil && t.dest != "" {
 		hdr = protocol.AppendWithHeader(nil, hdr, events.TraceHeader, t.dest)
+		if t.insider {
+			hdr = protocol.AppendWithHeader(nil, hdr, events.InsiderHeader, "true")
+		}
 	}
 	return hdr
 }
@@ -48,7 +54,7 @@ func (t *storedTrace) addLifecycleHeaders(hdr []byte) []byte {
 // consumer, the consumer and deliveries arguments are zero.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
 	at := s.clock.Now() // the event keeps this time even if it is sent later
-	if s.Env.TraceLifecycle && s.hasUncommitted() {
+	if s.hasLifecycle(m) && s.hasUncommitted() {
 		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
 		kept.SetBody(m.Subject, m.Header, m.Payload)
 		s.effects = append(s.effects, effect{fn: func(err error) {
@@ -80,7 +86,7 @@ func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
 
 // hasLifecycle reports whether the lifecycle of m is traced.
 func (s *Stream) hasLifecycle(m *store.Record) bool {
-	return s.Env.TraceLifecycle && events.HasLifecycleHeader(m.Header)
+	return s.Env.TraceLifecycle && s.lifecycle().Follows(m.Header)
 }
 
 func (s *Stream) lifecycle() *events.Lifecycle {
@@ -95,7 +101,7 @@ func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries ui
 		return
 	}
 	var m store.Record
-	if s.Messages.Load(seq, &m) != nil || !events.HasLifecycleHeader(m.Header) {
+	if s.Messages.Load(seq, &m) != nil || !s.hasLifecycle(&m) {
 		return
 	}
 	at := s.clock.Now()
