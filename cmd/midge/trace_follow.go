@@ -12,7 +12,7 @@ import (
 // toPageStreamEvent converts a stream event to the type that the HTML and SVG output of a trace uses.
 func toPageStreamEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
 	return tracepage.StreamEvent{
-		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
+		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, To: s.JS.To, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
 	}
 }
 

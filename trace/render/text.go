@@ -144,6 +144,27 @@ func (p *textWriter) writeStream(n *link.Node, e *trace.Event, depth int) {
 	p.writeField("stream", e.Stream)
 	p.writeField("subject", e.StoredSubject)
 	p.writeField("error", e.Error)
+	p.writeStreamDetail(&e.StreamDetail)
+}
+
+// writeStreamDetail writes the fields of d that the server has reported. [D-30]
+func (p *textWriter) writeStreamDetail(d *trace.StreamDetail) {
+	if d.Seq != 0 {
+		p.WriteString(" seq:" + strconv.FormatUint(d.Seq, 10))
+	}
+	if d.Duplicate {
+		p.WriteString(" duplicate:true")
+	}
+	if d.TurnWait > 0 {
+		p.WriteString(" wait_turn:" + formatDuration(d.TurnWait))
+	}
+	if d.DiskWait > 0 {
+		p.WriteString(" wait_disk:" + formatDuration(d.DiskWait))
+	}
+	if d.MajorityWait > 0 || d.Replicas != "" {
+		p.WriteString(" wait_majority:" + formatDuration(d.MajorityWait))
+	}
+	p.writeField("replicas", strings.Join(d.Replicas.List(), ", "))
 }
 
 // streamAction describes what a stream did with the message. It returns "" if the stream reported an error.

@@ -59,6 +59,9 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 	a.addString(accountKey, l.Account)
 	a.addString(streamKey, l.Stream)
 	a.addInt(streamSeqKey, int64(l.Seq))
+	if l.To != "" {
+		a.addString(toKey, k.redactSubject(l.To))
+	}
 	if l.Consumer != "" {
 		a.addString(consumerKey, l.Consumer)
 		a.addInt(deliveriesKey, int64(l.Deliveries))
@@ -78,7 +81,7 @@ func lifecycleOperation(l *trace.Life) (operation, of string) {
 	switch l.Type {
 	case trace.LifeMirror, trace.LifeSource:
 		return "copy", l.Stream
-	case trace.LifeExpire, trace.LifeDelete:
+	case trace.LifeExpire, trace.LifeDelete, trace.LifeRepublish:
 		return string(l.Type), l.Stream
 	case trace.LifeMaxDeliveries:
 		return string(l.Type), l.Consumer

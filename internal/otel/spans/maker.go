@@ -35,7 +35,7 @@ const (
 	noInterestKey   = "messaging.nats.no_interest"
 	duplicateKey    = "messaging.nats.duplicate"
 	fromKey         = "messaging.nats.from" // subject before a service import
-	toKey           = "messaging.nats.to"   // subject after a mapping or import
+	toKey           = "messaging.nats.to"   // subject after a mapping, import or republish
 	subscriptionKey = "messaging.nats.subscription"
 	linkKey         = "messaging.nats.link" // kind of connection that a message is forwarded over
 	hopKey          = "messaging.nats.hop"
@@ -187,7 +187,8 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	a.addString(accountKey, m.Ingress().Account)
 	a.addString(streamKey, e.Stream)
 	a.addFlag(noInterestKey, e.NoInterest)
-	a.addFlag(duplicateKey, fault.isDuplicate)
+	a.addFlag(duplicateKey, e.Duplicate || fault.isDuplicate)
+	a.addStreamDetail(&e.StreamDetail)
 	k.addFault(s, &a, fault)
 	s.Attributes = a.list
 	return s

@@ -14,6 +14,7 @@ type StreamEvent struct {
 	Server     string
 	Stream     string
 	Seq        uint64
+	To         string // the subject on which the message was republished, or ""
 	Consumer   string // "" if no consumer was involved
 	Deliveries uint64 // how often the consumer has delivered the message so far
 }
@@ -59,6 +60,8 @@ func (l *StreamEvent) phrase() []word {
 		return makePhrase("became too old and was removed")
 	case "delete":
 		return makePhrase("was deleted")
+	case "republish":
+		return makePhrase("was republished on", l.To)
 	case "mirror":
 		return makePhrase("was mirrored")
 	case "source":

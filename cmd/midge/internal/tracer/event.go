@@ -16,6 +16,7 @@ type StreamEvent struct {
 		Stream     string
 		Seq        uint64
 		Subject    string
+		To         string // the subject on which the message was republished
 		Consumer   string
 		Deliveries uint64 // number of times that the message has been delivered to Consumer
 	}
@@ -34,6 +35,9 @@ func (s *StreamEvent) String() string {
 	line := fmt.Sprintf("%s  %-14s  message %d of stream %q on server %q", s.JS.Time.Format("15:04:05.000"), s.JS.Type, s.JS.Seq, s.JS.Stream, s.Server.Name)
 	if s.JS.Consumer != "" {
 		line += fmt.Sprintf(", consumer %q, delivery %d", s.JS.Consumer, s.JS.Deliveries)
+	}
+	if s.JS.To != "" {
+		line += fmt.Sprintf(", to %q", s.JS.To)
 	}
 	return line
 }

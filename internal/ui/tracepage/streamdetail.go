@@ -1,0 +1,32 @@
+package tracepage
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// detailPhrase describes where a stream stored the message, and what the message waited for. [D-30]
+func detailPhrase(d *trace.StreamDetail) (phrase []word) {
+	switch seq := strconv.FormatUint(d.Seq, 10); {
+	case d.Duplicate:
+		phrase = makePhrase("as a duplicate of sequence", seq)
+	case d.Seq != 0:
+		phrase = makePhrase("at sequence", seq)
+	}
+	var waits []string
+	if d.TurnWait > 0 {
+		waits = append(waits, formatDuration(d.TurnWait)+" for its turn")
+	}
+	if d.DiskWait > 0 {
+		waits = append(waits, formatDuration(d.DiskWait)+" for the disk")
+	}
+	if d.MajorityWait > 0 || d.Replicas != "" {
+		waits = append(waits, formatDuration(d.MajorityWait)+" for a majority")
+	}
+	if len(waits) > 0 {
+		phrase = append(phrase, word{Text: "after waiting " + strings.Join(waits, ", ")})
+	}
+	return append(phrase, makePhrase("formed by", strings.Join(d.Replicas.List(), ", "))...)
+}
