@@ -235,3 +235,30 @@ func TestLaterAcknowledgementIsATraceOfItsOwn(t *testing.T) {
 		}
 	}
 }
+
+// The store span has the sequence and the waits, and republishing is a span. A domain that hides its inside still
+// exports both. [D-11] [D-30]
+func TestStoreDetailAndRepublish(t *testing.T) {
+	for _, view := range []string{"full", "opaque"} {
+		c := newCollector(t)
+		srv := start(t, fmt.Sprintf(`url: %q }, view: %s, jetstream: lifecycle }, jetstream { store_dir: %q`, c.URL, view, t.TempDir()))
+		nc := harness.ConnectTo(t, srv.ClientURL())
+		harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"republish":{"src":"s","dest":"out"}}`)
+		id, publisher, header := newContext()
+		if _, err := nc.RequestMsg(sampled("s", header), time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		srv.Shutdown()
+		list, byName := c.trace(id), map[string]map[string]string{}
+		if text := checkTree(list, publisher); text != "" {
+			t.Error(text)
+		}
+		for _, s := range list {
+			byName[s.Name] = s.attributes
+		}
+		a := byName["store S"]
+		if a["messaging.nats.stream_seq"] != "1" || a["messaging.nats.wait.turn_ns"] == "" || a["messaging.nats.wait.disk_ns"] == "" || byName["republish S"]["messaging.nats.to"] != "out" {
+			t.Errorf("view %s: %v", view, byName)
+		}
+	}
+}

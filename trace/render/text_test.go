@@ -196,3 +196,11 @@ func FuzzText(f *testing.F) {
 		}
 	})
 }
+
+func TestStreamDetailInText(t *testing.T) {
+	var p textWriter
+	p.writeStreamDetail(&trace.StreamDetail{Seq: 7, Duplicate: true, TurnWait: 1000, DiskWait: 2e6, MajorityWait: 3e6, Replicas: "a b"})
+	if want := ` seq:7 duplicate:true wait_turn:1µs wait_disk:2ms wait_majority:3ms replicas:"a, b"`; p.String() != want {
+		t.Errorf("%s, want %s", p.String(), want)
+	}
+}

@@ -1,11 +1,14 @@
 package stream
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -46,11 +49,49 @@ func TestEveryTraceIsFinished(t *testing.T) {
 // finishesTrace sends the stream a traced message and lets the stream process it. It reports whether the stream has
 // released its reference to the trace.
 func (b *bench) finishesTrace(reply, header string) bool {
+	return b.publishTraced(reply, header).Release()
+}
+
+// publishTraced lets the stream process a traced message, and returns the trace.
+func (b *bench) publishTraced(reply, header string) *trace.Recorder {
 	r := trace.NewRecorder(trace.Headers{Dest: "traces"}, trace.Ingress{Kind: trace.Client}, len(header), time.Now())
 	b.turn(action{do: func(b *bench) {
 		b.stream.ingest(b.client, nil, &core.Msg{
 			Account: b.account, Subject: []byte("a"), Reply: []byte(reply), Wire: []byte(header + "\r\n"), HdrLen: len(header), Trace: r,
 		})
 	}})
-	return r.Release()
+	return r
+}
+
+// A trace names the reason why the stream dropped its message. A message that is kept for the next leader is not lost.
+// [D-23]
+func TestTraceNamesDropReason(t *testing.T) {
+	cfg := api.StreamConfig{
+		Name: "S", Subjects: []string{"a"}, MaxMsgs: 1, MaxBytes: -1, MaxMsgsPerSubject: -1, MaxMsgSize: -1, AllowBatchPublish: true,
+		Discard: api.DiscardNew, Duplicates: time.Hour,
+	}
+	interest := cfg
+	interest.Retention = api.InterestRetention
+	b, unwanted := newBench(t, &cfg), newBench(t, &interest)
+	defer b.stop()
+	defer unwanted.stop()
+	expect := func(r *trace.Recorder, why ...drops.Reason) {
+		t.Helper()
+		s := r.Summarize()
+		if s.Receivers != 1-len(why) || !slices.EqualFunc(s.StreamDrops, why, func(name string, r drops.Reason) bool { return name == r.String() }) {
+			t.Errorf("%d receivers and the drops %v, want %v", s.Receivers, s.StreamDrops, why)
+		}
+	}
+	const id = api.HeaderVersion + "\r\nNats-Msg-Id: 1\r\n\r\n"
+	expect(b.publishTraced("", id))
+	for _, reply := range []string{"", "r.one.1.ok.1.0.$FI", "r.two.1.fail.1.0.$FI"} {
+		expect(b.publishTraced(reply, id), drops.Duplicate)
+		expect(b.publishTraced(reply, ""), drops.StreamLimits)
+		expect(b.publishTraced(reply, api.HeaderVersion+"\r\nNats-Expected-Stream: T\r\n\r\n"), drops.StreamRefused)
+		expect(unwanted.publishTraced(reply, ""), drops.StreamNoInterest)
+	}
+	b.stream.divert = func(catchup.Publish, bool) bool { return true }
+	expect(b.publishTraced("", ""))
+	b.stream.inbox.maxBytes = 0
+	expect(b.publishTraced("", ""), drops.TooManyRequests)
 }
