@@ -65,6 +65,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		s.broker.SetRequesterInfo(s.system.RequestInfo)
 		s.broker.OnLimitsChanged(s.system.LimitsChanged)
 		s.broker.SetLatencies(s.system, s.system.NameHash())
+		s.broker.SetSystemMembers(s.system.IsPeer)
 		events = append(events, s.system)
 	}
 	if s.operators != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -267,9 +268,11 @@ func (x *extremes) systemRequests() {
 		"LEAFZ": fieldsOf[monitor.LinkOptions](), "GATEWAYZ": fieldsOf[monitor.GatewayzOptions](), "DROPZ": fieldsOf[monitor.DropzOptions](),
 		"HEALTHZ": fieldsOf[monitor.HealthzOptions](), "JSZ": fieldsOf[api.JszOptions](), "RAFTZ": fieldsOf[api.RaftzOptions](),
 		"EXPLAIN": fieldsOf[explain.Question](), "RESCUE": fieldsOf[api.RescueRequest](), "RELOAD": {},
-		"ACCOUNTZ": {{[]string{"account"}, extremeTexts}},
+		"ACCOUNTZ": {{[]string{"account"}, extremeTexts}}, "WATCH": fieldsOf[watch.Request](),
 	}
-	valid := map[string]object{"EXPLAIN": {"subject": "a", "account": "A"}, "PROFILEZ": {"name": "threadcreate"}}
+	valid := map[string]object{
+		"WATCH": {"id": "w", "account": "A", "subject": ">"}, "EXPLAIN": {"subject": "a", "account": "A"}, "PROFILEZ": {"name": "threadcreate"},
+	}
 	var subsz monitor.Subsz
 	harness.GetJSON(x.t, x.servers[0], "/subsz?subs=1&acc=SYS", &subsz)
 	tried := map[string]bool{}

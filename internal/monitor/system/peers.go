@@ -28,6 +28,7 @@ type Peer struct {
 	HasJetStream  bool   // the server has JetStream enabled
 	IsNATSServer  bool   // the server has JetStream enabled and is not a midge server
 
+	id       string
 	lastSeen time.Time // when the server's latest statistics arrived
 }
 
@@ -45,7 +46,7 @@ func (p *peerSet) update(id string, x Peer) bool {
 	if p.byID == nil {
 		p.byID = make(map[string]Peer)
 	}
-	x.lastSeen = time.Now()
+	x.id, x.lastSeen = id, time.Now()
 	p.byID[id] = x
 	return !known
 }
@@ -62,6 +63,15 @@ func (p *peerSet) list() (list []Peer) {
 
 // Peers returns the other servers whose statistics this server receives.
 func (s *System) Peers() []Peer { return s.peers.list() }
+
+// IsPeer reports whether the server with the given ID shares this server's system account. Servers exchange their
+// statistics as soon as a link carries that account, so a peer is known before any watch can reach it. [D-22]
+func (s *System) IsPeer(id string) bool {
+	s.peers.mu.Lock()
+	defer s.peers.mu.Unlock()
+	_, known := s.peers.byID[id]
+	return known
+}
 
 // remove removes the server with the given ID and returns it. The result last is true if no server with the same name
 // and domain remains. One remains if the server has restarted and is already known under a new ID. For an unknown ID,
@@ -143,7 +153,7 @@ func (s *System) WatchServers() error {
 	}
 	s.trackSubscription(s.account, sub)
 	s.subscribeRemoteConns()
-	return nil
+	return s.subscribe(serverEventPrefix+"*"+watchSuffix, s.handleRelayedWatchRequest)
 }
 
 // JetStreamFlags is the value of the "server.flags" field in the events of a midge server that has JetStream. It has

@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -181,6 +182,9 @@ func (s *System) startServices() error {
 		if err := s.serveRequests(s.account, "$SYS.REQ.SERVER."+s.id+"."+name, true, a); err != nil {
 			return err
 		}
+	}
+	if err := s.subscribe(watch.RequestSubject(s.id), s.handleWatchRequest); err != nil {
+		return err
 	}
 	if err := s.subscribeRemoteLatency(); err != nil {
 		return err

@@ -50,6 +50,7 @@ type System struct {
 	remoteConns       remoteConnTracker // accounts' connection counts on other servers
 	subscriberCounts  pendingCounts     // subscriber count requests that wait for other servers' responses
 	numSurveys        atomic.Uint64     // number of calls to NewSurvey; gives each Survey its own inbox
+	leases            watchLeases       // the watches that clients have started
 
 	mu   sync.Mutex // guards the field below
 	subs []accountSubscription
@@ -129,7 +130,10 @@ func (s *System) loop() {
 			s.sendStatsz(p)
 			wait = min(2*wait, statszInterval)
 			statsz.Reset(wait)
+		case <-s.leases.nextExpiry:
+			s.expireLeases(p)
 		case <-s.stop:
+			s.endAllLeases(p)
 			stopping = true
 		}
 		batch = s.jobs.PopAll(batch[:0])

@@ -1,0 +1,125 @@
+package system
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// The types of the events on $SYS.SERVER.<id>.WATCH.START and $SYS.SERVER.<id>.WATCH.END. [D-24]
+const (
+	typeWatchStart = "io.midge.server.advisory.v1.watch_start"
+	typeWatchEnd   = "io.midge.server.advisory.v1.watch_end"
+)
+
+// The reasons for which a watch ends.
+const (
+	watchStopped  = "stopped"
+	watchExpired  = "lease expired"
+	watchShutdown = "server shutdown"
+)
+
+// watchLeases holds the watches that clients have started. It is owned by the system's goroutine.
+type watchLeases struct {
+	byID       map[string]*watchLease
+	nextExpiry <-chan time.Time // fires no later than the first lease expires; nil if no check is due
+}
+
+// watchLease is a watch that runs for as long as its client renews it.
+type watchLease struct {
+	request          watch.Request // only ID and Spec are set
+	requester        watchRequester
+	watch            *core.Watch
+	started, expires time.Time
+}
+
+// applyWatchRequest starts, renews or stops a watch on this server.
+func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.Status, *watchError) {
+	l := s.leases.byID[r.ID]
+	switch {
+	case l == nil && r.Stop:
+		return new(watch.Status), nil
+	case l == nil && s.stopping.Load():
+		return nil, &watchError{http.StatusServiceUnavailable, "the server is shutting down"}
+	case l == nil && len(s.leases.byID) >= watch.MaxWatches:
+		return nil, &watchError{http.StatusTooManyRequests, fmt.Sprintf("%d watches are already running, which is the limit", watch.MaxWatches)}
+	case l == nil:
+		l = s.startLease(p, r)
+	// The log and the events must stay true, so a watch keeps its user and its Spec. Its connection may change.
+	case l.requester.User != r.Requester.User, !r.Stop && l.request.Spec != r.Spec:
+		return nil, &watchError{http.StatusConflict, "a watch with this id is running for another user or with other settings"}
+	case r.Stop:
+		s.endLease(p, l, watchStopped)
+	default:
+		l.expires = time.Now().Add(watch.LeaseDuration)
+	}
+	status := &watch.Status{Started: l.started.UTC(), Stats: l.watch.Stats(), HasAccount: s.broker.LookupAccount(l.request.Account) != nil}
+	if !status.HasAccount && r.ListPeers { // only at the start, because the search is linear
+		for acc := range s.broker.Accounts() {
+			if acc.DisplayName() == l.request.Account {
+				status.AccountKey = acc.Name()
+			}
+		}
+	}
+	return status, nil
+}
+
+func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
+	now := time.Now()
+	l := &watchLease{
+		request: watch.Request{ID: r.ID, Spec: r.Spec}, requester: r.Requester, started: now, expires: now.Add(watch.LeaseDuration),
+		watch: s.broker.StartWatch(core.WatchConfig{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}),
+	}
+	if s.leases.byID == nil {
+		s.leases.byID = make(map[string]*watchLease)
+	}
+	s.leases.byID[r.ID] = l
+	if s.leases.nextExpiry == nil {
+		s.leases.nextExpiry = time.After(watch.LeaseDuration)
+	}
+	s.broker.Log().Noticef("Watch %s started for %v: %s, at most %d a second", r.ID, l.requester, r.Describe(), r.Rate)
+	s.sendEvent(p, s.account, serverEventPrefix+s.id+watchSuffix+".START", s.leaseEvent(typeWatchStart, l))
+	return l
+}
+
+func (s *System) endLease(p *core.Publisher, l *watchLease, reason string) {
+	l.watch.Stop()
+	delete(s.leases.byID, l.request.ID)
+	stats := l.watch.Stats()
+	s.broker.Log().Noticef("Watch %s ended for %v: %s; %d reported, %d left out", l.request.ID, l.requester, reason, stats.Reported, stats.Skipped)
+	e := s.leaseEvent(typeWatchEnd, l)
+	e["reason"], e["stats"] = reason, stats
+	s.sendEvent(p, s.account, serverEventPrefix+s.id+watchSuffix+".END", e)
+}
+
+func (s *System) leaseEvent(typ string, l *watchLease) envelope {
+	e := s.newEvent(typ)
+	e["watch"], e["client"] = l.request, l.requester
+	return e
+}
+
+// expireLeases ends the watches that were not renewed in time, and schedules the next check.
+func (s *System) expireLeases(p *core.Publisher) {
+	next := watch.LeaseDuration
+	for _, l := range s.leases.byID {
+		if left := time.Until(l.expires); left > 0 {
+			next = min(next, left)
+		} else {
+			s.endLease(p, l, watchExpired)
+		}
+	}
+	s.leases.nextExpiry = nil
+	if len(s.leases.byID) > 0 {
+		s.leases.nextExpiry = time.After(next)
+	}
+}
+
+// endAllLeases ends the watches when the server shuts down.
+func (s *System) endAllLeases(p *core.Publisher) {
+	for _, l := range s.leases.byID {
+		s.endLease(p, l, watchShutdown)
+	}
+}

@@ -1,0 +1,139 @@
+package system
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// A client sends its watch requests to the server that it is connected to, because only that server knows who the
+// client is. The server adds the client's identity, and relays the request on $SYS.SERVER.<id>.WATCH. Neither clients
+// nor messages whose subject a user chose can reach that subject. All servers respond directly to the client.
+// [D-20] [D-24] [P-32]
+const watchSuffix = ".WATCH"
+
+// Limits on what a server adds to a watch request or response.
+const (
+	maxRequesterTextBytes = 256  // the user and the connection name
+	maxListedPeers        = 4096 // keeps the response below the default max_payload
+)
+
+// watchRequest is a client's request together with its origin. Servers relay it as JSON.
+type watchRequest struct {
+	watch.Request
+	Requester watchRequester `json:"requester"`
+	// Reply is not sent as the message's reply subject, because gateways route such replies ahead of interest. This
+	// way, a response proves to the client that the server also knows its earlier subscription to the results.
+	Reply string `json:"reply"`
+}
+
+// watchRequester identifies the client that asked for a watch. The JSON keys are those of ClientInfo.
+type watchRequester struct {
+	Account string `json:"acc"`
+	User    string `json:"user,omitempty"`
+	Name    string `json:"name,omitempty"`
+	Host    string `json:"host,omitempty"`
+	ID      uint64 `json:"id"`
+	Server  string `json:"server"`
+}
+
+// String describes the client for the log.
+func (r watchRequester) String() string {
+	return fmt.Sprintf("user %q (host %q, cid %d on server %q)", r.User, r.Host, r.ID, r.Server)
+}
+
+// watchError is the "error" member of the response to a refused watch request.
+type watchError struct {
+	Code        int    `json:"code"`
+	Description string `json:"description"`
+}
+
+// subscribe adds a handler to the system account until Stop is called.
+func (s *System) subscribe(subject string, h core.MsgHandler) error {
+	sub, err := s.account.Handle(subject, "", h)
+	if err != nil {
+		return fmt.Errorf("system service %q: %w", subject, err)
+	}
+	s.trackSubscription(s.account, sub)
+	return nil
+}
+
+// handleWatchRequest handles a client's request to start, renew or stop a watch.
+func (s *System) handleWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	reply := string(m.Reply)
+	if !subject.ValidLiteral(reply) {
+		return true
+	}
+	refuse := func(code int, text string) bool {
+		return s.jobs.Push(func(p *core.Publisher) { s.sendWatchResponse(p, reply, nil, &watchError{code, text}) })
+	}
+	c := p.Conn()
+	if _, imported := p.Requester(m); imported || !m.From.IsClient() || c == nil || c.Account() != s.account {
+		return refuse(http.StatusForbidden, "only a user of the system account that is connected to this server may ask it for a watch")
+	}
+	request, err := watch.ParseRequest(m.Payload())
+	if err != nil {
+		return refuse(http.StatusBadRequest, err.Error())
+	}
+	r := &watchRequest{Request: request, Requester: s.describeRequester(c), Reply: reply}
+	return s.jobs.Push(func(p *core.Publisher) {
+		status, refusal := s.applyWatchRequest(p, r)
+		if refusal == nil {
+			s.sendEvent(p, s.account, serverEventPrefix+s.id+watchSuffix, r)
+			if r.ListPeers {
+				status.Peers = s.watchPeers()
+			}
+		}
+		s.sendWatchResponse(p, reply, status, refusal)
+	})
+}
+
+func (s *System) describeRequester(c *core.Conn) watchRequester {
+	truncate := func(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxRequesterTextBytes)], "") }
+	info := clientInfo(c)
+	return watchRequester{
+		Account: info.Account, User: truncate(info.User), Name: truncate(info.Name), Host: info.Host, ID: info.ID,
+		Server: s.broker.Server().Name,
+	}
+}
+
+// handleRelayedWatchRequest handles a request that another server has accepted from one of its clients.
+func (s *System) handleRelayedWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	// Servers relay without headers. A message that crossed a service import on another server has Nats-Request-Info.
+	if _, imported := p.Requester(m); imported || !m.From.IsLink() || m.HdrLen > 0 || m.Size() > 2*watch.MaxRequestBytes {
+		return true
+	}
+	r := new(watchRequest)
+	if json.Unmarshal(m.Payload(), r) != nil || r.Validate() != nil || !subject.ValidLiteral(r.Reply) {
+		s.broker.Log().Debugf("Invalid watch request on %q", m.Subject)
+		return true
+	}
+	return s.jobs.Push(func(p *core.Publisher) {
+		status, refusal := s.applyWatchRequest(p, r)
+		s.sendWatchResponse(p, r.Reply, status, refusal)
+	})
+}
+
+func (s *System) sendWatchResponse(p *core.Publisher, reply string, status *watch.Status, refusal *watchError) {
+	response := envelope{"server": s.serverBlock()}
+	if refusal != nil {
+		response["error"] = refusal
+	} else {
+		response["data"] = status
+	}
+	s.send(p, s.account, reply, "", nil, response)
+}
+
+// watchPeers lists the other servers of the system. Those that can watch subscribe to their request subject.
+func (s *System) watchPeers() (list []watch.Peer) {
+	peers := s.peers.list()
+	for _, x := range peers[:min(len(peers), maxListedPeers)] {
+		list = append(list, watch.Peer{ID: x.id, Name: x.Name, CanWatch: s.hasInterest(watch.RequestSubject(x.id))})
+	}
+	return list
+}
