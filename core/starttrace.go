@@ -92,6 +92,7 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 		r.SetState(d)
 	}
 	if m.Trace != nil {
+		m.watchState().export = export
 		r.SetWatch(m.Trace)
 	}
 	m.Trace = r

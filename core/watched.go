@@ -26,7 +26,8 @@ const (
 // watchedMsg is the state of a watch's Recorder.
 type watchedMsg struct {
 	reporter
-	handled bool // the server itself has taken the message, as it does a request to the JetStream API
+	handled bool          // the server itself has taken the message, as it does a request to the JetStream API
+	export  *trace.Export // this server's span, if it exports the message regardless of the watch
 
 	// Only on the entry server.
 	watches []*Watch
@@ -167,6 +168,9 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 		s.Receivers++
 	}
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
+	// The trace message names the span, so that nobody exports it again. It is set only now, because a Recorder with
+	// an Export makes streams store a header. [D-26]
+	r.SetExport(s.export)
 	if !s.isEntry() {
 		s.TraceMessage = p.encodeWatched(r)
 		s.send(p)

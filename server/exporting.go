@@ -11,6 +11,8 @@ import (
 // protobuf.
 //
 // Admit, Adhoc and Export are called per message, from many goroutines, and must not block. [O-32]
+//
+// An exporter that also has the method ExportWatched of server/otel receives the messages of standing watches. [D-26]
 type SpanExporter interface {
 	// Prepare validates the exporter's options without applying them. It is called at startup and on each reload. The
 	// returned function applies the options, and reports whether exporting is enabled.
@@ -47,13 +49,15 @@ func (s *Server) startExport(opts *Options) error {
 	return nil
 }
 
-// prepareExport validates the options for span export, and returns a function that applies them.
+// prepareExport validates the options for span export, and returns a function that applies them. That function also
+// applies the standing watches, which depend on whether spans are exported.
 func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 	if s.exporter == nil {
 		return func() {
 			if opts.OTLP != nil && !opts.OTLP.Off {
 				s.log.Warnf("No spans are exported, though otlp is configured: this program does not include the export")
 			}
+			s.applyStandingWatches(opts, false)
 		}, nil
 	}
 	switchOn, err := s.exporter.Prepare(opts)
@@ -61,11 +65,13 @@ func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 		return nil, err
 	}
 	return func() {
-		if switchOn() {
+		on := switchOn()
+		if on {
 			s.broker.SetExporter(s.exporter, s.describeServer(opts))
 		} else {
 			s.broker.SetExporter(nil, nil)
 		}
+		s.applyStandingWatches(opts, on)
 	}, nil
 }
 

@@ -88,6 +88,9 @@ type Server struct {
 	reloadMu           sync.Mutex               // serializes reloads
 	optionsLoadedAt    atomic.Int64             // when the current options were loaded, in Unix nanoseconds
 	loggedTraceNotices atomic.Pointer[[]string] // see logTraceDomainNotices
+
+	standingMu      sync.Mutex // guards the field below
+	standingWatches map[standingWatch]*core.Watch
 }
 
 // state is the stage of a server's lifecycle.

@@ -50,6 +50,7 @@ type activeConfig struct {
 	systemAccount string // name of the system account
 	sender        *otlp.Sender
 	maker         *spans.Maker // builds the spans; owned by the run goroutine
+	watchMaker    *spans.Maker // like maker, but without a host name, because it also builds other servers' spans
 }
 
 // exportResult classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
@@ -106,10 +107,13 @@ func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	if err != nil {
 		host = "" // omits the host attribute
 	}
-	x.state.Store(&activeConfig{settings: settings, systemAccount: system, sender: x.sender, maker: &spans.Maker{
+	maker := spans.Maker{
 		Version: server.Build(), Service: settings.Service, Attributes: settings.Attributes, Host: host,
 		RedactSubjects: settings.RedactSubjects, RedactNames: settings.RedactNames,
-	}})
+	}
+	watchMaker := maker
+	watchMaker.Host = ""
+	x.state.Store(&activeConfig{settings: settings, systemAccount: system, sender: x.sender, maker: &maker, watchMaker: &watchMaker})
 	if before == nil || before.settings.Address() != settings.Address() {
 		x.log.Noticef("Spans of traced messages go to %s", settings.Address())
 	}
@@ -227,6 +231,8 @@ func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 		account := w.account()
 		switch {
 		case s == nil: // exporting was disabled after the items were queued
+		case w.watched != nil:
+			x.exportWatchResult(s, w.watched)
 		case w.lifecycleEvent != nil:
 			x.exportLifecycleEvent(s, w.server, w.lifecycleEvent)
 		default:

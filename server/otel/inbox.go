@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -21,16 +22,20 @@ const (
 	batchBytes = 1 << 20
 )
 
-// inboxItem is one item in the inbox: either the trace of a message that was admitted for export, or a lifecycle event
-// of a stored message.
+// inboxItem is one item in the inbox: the trace of a message that was admitted for export, a lifecycle event of a
+// stored message, or the result of a standing watch.
 type inboxItem struct {
 	server         *trace.Server
 	recorder       *trace.Recorder // set for a message trace
 	lifecycleEvent *trace.Life     // set for a lifecycle event
+	watched        *watch.Result   // set for the result of a watch
 }
 
 // account returns the account that the item belongs to.
 func (w *inboxItem) account() string {
+	if w.watched != nil {
+		return w.watched.Account
+	}
 	if w.recorder == nil {
 		return w.lifecycleEvent.Account
 	}
@@ -39,6 +44,13 @@ func (w *inboxItem) account() string {
 
 // memoryBytes returns the approximate number of bytes that the item keeps alive.
 func (w *inboxItem) memoryBytes() int {
+	if w.watched != nil {
+		size := 0
+		for _, text := range w.watched.Traces {
+			size += cap(text)
+		}
+		return size
+	}
 	if w.recorder == nil {
 		// Lifecycle events are small, so the limit on the number of items is sufficient for them.
 		return 0

@@ -1,0 +1,35 @@
+package otel
+
+import (
+	"encoding/json"
+
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// ExportWatched queues the spans of a message that a standing watch has sampled. traces holds the trace message of each
+// server on its path, this server's first, and must not be modified afterwards. The watch has a rate of its own, so the
+// message does not count against the export's limit. ExportWatched does not block. [D-26]
+func (x *Exporter) ExportWatched(account string, traces []json.RawMessage) {
+	s := x.state.Load()
+	if s == nil || !s.exportsAccount(account) {
+		return
+	}
+	if !x.inbox.add(inboxItem{watched: &watch.Result{Account: account, Traces: traces}}) {
+		x.countDrop(queueFull)
+	}
+}
+
+// exportWatchResult builds the spans of a watched message and queues them in the sender.
+func (x *Exporter) exportWatchResult(s *activeConfig, r *watch.Result) {
+	root, _ := r.Tree()
+	made := s.watchMaker.WatchSpans(root)
+	for _, spans := range made {
+		if !s.sender.AddForAccount(r.Account, spans, nil) {
+			x.countDrop(queueFull)
+			return
+		}
+	}
+	if len(made) > 0 {
+		x.messageCounts[exported].Add(1)
+	}
+}
