@@ -100,6 +100,7 @@ func (f serverFlag) register(c *cobra.Command) {
 // runCommand runs a subcommand, prints its error if it fails, and returns the exit status.
 func (p *program) runCommand(args []string) int {
 	root := p.rootCommand()
+	p.allowWatchAsSubject(root, args)
 	root.SetArgs(args)
 	if err := root.Execute(); err != nil {
 		return p.fail(err)

@@ -72,7 +72,7 @@ receives it and no stream stores it, unless --deliver is given.`,
 	c.Flags().BoolP("timestamp", "T", false, "accepted as by nats trace; times are always shown")
 	c.MarkFlagsMutuallyExclusive("json", "mermaid")
 	c.MarkFlagsMutuallyExclusive("follow", "mermaid")
-	c.AddCommand(p.traceExpectCommand(), p.traceExportCommand(), p.traceRouteCommand())
+	c.AddCommand(p.traceExpectCommand(), p.traceExportCommand(), p.traceRouteCommand(), p.traceWatchCommand())
 	return c
 }
 

@@ -64,6 +64,14 @@ func Text(w io.Writer, root *link.Node, o Options) error {
 	return err
 }
 
+// Tree is like [Text], but writes only the servers and their events, without the legend and the totals.
+func Tree(w io.Writer, root *link.Node, o Options) error {
+	p := &textWriter{Options: o}
+	p.writeNode(root, 0)
+	_, err := io.WriteString(w, p.String())
+	return err
+}
+
 // textWriter accumulates the output of Text.
 type textWriter struct {
 	strings.Builder

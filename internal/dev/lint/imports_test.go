@@ -122,11 +122,11 @@ var graph = []layer{
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
-	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "internal/otel/...", compress, slimotlp, protobuf)},
+	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/otel/...", compress, slimotlp, protobuf)},
 	{packages: []string{"internal/ui/..."}, mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/watch")},
 
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
-	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp")},
+	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp", "internal/pubsub/watch")},
 	{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
@@ -142,7 +142,7 @@ var graph = []layer{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
-			"internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, xsys, slimotlp,
+			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, xsys, slimotlp,
 		}),
 	},
 

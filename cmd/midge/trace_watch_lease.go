@@ -1,0 +1,331 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+const (
+	// watchPeerTimeout is how long the start and the end of a watch wait for servers other than the command's own.
+	watchPeerTimeout = 2 * time.Second
+	// watchRetryInterval is how often the first request is repeated. A distant server's response is lost until that
+	// server has learned of the command's subscription.
+	watchRetryInterval = 250 * time.Millisecond
+	// maxWatchServers limits the servers that the command keeps track of, and the responses that wait to be read.
+	maxWatchServers = 16 << 10
+)
+
+// errNoWatchService means that the command's own server did not respond to a watch request.
+var errNoWatchService = errors.New("no response to the watch request")
+
+// watchLease starts a watch on the servers, keeps it alive and stops it. It is not safe for concurrent use. [D-24]
+type watchLease struct {
+	nc      *nats.Conn
+	log     *lineLog
+	request watch.Request
+	timeout time.Duration // for responses from the command's own server
+
+	inbox     string // prefix of the reply subjects
+	responses chan *nats.Msg
+	failures  chan error // errors of the connection that end the watch
+
+	running bool                    // start has succeeded
+	peers   []watch.Peer            // the other servers that were known at the start
+	servers map[string]*watchServer // by server id
+	totals  watch.Stats             // the sum over all servers, including those that have left
+}
+
+// watchServer is the latest that one server has said about the watch.
+type watchServer struct {
+	name     string
+	status   watch.Status
+	refusal  string // why the server does not watch; empty if it does
+	lastSeen time.Time
+	silent   bool // it has stopped responding, and the user has been told
+	stopped  bool // it has responded to the request to stop
+}
+
+func (s *watchServer) isWatching() bool { return s.refusal == "" && !s.silent && !s.stopped }
+
+// connectWatch connects to a server, and reconnects whenever the connection is lost. The caller must close the lease's
+// connection.
+func (f *watchFlags) connectWatch(request watch.Request, log *lineLog) (*watchLease, error) {
+	l := &watchLease{
+		log: log, request: request, timeout: f.timeout, servers: make(map[string]*watchServer),
+		responses: make(chan *nats.Msg, maxWatchServers), failures: make(chan error, 1),
+	}
+	fail := func(err error) {
+		select {
+		case l.failures <- err:
+		default:
+		}
+	}
+	var err error
+	l.nc, err = f.connect.connect("midge trace watch", f.timeout,
+		func(o *nats.Options) error { o.AllowReconnect = true; return nil },
+		nats.MaxReconnects(-1), nats.ReconnectWait(watchRetryInterval),
+		nats.ReconnectBufSize(-1), // a request is addressed to the current server, so it is useless after a reconnect
+		nats.PingInterval(watch.LeaseDuration/2),
+		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
+			if err != nil {
+				log.Warnf("The connection to the server is lost, and messages are missed until it is back: %v", err)
+			}
+		}),
+		nats.ReconnectHandler(func(nc *nats.Conn) { log.Noticef("Connected to server %q", link.ShortName(nc.ConnectedServerName())) }),
+		nats.ClosedHandler(func(nc *nats.Conn) {
+			fail(fmt.Errorf("the server has closed the connection: %w", cmp.Or(nc.LastError(), nats.ErrConnectionClosed)))
+		}),
+		nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
+			switch {
+			case errors.Is(err, nats.ErrPermissionViolation):
+				fail(remedy.With(err, "a watch needs a user of the system account with these permissions:\n"+
+					"  publish: { allow: [%q] }, subscribe: { allow: [%q, %q] }",
+					watch.RequestSubject("*"), watch.ResultPrefix+"*", cmp.Or(nc.Opts.InboxPrefix, "_INBOX")+".>"))
+			case errors.Is(err, nats.ErrMaxSubscriptionsExceeded):
+				fail(remedy.With(err, "a watch needs two subscriptions"))
+			}
+		}))
+	return l, err
+}
+
+// start starts the watch. It returns when all known servers watch, or the user has been told of those that do not.
+func (l *watchLease) start(ctx context.Context) error {
+	l.inbox = l.nc.NewInbox() + "."
+	if _, err := l.nc.ChanSubscribe(l.inbox+"*", l.responses); err != nil {
+		return err
+	}
+	if err := l.startOnOwnServer(ctx); err != nil {
+		return err
+	}
+	isAwaited := func(p watch.Peer) bool { return p.CanWatch && l.servers[p.ID] == nil }
+	if err := l.requestUntil(ctx, watchPeerTimeout, func() bool { return !slices.ContainsFunc(l.peers, isAwaited) }); err != nil {
+		return err
+	}
+	slices.SortFunc(l.peers, func(a, b watch.Peer) int { return cmp.Compare(a.Name, b.Name) })
+	for _, p := range l.peers {
+		if l.servers[p.ID] == nil {
+			l.log.Warnf("Server %q cannot watch: it is not midge, is an older version, or does not respond. Messages that enter there are not shown",
+				link.ShortName(p.Name))
+		}
+	}
+	l.running = true
+	return l.checkAccount()
+}
+
+// startOnOwnServer starts the watch on the server that the command is connected to. If that server cannot watch, it
+// moves on to the other servers that the connection knows.
+func (l *watchLease) startOnOwnServer(ctx context.Context) error {
+	accepted := func() bool { return l.servers[l.nc.ConnectedServerId()] != nil }
+	for attempt := 1; ; attempt++ {
+		err := l.requestUntil(ctx, l.timeout, accepted)
+		if accepted() || err != nil && !errors.Is(err, errNoWatchService) {
+			return err
+		}
+		if !l.nc.IsConnected() {
+			return errors.New("the connection was lost before the watch started")
+		}
+		// Every NATS server answers this request, but only in the system account.
+		name := link.ShortName(l.nc.ConnectedServerName())
+		if _, err := l.nc.Request("$SYS.REQ.SERVER."+l.nc.ConnectedServerId()+".VARZ", nil, l.timeout); err != nil {
+			return remedy.With(fmt.Errorf("server %q offers no watches to this user", name), "%s", systemUserAdvice)
+		}
+		// The connection may know its first server under two addresses, and shuffles the list when it grows.
+		if known := len(l.nc.Servers()); known == 1 || attempt > 2*known {
+			return remedy.With(fmt.Errorf("server %q cannot watch: it is not midge, or is an older version", name),
+				"name a current midge server of the same system with --server")
+		}
+		if err := l.nc.ForceReconnect(); err != nil {
+			return err
+		}
+	}
+}
+
+// checkAccount returns an error if no server has the watched account, and none can load it later.
+func (l *watchLease) checkAccount() error {
+	advice := "--account takes a name from the accounts block, a public key in operator mode, or '$G' for users without an account"
+	for _, s := range l.servers {
+		if s.status.HasAccount {
+			return nil
+		}
+		if key := s.status.AccountKey; nkeys.IsValidPublicAccountKey(key) {
+			advice = "in operator mode, give the account's public key: --account " + key
+		}
+	}
+	if nkeys.IsValidPublicAccountKey(l.request.Account) {
+		l.log.Warnf("No server has loaded this account yet. It is watched as soon as one of its users connects")
+		return nil
+	}
+	return remedy.With(fmt.Errorf("no server has the account %q", l.request.Account), "%s", advice)
+}
+
+// keepAlive renews the watch until ctx ends or the connection fails for good.
+func (l *watchLease) keepAlive(ctx context.Context) error {
+	for {
+		l.send()
+		err := l.receiveUntil(ctx, watch.RenewInterval, func() bool { return false })
+		if errors.Is(err, errNoWatchService) {
+			l.log.Warnf("Server %q cannot watch; trying another", link.ShortName(l.nc.ConnectedServerName()))
+			err = l.nc.ForceReconnect()
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, s := range l.servers {
+			if s.isWatching() && time.Since(s.lastSeen) > watch.LeaseDuration {
+				s.silent = true
+				l.log.Warnf("Server %q no longer responds", s.name)
+			}
+		}
+	}
+}
+
+// stop ends the watch, and collects the servers' final counts.
+func (l *watchLease) stop() {
+	l.request.Stop = true
+	if l.nc.IsConnected() {
+		l.send()
+		// After an error, the lease expires by itself and the counts are those of the last renewal.
+		_ = l.receiveUntil(context.Background(), watchPeerTimeout, func() bool { return l.numWatching() == 0 })
+	}
+}
+
+// numWatching returns the number of servers on which the watch runs.
+func (l *watchLease) numWatching() (n int) {
+	for _, s := range l.servers {
+		if s.isWatching() {
+			n++
+		}
+	}
+	return n
+}
+
+// send publishes the request, unless the connection is down.
+func (l *watchLease) send() {
+	l.request.ListPeers = !l.running
+	reply := l.inbox + "run"
+	if l.request.Stop {
+		reply = l.inbox + "stop"
+	}
+	body, err := json.Marshal(l.request)
+	if id := l.nc.ConnectedServerId(); err == nil && id != "" {
+		err = l.nc.PublishRequest(watch.RequestSubject(id), reply, body)
+	}
+	if err != nil && l.nc.IsConnected() {
+		l.log.Warnf("Send the watch request: %v", err)
+	}
+}
+
+// requestUntil is like receiveUntil, but also sends the request repeatedly.
+func (l *watchLease) requestUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
+	for start := time.Now(); !done() && time.Since(start) < timeout; {
+		l.send()
+		if err := l.receiveUntil(ctx, watchRetryInterval, done); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receiveUntil handles responses until done returns true or the timeout passes. A timeout is not an error.
+func (l *watchLease) receiveUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
+	for expired := time.After(timeout); !done(); {
+		select {
+		case m := <-l.responses:
+			if err := l.handleResponse(m); err != nil {
+				return err
+			}
+		case err := <-l.failures:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-expired:
+			return nil
+		}
+	}
+	return nil
+}
+
+// handleResponse records a server's response. A refusal is an error only if it keeps the watch from starting at all.
+func (l *watchLease) handleResponse(m *nats.Msg) error {
+	if len(m.Data) == 0 { // the status "no responders"
+		return errNoWatchService
+	}
+	var r struct {
+		Server struct{ ID, Name string }
+		Data   watch.Status
+		Error  struct {
+			Code        int
+			Description string
+		}
+	}
+	if json.Unmarshal(m.Data, &r) != nil || r.Server.ID == "" {
+		return nil // an application that subscribes to all subjects has responded
+	}
+	refusal := r.Error.Description
+	if refusal != "" && !l.running && r.Server.ID == l.nc.ConnectedServerId() {
+		return watchRefusal(link.ShortName(r.Server.Name), r.Error.Code, refusal)
+	}
+	s := l.servers[r.Server.ID]
+	if s == nil {
+		if len(l.servers) >= maxWatchServers {
+			return nil
+		}
+		s = &watchServer{name: link.ShortName(r.Server.Name), silent: true}
+		l.servers[r.Server.ID] = s
+	}
+	switch {
+	case l.request.Stop:
+	case refusal != "" && refusal != s.refusal:
+		l.log.Warnf("Server %q does not watch: %s", s.name, displayText(refusal))
+	case refusal == "" && l.running && !s.isWatching():
+		l.log.Noticef("Server %q has joined the watch", s.name)
+	}
+	s.refusal, s.lastSeen, s.silent, s.stopped = refusal, time.Now(), false, m.Subject == l.inbox+"stop"
+	if !r.Data.Started.IsZero() {
+		l.recordStatus(s, r.Data)
+	}
+	return nil
+}
+
+// recordStatus stores a server's status, and adds what the server has counted since its previous one to the totals.
+func (l *watchLease) recordStatus(s *watchServer, status watch.Status) {
+	var before watch.Stats // a server counts from zero if its lease has expired in between
+	if status.Started.Equal(s.status.Started) {
+		before = s.status.Stats
+	}
+	l.totals.Reported += status.Reported - before.Reported
+	l.totals.Filtered += status.Filtered - before.Filtered
+	l.totals.Skipped += status.Skipped - before.Skipped
+	if status.Peers != nil {
+		l.peers, status.Peers = status.Peers, nil
+	}
+	s.status = status
+}
+
+// watchRefusal returns the error for a server's refusal to start a watch.
+func watchRefusal(server string, code int, description string) error {
+	err := fmt.Errorf("server %q refuses the watch: %s", server, displayText(description))
+	switch code {
+	case http.StatusForbidden:
+		return remedy.With(err, "%s", systemUserAdvice)
+	case http.StatusTooManyRequests:
+		return remedy.With(err, "stop one of them first; the server's log says who started each")
+	}
+	return err
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// Any number of paths takes bounded memory, and does not crowd out a late failure. [D-23]
+func TestWatchSummaryIsBounded(t *testing.T) {
+	var s watchSummary
+	for i := range 1000 {
+		s.add(fmt.Sprint("path ", i), &watch.Result{Duration: time.Duration(1+i%2*2) * time.Millisecond}, 0)
+	}
+	s.add("rare", &watch.Result{Failed: true}, 0)
+	paths := s.sortedPaths()
+	if len(paths) != maxSummaryPaths+2 || paths[0].text != "rare" || !strings.Contains(s.formatTable(), "900      2ms      3ms  other paths\n") {
+		t.Errorf("%d paths:\n%s", len(paths), s.formatTable())
+	}
+	if got := s.describeCounts(watch.Stats{Reported: 1008}, new(watch.Spec)); !strings.Contains(got, "7 missed") {
+		t.Errorf("results that never arrived are not counted: %s", got)
+	}
+}
+
+// A server whose lease has expired in between counts from zero again.
+func TestWatchTotalsSpanLeases(t *testing.T) {
+	var l watchLease
+	var s watchServer
+	for _, step := range [][2]uint64{{1, 5}, {1, 9}, {2, 3}} {
+		l.recordStatus(&s, watch.Status{Started: time.Unix(int64(step[0]), 0), Stats: watch.Stats{Skipped: step[1]}})
+	}
+	if l.totals.Skipped != 12 {
+		t.Errorf("%d left out, want 12", l.totals.Skipped)
+	}
+}
+
+// Whatever a result contains, it is one line that cannot control the terminal.
+func FuzzWatchOutput(f *testing.F) {
+	f.Add(`{"subject":"a\u001b","client":"\n","failed":true,"drops":["\r"],"receivers":2}`)
+	f.Add(`{"subject":"a","duration":9223372036854775807,"traces":[{"events":[{"type":"in"},{"type":"eg","kind":1,"hop":"1","name":"\n"},{"type":"js","error":"\n"}]}]}`)
+	f.Fuzz(func(t *testing.T, result string) {
+		var b strings.Builder
+		o := &watchOutput{p: &program{stdout: &b}, flags: new(watchFlags)}
+		if err := o.add([]byte(result)); err != nil || strings.ContainsAny(strings.TrimSuffix(b.String(), "\n"), "\r\n\x1b") {
+			t.Errorf("%q, %v", b.String(), err)
+		}
+	})
+}

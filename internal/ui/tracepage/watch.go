@@ -1,0 +1,64 @@
+package tracepage
+
+import (
+	_ "embed"
+	"fmt"
+	"html/template"
+	"io"
+	"strings"
+	"time"
+)
+
+// maxWatchExampleBytes limits the total size of the traces in the page of a watch. Further paths have no trace.
+const maxWatchExampleBytes = 8 << 20
+
+var (
+	//go:embed watch.html
+	watchHTML string
+	//go:embed watch.css
+	watchCSS string
+)
+
+var watchTemplate = template.Must(template.New("watch").Funcs(template.FuncMap{"clean": Clean, "duration": formatDuration}).Parse(watchHTML))
+
+// WatchReport is the summary of a watch. [D-23]
+type WatchReport struct {
+	Subject string
+	About   string // which messages were watched
+	Counts  string // how many were shown and left out
+	Notes   []string
+	Paths   []WatchPath
+}
+
+// WatchPath describes the watched messages that took the same path.
+type WatchPath struct {
+	Text      string
+	Count     uint64
+	Mean, Max time.Duration
+	Failed    bool
+	Example   *Report // one of the messages, or nil
+}
+
+// WatchHTML writes the summary of a watch to w as a self-contained HTML page. Each path opens to the page of its example.
+func WatchHTML(w io.Writer, r *WatchReport) error {
+	p := struct {
+		*WatchReport
+		Mark, Policy string
+		Style        template.CSS
+		Failed       bool
+		Examples     []string // a page for each path, or ""
+	}{WatchReport: r, Mark: Mark, Style: template.CSS(Style() + watchCSS), Examples: make([]string, len(r.Paths))}
+	// The frames inherit this page's policy, so it must allow their style and script too.
+	p.Policy = strings.Replace(Policy(), "style-src", fmt.Sprintf("style-src '%s'", cspHash(string(p.Style))), 1)
+	size := 0
+	for i, path := range r.Paths {
+		p.Failed = p.Failed || path.Failed
+		var b strings.Builder
+		if path.Example != nil && size < maxWatchExampleBytes && HTML(&b, path.Example) == nil {
+			// Without a base, the example's links to its own rows would load this page into the frame.
+			p.Examples[i] = strings.Replace(b.String(), "<head>", `<head><base href="about:srcdoc">`, 1)
+			size += b.Len()
+		}
+	}
+	return watchTemplate.Execute(w, p)
+}
