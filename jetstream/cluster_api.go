@@ -57,7 +57,7 @@ func (r *request) claimResponse() (bool, *api.Error) {
 		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
 	ours, err := r.shouldRespond(ce)
-	return ours && ce.dedupe.Admit(r.reply, scope, r.MayBeDuplicate), err
+	return ours && ce.dedupe.Admit(r.reply, scope, r.MayBeDuplicate, r.arrived), err
 }
 
 // maxHeldRequests is the maximum number of requests that may be waiting for a leader.

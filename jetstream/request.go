@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -31,6 +32,7 @@ type request struct {
 	endpoint        *endpoint       // the matching entry of endpoints
 	responded       bool            // the response was sent, or is left to another server
 	fromLocalClient bool            // the client is connected to this server
+	arrived         time.Time       // when the request was queued; zero if another server forwarded it
 	needsRepeater   bool            // the request came from a local service import, and must still be registered with rpc.Repeater
 	wasHeld         bool            // the request has already been delayed once to wait for a leader
 	forwardingInfo                  // set if another server forwarded the request
@@ -140,7 +142,7 @@ func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core
 	}
 	r := &request{
 		engine: e, subject: string(m.Subject), tokens: strings.Split(rest, "."), reply: string(m.Reply),
-		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
+		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()), arrived: time.Now(),
 	}
 	from, imported := p.Requester(m)
 	r.clientAccount, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && !m.Trace.Requested()

@@ -272,7 +272,7 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	}
 	// Mark the client's delete request as handled. This server may also receive that request directly, after the
 	// deletion. It must not respond with "not found" in that case.
-	r.Dedupe.Admit(q.Reply, q.Stream, false)
+	r.Dedupe.Admit(q.Reply, q.Stream, false, time.Time{})
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }

@@ -21,8 +21,12 @@ type Dedupe struct {
 // requestKey identifies a request by its reply subject, within a scope such as a stream.
 type requestKey struct{ reply, scope string }
 
-// dedupeWindow is the minimum time for which a request is remembered.
-const dedupeWindow = 5 * time.Second
+const (
+	// dedupeWindow is the minimum time for which a request is remembered.
+	dedupeWindow = 5 * time.Second
+	// maxDedupeWindow takes its place while the queue is behind.
+	maxDedupeWindow = time.Minute
+)
 
 // Admit reports whether a request should be handled. It returns false for a duplicate: a request whose reply subject
 // was already admitted in the same scope, such as the same stream.
@@ -30,13 +34,16 @@ const dedupeWindow = 5 * time.Second
 // A client may reuse one reply subject for many requests, so a repeated reply subject counts as a duplicate in only
 // two cases: if a service import generated the subject, or if mayBeDuplicate is true. The caller passes true for a
 // request that another server has held back and then forwarded.
-func (d *Dedupe) Admit(reply, scope string, mayBeDuplicate bool) bool {
+//
+// The arrived argument is when the request joined this server's queue, or zero if it bypassed the queue. Only these times
+// age the remembered requests, so that a duplicate is still recognized after a long wait in the queue.
+func (d *Dedupe) Admit(reply, scope string, mayBeDuplicate bool, arrived time.Time) bool {
 	if reply == "" {
 		return true
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now := time.Now(); now.Sub(d.rotatedAt) > dedupeWindow {
+	if now := time.Now(); arrived.Sub(d.rotatedAt) > dedupeWindow || now.Sub(d.rotatedAt) > maxDedupeWindow {
 		d.rotatedAt, d.previous, d.current = now, d.current, make(map[requestKey]struct{})
 	}
 	// A gateway may add a prefix to the reply subject. Strip it, because the same request has no prefix when another
