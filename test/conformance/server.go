@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -127,10 +128,14 @@ func (s *server) readServerID(tlsFirst bool) error {
 	return err
 }
 
-// closeServerIDConn closes the connection of readServerID. If the server logs connections, it waits for the line about that,
+// closeServerIDConn closes the connection of readServerID, and waits until the server has closed its side, so that it no
+// longer counts against max_connections. If the server logs connections, it also waits for the line about that,
 // which could otherwise appear among the lines of a later step.
 func (s *server) closeServerIDConn(conn net.Conn) {
 	label := regexp.QuoteMeta(conn.LocalAddr().String()) + ` - cid:\d+ - .*connection `
+	if tcp, ok := conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && conn.SetDeadline(time.Now().Add(waitTimeout)) == nil {
+		_, _ = io.Copy(io.Discard, conn) // a reset also shows that the server has closed its side
+	}
 	_ = conn.Close() // nothing was written
 	if regexp.MustCompile(label + "created").MatchString(s.log()) {
 		closed := regexp.MustCompile(label + "closed")

@@ -130,7 +130,8 @@ func (c *cabledCluster) createBucket(name string) jetstream.KeyValue {
 	var kv jetstream.KeyValue
 	retry(c.t, "the bucket is created", func(ctx context.Context) (err error) {
 		if kv, err = c.admin.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, Replicas: 3, History: 5, Placement: onReplicas}); err == nil {
-			_, err = kv.PutString(ctx, "k", "old")
+			// An attempt that timed out may have stored the value, and tests count on its revision being 1.
+			_, err = c.admin.Publish(ctx, "$KV."+name+".k", []byte("old"), jetstream.WithMsgID("old"))
 		}
 		return err
 	})
