@@ -152,7 +152,7 @@ func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	}
 	lines, ok := e.lines[at.File]
 	if !ok {
-		if text, err := textfile.ReadKeyMaterial(at.File); err == nil {
+		if text, err := textfile.ReadLenient(at.File); err == nil {
 			lines = strings.Split(redact.Config(string(text)), "\n")
 		}
 		e.lines[at.File] = lines

@@ -18,6 +18,7 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/natsstore"
@@ -192,7 +193,7 @@ func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) 
 // configuration. For stream configurations, it adds them to the streams map and returns nil. For a server
 // configuration, it copies the encryption settings to f and returns the server options.
 func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
-	text, err := os.ReadFile(name)
+	text, err := textfile.ReadLenient(name)
 	if err != nil {
 		return nil, err
 	}

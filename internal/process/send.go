@@ -2,12 +2,13 @@ package process
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
 // signalsByCommand maps each command of the --signal flag to the signal that it sends. [C-12]
@@ -108,7 +109,7 @@ func resolvePid(s string) (int, error) {
 	if pid, err := strconv.Atoi(s); err == nil && pid > 0 {
 		return pid, nil
 	}
-	b, err := os.ReadFile(s)
+	b, err := textfile.ReadKeyMaterial(s)
 	if err != nil {
 		return 0, fmt.Errorf("invalid pid: %s", s)
 	}

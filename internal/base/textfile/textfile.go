@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -51,6 +52,32 @@ const maxKeyMaterialBytes = 64 << 20
 // Unlike Read, it accepts invalid UTF-8: decoders read only the ASCII between the BEGIN and END lines, so comments
 // outside those lines may be in any encoding.
 func ReadKeyMaterial(name string) ([]byte, error) {
+	text, err := ReadLenient(name)
+	return CleanKeyMaterial(text), err
+}
+
+// CleanKeyMaterial removes what editors, mail and concatenation add to certificates, keys and tokens, and what their
+// decoders do not accept: blanks and invisible characters around a line, empty lines, and line endings other than LF.
+func CleanKeyMaterial(text []byte) (clean []byte) {
+	for line := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if line = bytes.TrimFunc(line, isInvisible); len(line) == 0 {
+			continue
+		}
+		if bytes.HasPrefix(line, []byte("---")) {
+			line = bytes.ReplaceAll(line, []byte("\u00a0"), []byte(" "))
+			// Files that lack a final newline run together when they are concatenated.
+			line = bytes.ReplaceAll(line, []byte("----------BEGIN"), []byte("-----\n-----BEGIN"))
+		}
+		clean = append(append(clean, line...), '\n')
+	}
+	return clean
+}
+
+// isInvisible reports whether r is white space, a control character or a format character, such as a byte-order mark.
+func isInvisible(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Cc, unicode.Cf) }
+
+// ReadLenient is like Read, but returns a file in an unknown encoding as it is.
+func ReadLenient(name string) ([]byte, error) {
 	raw, err := readAll(name, maxKeyMaterialBytes)
 	if err != nil {
 		return nil, err

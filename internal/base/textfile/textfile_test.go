@@ -89,3 +89,19 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func FuzzCleanKeyMaterial(f *testing.F) {
+	const pasted = " -----END\u00a0A----------BEGIN B----- \r\r\n\ufeffabc\u200b\x1a"
+	if got := string(textfile.CleanKeyMaterial([]byte(pasted))); got != "-----END A-----\n-----BEGIN B-----\nabc\n" {
+		f.Errorf("got %q", got)
+	}
+	f.Add([]byte(pasted))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		clean := "\n" + string(textfile.CleanKeyMaterial(text))
+		for _, left := range []string{"\r", "\n\n", " \n", "\n "} {
+			if strings.Contains(clean, left) {
+				t.Errorf("%q is left in %q", left, clean)
+			}
+		}
+	})
+}
