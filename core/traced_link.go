@@ -38,6 +38,9 @@ func (p *Publisher) sendWithHop(t *linkTarget, m *Msg) (e trace.Egress, failed s
 			failed = trace.NotDeliveredNoSupport
 		}
 	}
+	if failed == "" && r.Only() && c.peerMightExecute(p.localSubject(t.renamingImport, m.Subject)) {
+		failed = trace.NotDeliveredWouldExecute
+	}
 	if failed == "" {
 		failed = p.sendHopCopy(t, m, &e)
 	}
@@ -90,4 +93,11 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	failed := p.sendToTarget(t, n)
 	p.Pop()
 	return failed
+}
+
+// peerMightExecute reports whether the other server of the link c might act on a trace-only message with the given
+// subject. The releases of midge that ignore such messages are those that announce watches. [trace.md 13]
+func (c *Conn) peerMightExecute(subject []byte) bool {
+	peer := c.tracePeer.Load()
+	return (peer == nil || !peer.Watches) && trace.IsServiceSubject(string(subject))
 }

@@ -29,11 +29,17 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 		dst = r.appendEvent(dst, &r.events[i], start)
 	}
 	dst = append(dst, ']')
+	if r.marksMidge(s) {
+		dst = append(dst, `,"midge":true`...)
+	}
 	if r.export != nil {
 		dst = r.export.appendSpan(dst)
 	}
 	return append(dst, '}')
 }
+
+// marksMidge returns the value of [Message.Midge]. Only an opaque domain has no id.
+func (r *Recorder) marksMidge(s *Server) bool { return r.headers.Detail && s.ID != "" }
 
 // appendRequest appends the members of the JSON object "request", which describes the traced message. [T-20]
 func (r *Recorder) appendRequest(dst []byte) []byte {

@@ -30,6 +30,10 @@ type Message struct {
 	// Span identifies the server's OpenTelemetry span, in the form "<trace id>-<span id>-<flags>". It is empty unless
 	// the server exports spans itself. [O-22]
 	Span string `json:"span"`
+
+	// Midge is set if the message had the [DetailHeader] and the server is a midge on which trace-only messages have no
+	// effect. An opaque domain is always such a server, and does not set it. [trace.md 13]
+	Midge bool `json:"midge,omitempty"`
 }
 
 // ServerInfo describes the server that published the trace message.

@@ -26,6 +26,7 @@ var faults = map[string]fault{
 	trace.NotDeliveredAutoUnsubscribe:       {"", "has enough", "it has had as many messages as it asked for"},
 	trace.NotDeliveredFastProducer:          {"", "too slow", "it reads too slowly"},
 	trace.NotDeliveredNoSupport:             {"", "cannot trace", "it cannot trace, and the message was only to be traced"},
+	trace.NotDeliveredWouldExecute:          {"", "would execute", "it might execute the request, which was only to be traced"},
 	trace.NotDeliveredTooLarge:              {"", "too large", "the message is larger than its max_payload"},
 	trace.NotDeliveredControlLine:           {"", "too long", "subject, reply and queue groups do not fit into its control line"},
 	"maximum messages exceeded":             {"", "full", "it has as many messages as its max_msgs allows"},
