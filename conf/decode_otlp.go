@@ -33,7 +33,7 @@ var otlpFields = block[OTLP]{
 	"url":         stringOption(func(o *OTLP) *string { return &o.URL }),
 	"headers":     func(d *decoder, o *OTLP, f *field) { o.Headers = d.stringMap(f) },
 	"compression": stringOption(func(o *OTLP) *string { return &o.Compression }),
-	"timeout":     durationOption(func(o *OTLP) *time.Duration { return &o.Timeout }),
+	"timeout":     decodeOTLPTimeout,
 	"tls": func(d *decoder, o *OTLP, f *field) {
 		if t, ok := typedValue[*tree](d, f); ok {
 			decodeBlock(d, otlpTLSFields, o, t, unknownTLSKey)
@@ -66,6 +66,14 @@ func decodeOTLPLimit(d *decoder, o *OTLP, f *field) {
 		d.fail(f.Pos, "%s value can not be negative", f.Key)
 	case o.Limit == 0:
 		o.Limit = -1
+	}
+}
+
+// decodeOTLPTimeout decodes the timeout option of the otlp block, where 0 means no limit.
+func decodeOTLPTimeout(d *decoder, o *OTLP, f *field) {
+	durationOption(func(o *OTLP) *time.Duration { return &o.Timeout })(d, o, f)
+	if o.Timeout == 0 {
+		o.Timeout = OTLPNoTimeout
 	}
 }
 

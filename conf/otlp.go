@@ -125,3 +125,6 @@ func isHeaderName(s string) bool {
 	}
 	return s != ""
 }
+
+// OTLPNoTimeout is the value of OTLP.Timeout for requests without a time limit, since zero selects the default.
+const OTLPNoTimeout time.Duration = 100 * 365 * 24 * time.Hour

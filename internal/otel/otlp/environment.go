@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/midge-nats/midge/conf"
 )
@@ -26,14 +27,18 @@ const exporterEnvPrefix = "OTEL_EXPORTER_OTLP_"
 // exportEnabled reports whether span export is enabled. An endpoint variable alone does not enable it, because some
 // platforms set that variable in every container. [O-11]
 func (e *environment) exportEnabled(given *conf.OTLP) bool {
-	if strings.EqualFold(e.get("OTEL_SDK_DISABLED"), "true") {
+	disabled := false
+	if readEnv(e, &disabled, parseBool, "OTEL_SDK_DISABLED"); disabled {
 		return false
+	}
+	exporters := strings.FieldsFunc(strings.ToLower(e.get("OTEL_TRACES_EXPORTER")), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	if slices.ContainsFunc(exporters, func(s string) bool { return s != "otlp" && s != "none" }) {
+		e.warn("OTEL_TRACES_EXPORTER names an exporter that is ignored: only otlp and none are supported")
 	}
 	if given != nil {
 		return !given.Off
 	}
-	exporters := strings.Split(e.get("OTEL_TRACES_EXPORTER"), ",")
-	return slices.ContainsFunc(exporters, func(s string) bool { return strings.TrimSpace(s) == "otlp" })
+	return slices.Contains(exporters, "otlp")
 }
 
 // fillSettings fills the unset fields of s from environment variables.
@@ -48,7 +53,7 @@ func (e *environment) fillSettings(s *Settings) {
 		readEnv(e, &s.Compression, parseCompression, exporterEnvPrefix+"TRACES_COMPRESSION", exporterEnvPrefix+"COMPRESSION")
 	}
 	if s.Timeout == 0 {
-		readEnv(e, &s.Timeout, parseMillis, exporterEnvPrefix+"TRACES_TIMEOUT", exporterEnvPrefix+"TIMEOUT")
+		readEnv(e, &s.Timeout, parseTimeout, exporterEnvPrefix+"TRACES_TIMEOUT", exporterEnvPrefix+"TIMEOUT")
 	}
 	if s.CAFile == "" {
 		readEnv(e, &s.CAFile, parseText, exporterEnvPrefix+"TRACES_CERTIFICATE", exporterEnvPrefix+"CERTIFICATE")
@@ -90,7 +95,11 @@ func (e *environment) endpoint() *url.URL {
 // that midge supports. [O-12]
 func (e *environment) checkProtocol() {
 	for _, name := range []string{exporterEnvPrefix + "TRACES_PROTOCOL", exporterEnvPrefix + "PROTOCOL"} {
-		if v := e.get(name); v != "" && v != "http/protobuf" {
+		v := strings.TrimSpace(e.get(name))
+		if strings.EqualFold(v, "http/protobuf") {
+			return
+		}
+		if v != "" {
 			e.warn("%s is ignored: spans are sent as http/protobuf, which collectors take on port 4318", name)
 			return
 		}
@@ -105,7 +114,7 @@ func (e *environment) warn(format string, args ...any) {
 // warning for each invalid variable that it skips.
 func readEnv[T any](e *environment, to *T, parse func(string) (T, error), names ...string) {
 	for _, name := range names {
-		value := e.get(name)
+		value := strings.TrimSpace(e.get(name))
 		if value == "" {
 			continue
 		}
@@ -152,7 +161,15 @@ func parsePairs(s string) (map[string]string, error) {
 // parseText accepts any value unchanged.
 func parseText(s string) (string, error) { return s, nil }
 
+func parseBool(s string) (bool, error) {
+	if s = strings.ToLower(s); s != "true" && s != "false" {
+		return false, fmt.Errorf("it has to be true or false")
+	}
+	return s == "true", nil
+}
+
 func parseCompression(s string) (string, error) {
+	s = strings.ToLower(s)
 	if s != conf.OTLPGzip && s != conf.OTLPNoCompression {
 		return "", fmt.Errorf("it has to be gzip or none")
 	}
@@ -168,6 +185,14 @@ func parseMillis(s string) (time.Duration, error) {
 		return 0, fmt.Errorf("it has to be a number of milliseconds, up to a day")
 	}
 	return time.Duration(n) * time.Millisecond, nil
+}
+
+// parseTimeout is like parseMillis, but takes 0, and any time longer than a day, for no limit.
+func parseTimeout(s string) (time.Duration, error) {
+	if n, err := strconv.ParseUint(s, 10, 64); err == nil && (n == 0 || n > maxMillis) {
+		return conf.OTLPNoTimeout, nil
+	}
+	return parseMillis(s)
 }
 
 // maxEnvCount is the largest queue or batch size, in spans, that an environment variable may set. Queues and batches are

@@ -31,7 +31,9 @@ type target struct {
 	version    string // midge's version, for the User-Agent header
 	transport  http.RoundTripper
 	secrets    secrets
-	gzipWriter *gzip.Writer // reused, because a gzip.Writer is far larger than a request
+	ctx        context.Context    // for its requests
+	cancel     context.CancelFunc // may be called from any goroutine
+	gzipWriter *gzip.Writer       // reused, because a gzip.Writer is far larger than a request
 }
 
 // newTransport makes a transport with a single connection. [O-30] [O-31]
@@ -58,8 +60,8 @@ type response struct {
 }
 
 // post sends a batch once and waits for the response.
-func (t *target) post(ctx context.Context, batch []queuedSpan) response {
-	ctx, cancel := context.WithTimeout(ctx, t.settings.Timeout)
+func (t *target) post(batch []queuedSpan) response {
+	ctx, cancel := context.WithTimeout(t.ctx, t.settings.Timeout)
 	defer cancel()
 	body, err := proto.Marshal(newRequest(batch))
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
 
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
@@ -52,6 +53,7 @@ type Sender struct {
 	retry         retryState
 	batchSize     batchSize
 	outage        outage
+	warning       lastWarning
 }
 
 // NewSender starts a sender. The caller has to close it.
@@ -70,7 +72,14 @@ func (s *Sender) Configure(next *Settings) {
 		t.transport = newTransport(next.TLS)
 	}
 	s.queue.resize(next.Queue)
-	s.target.Store(t)
+	// A request without a time limit could keep the sender from ever using the next settings, so they cancel it.
+	t.ctx, t.cancel = s.ctx, func() {}
+	if next.Timeout == conf.OTLPNoTimeout {
+		t.ctx, t.cancel = context.WithCancel(s.ctx)
+	}
+	if old := s.target.Swap(t); old != nil {
+		old.cancel()
+	}
 	s.wakeUp()
 }
 
@@ -195,7 +204,10 @@ func (s *Sender) sendBatch(batch []queuedSpan) {
 		if first.IsZero() {
 			first = time.Now()
 		}
-		a := s.currentTarget.post(s.ctx, batch)
+		a := s.currentTarget.post(batch)
+		if a.err != nil && s.currentTarget.ctx.Err() != nil && s.ctx.Err() == nil {
+			continue // Configure has canceled the request
+		}
 		if !a.isRetryable() && !(s.opts.RetryForever && a.isConfigError()) {
 			s.finishBatch(batch, a)
 			return
@@ -252,6 +264,7 @@ func (s *Sender) finishBatch(batch []queuedSpan, a response) {
 	s.recordOutcome(batch, Sent, rejected)
 	if rejected == 0 {
 		s.outage.end(s.opts.Log, "Spans reach the collector again")
+		s.warning.record(s.opts.Log, s.currentTarget, a.errorText, time.Now())
 	}
 }
 

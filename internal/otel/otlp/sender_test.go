@@ -447,3 +447,33 @@ func TestFailureAtNewAddressIsLogged(t *testing.T) {
 		b.Close(time.Second)
 	})
 }
+
+// A partial success without rejected spans is a warning, which is logged once. [O-34]
+func TestCollectorWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, conf.OTLP{}, reply{status: 200, body: partialSuccessBody(0, "quota nearly used")})
+		for range 3 {
+			b.Add(spans("a"), nil)
+			<-time.After(time.Hour)
+		}
+		b.Close(time.Second)
+		if len(b.log.Lines()) != 1 || !b.log.Has("quota nearly used") || b.Count(Sent) != 3 {
+			t.Errorf("%s, log:\n%s", b.counts(), b.log)
+		}
+	})
+}
+
+// Without a timeout the sender waits for a slow collector, but not beyond a change of its settings.
+func TestNoTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := reply{status: 200, delay: time.Hour}
+		b := start(t, conf.OTLP{Timeout: conf.OTLPNoTimeout, Batch: 1}, slow, slow, reply{status: 200})
+		b.Add(spans("a", "b"), nil)
+		<-time.After(time.Hour + time.Minute)
+		b.Configure(settings(t, conf.OTLP{}))
+		b.Close(time.Second)
+		if got, want := b.requests(), "0s a; 1h0m0s b; 1h1m0s b"; got != want || b.Count(Sent) != 2 {
+			t.Errorf("requests %q, want %q; %s", got, want, b.counts())
+		}
+	})
+}

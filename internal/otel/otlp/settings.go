@@ -38,7 +38,7 @@ const (
 func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warnings []string, err error) {
 	env := environment{get: getenv}
 	if !env.exportEnabled(given) {
-		return nil, nil, nil
+		return nil, env.warnings, nil
 	}
 	s = new(Settings)
 	if given != nil {

@@ -46,7 +46,7 @@ func TestResolve(t *testing.T) {
 		"an address switches not on": {nil, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318"}, "off", ""},
 		"switched on by the environment": {nil, []string{on, "OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318/"},
 			"http://c:4318/v1/traces" + defaultSettingsText, ""},
-		"among other exporters":           {nil, []string{"OTEL_TRACES_EXPORTER=console, otlp"}, "http://localhost:4318/v1/traces" + defaultSettingsText, ""},
+		"among other exporters":           {nil, []string{"OTEL_TRACES_EXPORTER=console, otlp"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "only otlp and none"},
 		"switched off by the file":        {&conf.OTLP{Off: true}, []string{on}, "off", ""},
 		"switched off by the environment": {&conf.OTLP{}, []string{"OTEL_SDK_DISABLED=TRUE"}, "off", ""},
 		"defaults":                        {&conf.OTLP{}, nil, "http://localhost:4318/v1/traces" + defaultSettingsText, ""},
@@ -117,6 +117,27 @@ func TestResolveRefuses(t *testing.T) {
 		}
 		if err != nil && strings.Contains(strings.ReplaceAll(err.Error(), broken, ""), "secret") {
 			t.Errorf("an error tells a secret: %v", err)
+		}
+	}
+}
+
+// Values count in any letter case, unknown ones get a warning, and a timeout of 0 is no limit. [O-10]
+func TestEnvironmentAsTyped(t *testing.T) {
+	env := map[string]string{
+		"OTEL_TRACES_EXPORTER": "OTLP", "OTEL_SDK_DISABLED": "False", "OTEL_EXPORTER_OTLP_COMPRESSION": "None\r",
+		"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL": "HTTP/Protobuf", "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc",
+		"OTEL_EXPORTER_OTLP_TIMEOUT": "0", "OTEL_EXPORTER_OTLP_ENDPOINT": "HTTP://c:4318 ",
+	}
+	getenv := func(name string) string { return env[name] }
+	s, warnings, err := Resolve(nil, getenv)
+	if err != nil || len(warnings) > 0 || s == nil || s.Compression != conf.OTLPNoCompression || s.Timeout != conf.OTLPNoTimeout {
+		t.Fatalf("%s, %q, %v", describeSettings(s), warnings, err)
+	}
+	for _, name := range []string{"OTEL_TRACES_EXPORTER", "OTEL_SDK_DISABLED", "OTEL_EXPORTER_OTLP_COMPRESSION", "OTEL_EXPORTER_OTLP_PROTOCOL"} {
+		env = map[string]string{"OTEL_TRACES_EXPORTER": "otlp"}
+		env[name] = "yes"
+		if _, warnings, _ := Resolve(nil, getenv); len(warnings) != 1 || !strings.HasPrefix(warnings[0], name) {
+			t.Errorf("%s=yes: warnings %q", name, warnings)
 		}
 	}
 }

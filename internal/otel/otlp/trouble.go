@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"time"
 )
 
 // outage tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
@@ -34,6 +35,26 @@ func (t *outage) end(log Log, what string) {
 		log.Noticef("%s; lost: %d", what, t.lostSpans)
 	}
 	*t = outage{}
+}
+
+// warningInterval is the shortest time between two of a collector's warnings in the log.
+const warningInterval = time.Minute
+
+// lastWarning is the latest logged warning of a collector that has accepted all spans. [O-34]
+type lastWarning struct {
+	text string
+	at   time.Time
+}
+
+// record logs a warning, unless it is empty, repeats the last one or follows it too soon.
+func (w *lastWarning) record(log Log, from *target, text string, now time.Time) {
+	if log == nil || text == "" || now.Sub(w.at) < warningInterval {
+		return
+	}
+	if text = from.secrets.quote(text); text != w.text {
+		*w = lastWarning{text, now}
+		log.Warnf("The collector %s accepts spans, but warns: %s", from.settings.Address(), text)
+	}
 }
 
 // describeFailure describes a failed request for the log, with advice for the operator if there is any.

@@ -32,7 +32,7 @@ var faultRules = []faultRule{
 	{trace.EgressType, []string{"subscription is closed"}, fault{kind: "subscription_closed"}},
 	{trace.EgressType, []string{"client is closed"}, fault{kind: "client_closed"}},
 	{trace.EgressType, []string{"auto-unsubscribe exceeded"}, fault{kind: "unsubscribed"}},
-	{trace.EgressType, []string{trace.NotDeliveredNoSupport}, fault{kind: "no_trace_support"}},
+	{trace.EgressType, []string{trace.NotDeliveredNoSupport, trace.NotDeliveredWouldExecute}, fault{kind: "no_trace_support"}},
 	{trace.EgressType, []string{"Message delivered but remote does not", trace.DeliveredUntraced}, fault{}},
 	{trace.EgressType, []string{trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine}, fault{kind: "limit_exceeded"}},
 	{trace.JetStreamType, []string{"duplicate"}, fault{isDuplicate: true}},
@@ -47,7 +47,7 @@ const slowConsumer = "slow_consumer"
 
 // findFault classifies the error text of e. It returns the zero fault if e has no error.
 func findFault(e *trace.Event) fault {
-	if e.Error == "" {
+	if e.Error == "" || trace.IsWarning(e.Error) {
 		return fault{}
 	}
 	for _, r := range faultRules {

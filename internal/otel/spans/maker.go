@@ -118,7 +118,9 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 		operation = "probe"
 	}
 	s.Name = operation
-	if m.Server.Name != m.Server.ID {
+	if m.IsOpaque() {
+		s.Name = operation + " " + sanitizeText(m.Server.Cluster)
+	} else if m.Server.Name != m.Server.ID {
 		s.Name = strings.TrimSpace(operation + " " + sanitizeText(m.Server.Name))
 	}
 	if s.ParentSpanId != nil {
@@ -142,7 +144,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	counted := countEgresses(m)
 	a.addInt(deliveriesKey, counted.deliveries)
 	a.addInt(forwardsKey, counted.forwards)
-	a.addFlag(noInterestKey, m.Position() == trace.Origin && in.Error == "" && !counted.hasInterest)
+	a.addFlag(noInterestKey, m.Position() == trace.Origin && in.Error == "" && !counted.hasInterest && !m.IsOpaque())
 	k.addFault(s, &a, serverFault(m))
 	s.Attributes = a.list
 	s.Events, s.DroppedEventsCount = k.makeEvents(m)

@@ -50,11 +50,17 @@ func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 
 // ParentSpanID returns the id of the span that directly precedes this server's span: the span of the previous server,
 // or of the publisher. Unless the message's headers name that span, its id is derived by hashing. [O-19]
+//
+// A private tracing domain is skipped, because it has no span if it is silent, and that cannot be seen from here. [D-11]
 func (p *Place) ParentSpanID() trace.SpanID {
-	if p.Position == trace.Origin || parentPosition(p.Position) == p.HeaderSpanPosition {
+	at := p.Position
+	for trace.LeftDomain(at) && parentPosition(at) != p.HeaderSpanPosition {
+		at = parentPosition(at)
+	}
+	if at == trace.Origin || parentPosition(at) == p.HeaderSpanPosition {
 		return p.HeaderSpan
 	}
-	return p.spanIDAt(parentPosition(p.Position))
+	return p.spanIDAt(parentPosition(at))
 }
 
 // spanIDAt computes the span id for the server that has the given hop id on the same message's path.
@@ -85,9 +91,9 @@ func messageKey(r *trace.Request) string {
 	return hashToSpanID(append(lines, strconv.Itoa(size))).String()
 }
 
-// changedByServers reports whether servers may add or change the named header when they forward a message.
+// changedByServers reports whether servers may add, change or remove the named header when they forward a message.
 func changedByServers(name string) bool {
-	return strings.HasPrefix(name, "Nats-Trace-") || name == "Nats-Request-Info" || name == trace.ParentHeader
+	return strings.HasPrefix(name, "Nats-Trace-") || name == "Nats-Request-Info" || name == trace.ParentHeader || name == trace.ViewHeader
 }
 
 // deriveID hashes the given strings to a span id.

@@ -1,6 +1,7 @@
 package spans
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -55,6 +56,16 @@ type generation struct {
 	// first. One of these spans becomes the parent of the receiving server's span.
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
+
+	// lastForwards is like forwards, but ignores the message's key and holds only the latest span. It serves where one of
+	// two servers redacts headers, so that they report different keys for one message. [D-12]
+	lastForwards map[forwardKey]forwardingSpan
+}
+
+// forwardingSpan is the span of a server that forwarded a message.
+type forwardingSpan struct {
+	id       trace.SpanID
+	redacted bool // its trace message has redacted headers
 }
 
 // spanKey identifies a span across all traces.
@@ -75,7 +86,9 @@ type forwardKey struct {
 func hashServerName(name string) trace.SpanID { return hashToSpanID([]string{name}) }
 
 func newGeneration() generation {
-	return generation{assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID)}
+	return generation{
+		assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID), lastForwards: make(map[forwardKey]forwardingSpan),
+	}
 }
 
 // AssignIDs returns the ids for the spans of a trace message. It returns false if the message has no trace context, or
@@ -94,11 +107,18 @@ func (r *Registry) AssignIDsWithPlace(m *trace.Message, p *Place, now time.Time)
 	derived := p.ServerSpanID()
 	parent, noted := r.takeForwardingSpan(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
 	if !noted {
+		parent, noted = r.findAcrossRedaction(m, p)
+	}
+	if !noted {
 		parent = r.nearestAncestor(p)
 	}
 	id := derived
 	if r.isAssigned(spanKey{p.Trace, id}) {
-		id = deriveID("again", p.Trace.String(), id.String(), m.Server.ID, strconv.FormatUint(m.Server.Seq, 10))
+		seq := m.Server.Seq
+		if m.IsOpaque() {
+			seq = uint64(m.Ingress().Time.UnixNano()) // a domain has neither id nor sequence [D-6]
+		}
+		id = deriveID("again", p.Trace.String(), id.String(), m.Server.ID, strconv.FormatUint(seq, 10))
 		if r.isAssigned(spanKey{p.Trace, id}) {
 			return IDs{}, false
 		}
@@ -115,6 +135,7 @@ func (r *Registry) AssignIDsWithPlace(m *trace.Message, p *Place, now time.Time)
 // recordForwards records spanID as the parent span for each server that the message was forwarded to, according to the
 // trace message m.
 func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanID) {
+	redacted := hasRedactedHeader(m)
 	for i := range m.Events {
 		e := &m.Events[i]
 		if e.Type != trace.EgressType || !trace.IsPosition(e.Hop) || r.current.numForwards >= maxGenerationSize {
@@ -123,7 +144,35 @@ func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanI
 		key := forwardKey{spanKey{p.Trace, p.spanIDAt(e.Hop)}, hashServerName(e.Name)}
 		r.current.forwards[key] = append(r.current.forwards[key], spanID)
 		r.current.numForwards++
+		if len(r.current.lastForwards) < maxGenerationSize {
+			r.current.lastForwards[anyMessageTo(p, e.Hop, e.Name)] = forwardingSpan{spanID, redacted}
+		}
 	}
+}
+
+// anyMessageTo returns the key in lastForwards for the server with the given hop id and name.
+func anyMessageTo(p *Place, hop, server string) forwardKey {
+	return forwardKey{spanKey{p.Trace, p.HeaderSpan}, hashToSpanID([]string{hop, server})}
+}
+
+// findAcrossRedaction returns the span of the server that forwarded the message to m's server, if one of the two redacts
+// headers.
+func (r *Registry) findAcrossRedaction(m *trace.Message, p *Place) (trace.SpanID, bool) {
+	key := anyMessageTo(p, p.Position, m.Server.Name)
+	from, ok := r.current.lastForwards[key]
+	if !ok {
+		from, ok = r.older.lastForwards[key]
+	}
+	return from.id, ok && (from.redacted || hasRedactedHeader(m))
+}
+
+func hasRedactedHeader(m *trace.Message) bool {
+	for _, values := range m.Request.Header {
+		if slices.Contains(values, trace.Redacted) {
+			return true
+		}
+	}
+	return false
 }
 
 // takeForwardingSpan returns the span of the server that forwarded a message to the server identified by key, and removes
@@ -170,7 +219,7 @@ func (r *Registry) isAssigned(key spanKey) bool {
 
 // rotateGenerations forgets old span ids: when the current set of ids is old or full, it replaces the older set.
 func (r *Registry) rotateGenerations(now time.Time) {
-	full := len(r.current.assignedIDs) >= maxGenerationSize || r.current.numForwards >= maxGenerationSize
+	full := len(r.current.assignedIDs) >= maxGenerationSize || max(r.current.numForwards, len(r.current.lastForwards)) >= maxGenerationSize
 	if r.current.assignedIDs != nil && !full && now.Sub(r.generationStart) < generationLifetime {
 		return
 	}

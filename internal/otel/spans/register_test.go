@@ -312,3 +312,45 @@ func findTreeDefect(tree []node) string {
 	}
 	return ""
 }
+
+// The spans of outsiders form one tree across a private domain: for identical messages, although the domain redacts a
+// header and removes another, and if it is silent. [D-11]
+func TestOneTreeAcrossDomain(t *testing.T) {
+	seq := uint64(0)
+	message := func(server, hop, secret, to, nextHop string) *trace.Message {
+		seq++
+		m := &trace.Message{
+			Server: trace.ServerInfo{Name: server, ID: server, Seq: seq},
+			Request: trace.Request{Size: 500, Header: map[string][]string{
+				"traceparent": {"00-4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01"}, "Authorization": {secret},
+			}},
+			Events: []trace.Event{{Type: trace.InType, Time: time.Unix(int64(seq), 0)}, {Type: trace.EgressType, Name: to, Hop: nextHop}},
+		}
+		name, value := trace.ViewHeader, "full"
+		if hop != "" {
+			name, value, m.Events[0].Kind = trace.HopHeader, hop, trace.Leaf
+		}
+		m.Request.Header[name] = []string{value}
+		m.Request.Size += len(name + ": " + value + "\r\n")
+		return m
+	}
+	for _, partial := range []bool{false, true} {
+		for _, secret := range []string{"s", trace.Redacted} {
+			r := &Registry{SeesPartialTraces: partial}
+			for i := range 4 {
+				exit := fmt.Sprint("1.48201937", i)
+				hub := message("HUB", "1", secret, "WEST", exit)
+				hub.Server = trace.ServerInfo{Name: "HUB", Cluster: "acme"}
+				east, inside := mustAssignIDs(t, r, message("EAST", "", "s", "HUB", "1")), mustAssignIDs(t, r, hub)
+				if west := mustAssignIDs(t, r, message("WEST", exit, "s", "", "")); inside.Parent != east.Span.SpanID || west.Parent != inside.Span.SpanID {
+					t.Errorf("partial %v, header %q: the spans of message %d are no chain", partial, secret, i)
+				}
+			}
+		}
+		r := &Registry{SeesPartialTraces: partial}
+		east := mustAssignIDs(t, r, message("EAST", "", "s", "HUB", "1"))
+		if west := mustAssignIDs(t, r, message("WEST", "1.482019374", "s", "", "")); west.Parent != east.Span.SpanID {
+			t.Errorf("partial %v: the span behind a silent domain is not below the one before it", partial)
+		}
+	}
+}
