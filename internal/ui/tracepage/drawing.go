@@ -21,7 +21,7 @@ const (
 
 // The sizes of drawings: for a screen or a sheet of paper, and for a phone.
 var (
-	wideLayout   = diagram.Options{BoxWidth: 184, Width: 1060, Height: 1000}
+	wideLayout   = diagram.Options{BoxWidth: 184, Width: 1220, Height: 1000}
 	narrowLayout = diagram.Options{BoxWidth: 150, Width: 370}
 )
 
