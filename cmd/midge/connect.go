@@ -39,8 +39,9 @@ type connectFlags struct {
 	getenv func(string) string
 
 	// Set by connect.
-	loaded    *natsContext // nil if no context is used
-	publicKey string       // of a user who has a seed
+	loaded     *natsContext // nil if no context is used
+	jwtAccount string       // public key of the account of a user who has a JWT
+	publicKey  string       // of a user who has a seed
 }
 
 // register adds the connection flags to a command. Their defaults come from environment variables. Some of these

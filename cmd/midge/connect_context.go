@@ -143,7 +143,7 @@ func (c *connectFlags) readSecret(location string) ([]byte, error) {
 		if value == "" {
 			return nil, fmt.Errorf("variable %q is not set", variable)
 		}
-		return []byte(value), nil
+		return textfile.CleanKeyMaterial([]byte(value)), nil
 	}
 	return textfile.ReadKeyMaterial(strings.TrimPrefix(location, "file://"))
 }

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
-// userOptions returns the nats.go options that authenticate the user. It sets c.publicKey if the user has a key.
+// userOptions returns the nats.go options that authenticate the user. It sets c.publicKey and c.jwtAccount.
 func (c *connectFlags) userOptions() (o []nats.Option, err error) {
 	if c.user != "" {
 		o = append(o, nats.UserInfo(c.user, c.password))
@@ -33,6 +34,9 @@ func (c *connectFlags) userOptions() (o []nats.Option, err error) {
 	}
 	switch {
 	case token != "":
+		if claims, err := jwt.DecodeUserClaims(token); err == nil { // otherwise the server refuses it
+			c.jwtAccount = cmp.Or(claims.IssuerAccount, claims.Issuer)
+		}
 		o = append(o, nats.UserJWT(func() (string, error) { return token, nil }, sign))
 	case keys != nil:
 		o = append(o, nats.Nkey(c.publicKey, sign))

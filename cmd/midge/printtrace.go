@@ -20,9 +20,9 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 	if err != nil {
 		return fmt.Errorf("write trace: %w", err)
 	}
-	if !s.Collector.Complete() {
+	if s.Collector.Root().LacksTraces() {
 		fmt.Fprint(p.stdout, "\nThe trace is not complete: no response came from the servers marked as missing. They may not know\n"+
-			"this client's subscription yet, or the response was lost. Try a longer --timeout.\n")
+			"this client's subscription yet, the response was lost, or they keep traces private.\nTry a longer --timeout.\n")
 	}
 	return nil
 }
@@ -39,12 +39,9 @@ func (p *program) printTraceMermaid(_ tracer.Request, s *tracer.Message) error {
 func (p *program) printTraceJSON(r tracer.Request, s *tracer.Message) error {
 	e := json.NewEncoder(p.stdout)
 	e.SetIndent("", "  ")
-	err := e.Encode(struct {
-		Subject   string            `json:"subject"`
-		Delivered bool              `json:"delivered"`
-		Complete  bool              `json:"complete"`
-		Messages  []json.RawMessage `json:"messages"`
-	}{r.Subject, r.Deliver, s.Collector.Complete(), s.Raw})
+	err := e.Encode(&recording{
+		Subject: r.Subject, Reply: r.Reply, Size: len(r.Payload), Delivered: r.Deliver, Complete: s.Collector.Complete(), Messages: s.Raw,
+	})
 	if err != nil {
 		return fmt.Errorf("write traces: %w", err)
 	}

@@ -40,7 +40,9 @@ func (p *program) traceCommand() *cobra.Command {
 and how long each step takes.
 
 Works with every NATS server from 2.11 on. The message is only traced: no client
-receives it and no stream stores it, unless --deliver is given.`,
+receives it and no stream stores it, unless --deliver is given. Other servers than
+midge execute requests to themselves, such as $JS.ACK, even then, so there such
+subjects are refused.`,
 		Example: `  midge trace orders.new
   midge trace orders.new '{"n":1}' --server nats://10.0.0.5:4222 --creds me.creds
   midge trace orders.new '{"n":1}' --deliver --header Nats-Msg-Id:42
@@ -103,6 +105,7 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	}
 	for _, h := range f.header {
 		key, value, ok := strings.Cut(h, ":")
+		key = strings.TrimSpace(key)
 		if !ok || key == "" || strings.ContainsAny(h, "\r\n") {
 			return r, remedy.With(fmt.Errorf("header %q is not key:value", h), "such as --header Nats-Msg-Id:42")
 		}
@@ -160,7 +163,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	defer t.Conn().Close()
 	result, err := t.Trace(ctx)
 	if err != nil {
-		return published, err
+		return published, p.explainWithoutTrace(f, request, err)
 	}
 	show := p.printTrace
 	switch {
@@ -197,22 +200,4 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 		fmt.Fprintf(p.stdout, "\nDiagram: %s\n", strings.Join(files, ", "))
 	}
 	return why, unexplained
-}
-
-// fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
-// the configuration file or server that --explain names, and returns nil if that flag is not set.
-func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
-	if f.explain == "" {
-		return nil, nil
-	}
-	ask := &explainFlags{timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.user, Size: int64(len(r.Payload))}}
-	if ask.question.User == "" {
-		ask.question.Account = s.Collector.Root().Message.Ingress().Account
-	}
-	if strings.Contains(f.explain, "://") {
-		ask.connect.server = f.explain
-		return ask.explainFromServer()
-	}
-	ask.config = f.explain
-	return ask.explainFromConfig()
 }

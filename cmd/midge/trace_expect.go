@@ -1,32 +1,29 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"os"
+	"maps"
+	"regexp"
 	"slices"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
-
-// maxRecordingBytes is the maximum size of a recorded trace file, in bytes.
-const maxRecordingBytes = 64 << 20
 
 func (p *program) traceExpectCommand() *cobra.Command {
 	f, servers := &traceFlags{}, false
 	c := &cobra.Command{
 		Use:   "expect FILE",
 		Short: "Compare the path of a message with a recorded one",
-		Long: `Trace a message on the subject of a recorded trace, and compare its receivers: clients,
-queue groups, streams and accounts, and their clusters. If the path has changed, the
-differences are printed, with exit status 1.
+		Long: `Trace a message with the subject, headers and size of a recorded one, and compare its
+receivers: clients, queue groups, streams and accounts, and their clusters. If the path
+has changed, the differences are printed, with exit status 1.
 
 Times are ignored, and so is what servers choose for each message: the member of a queue
 group, and the server through which it enters another cluster. The message is only
@@ -44,11 +41,11 @@ traced, so nobody receives it.`,
 
 // compareWithRecording traces a new message on the subject of a recorded trace, and compares its path with the recorded one.
 func (p *program) compareWithRecording(f *traceFlags, file string, servers bool) error {
-	topic, recorded, err := readRecording(file)
+	recorded, err := readRecording(file)
 	if err != nil {
-		return remedy.With(fmt.Errorf("recorded trace %q: %w", file, err), "record one with midge trace SUBJECT --json >%s", file)
+		return remedy.With(fmt.Errorf("recorded trace: %w", err), "record one with midge trace SUBJECT --json >%s", file)
 	}
-	request, err := f.request([]string{topic})
+	request, err := recorded.request(f)
 	if err != nil {
 		return err
 	}
@@ -63,7 +60,9 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 	if err != nil {
 		return err
 	}
-	want, got := comparableSteps(recorded, servers), comparableSteps(result.Collector.Root(), servers)
+	topic, root := recorded.Subject, result.Collector.Root()
+	stable := stableNames(recorded.root, root)
+	want, got := comparableSteps(recorded.root, servers, stable), comparableSteps(root, servers, stable)
 	gone, added := subtractLines(want, got), subtractLines(got, want)
 	if len(gone)+len(added) == 0 {
 		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, formatCount(len(want), "step"))
@@ -79,54 +78,17 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 	return exitError(1)
 }
 
-// readRecording reads a file written by midge trace --json. It returns the traced subject and the root of the trace
-// tree.
-func readRecording(file string) (string, *link.Node, error) {
-	in, err := os.Open(file)
-	if err != nil {
-		return "", nil, err
-	}
-	defer func() { _ = in.Close() }() // the file is only read, so the error does not matter
-	data, err := io.ReadAll(io.LimitReader(in, maxRecordingBytes+1))
-	if err != nil {
-		return "", nil, err
-	}
-	if len(data) > maxRecordingBytes {
-		return "", nil, fmt.Errorf("larger than %d MB", maxRecordingBytes>>20)
-	}
-	var recording struct {
-		Subject  string
-		Complete bool
-		Messages []*trace.Message
-	}
-	if err := json.Unmarshal(data, &recording); err != nil {
-		return "", nil, err
-	}
-	var c link.Collector
-	for _, m := range recording.Messages {
-		c.Add(m)
-	}
-	root := c.Root()
-	switch {
-	case root == nil || !subject.ValidLiteral(recording.Subject):
-		return "", nil, fmt.Errorf("it contains no trace")
-	case !c.Complete():
-		return "", nil, fmt.Errorf("not all servers had responded")
-	}
-	return recording.Subject, root, nil
-}
-
 // comparableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
 // path, such as which queue group member was chosen. If the servers argument is true, the steps name the server of each
-// event; otherwise they name only its cluster.
-func comparableSteps(root *link.Node, servers bool) (list []string) {
+// event; otherwise they name only its cluster. The stable function maps each such name to the one to compare.
+func comparableSteps(root *link.Node, servers bool, stable func(string) string) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {
-		area, place := clusterOrServerName(n), clusterOrServerName(n)
-		if servers {
-			place = n.Message.Server.Name
+		area, place := stable(areaOf(n)), stable(areaOf(n))
+		if servers && n.Domain() == "" && !n.IsGap() {
+			place = stable(n.Message.Server.Name)
 		}
-		if in := n.Message.Ingress(); in.Error != "" {
+		if in := n.Message.Ingress(); in.Error != "" && !n.IsGap() {
 			add("%q: %s", place, in.Error)
 		}
 		for i := range n.Message.Events {
@@ -142,10 +104,12 @@ func comparableSteps(root *link.Node, servers bool) (list []string) {
 			case trace.JetStreamType:
 				add("%q: stream %q, subject %q%s", area, e.Stream, e.StoredSubject, outcome)
 			case trace.EgressType:
-				if child := n.Child(e); child != nil && clusterOrServerName(child) != area {
-					add("%q: by %v to %q%s", area, e.Kind, clusterOrServerName(child), outcome)
+				if child := n.Child(e); child != nil && areaOf(child) != areaOf(n) {
+					add("%q: by %v to %q%s", area, e.Kind, stable(areaOf(child)), outcome)
 				} else if child == nil && e.Kind != trace.Client {
-					add("%q: by %v to %q%s", place, e.Kind, e.Name, outcome)
+					add("%q: by %v to %q%s", place, e.Kind, stable(e.Name), outcome)
+				} else if child == nil && n.Domain() != "" {
+					add("%q: clients or streams inside", area)
 				} else if child == nil && e.Queue != "" && outcome == "" {
 					add("%q: queue group %q by subscription %q", area, e.Queue, e.Subscription)
 				} else if child == nil {
@@ -158,13 +122,42 @@ func comparableSteps(root *link.Node, servers bool) (list []string) {
 	return list
 }
 
-// clusterOrServerName returns the cluster name of the node's server, or the server name if the server is not in a
-// cluster.
-func clusterOrServerName(n *link.Node) string {
-	if s := &n.Message.Server; s.Cluster != "" {
-		return s.Cluster
+// areaOf returns the name of the node's cluster or opaque domain, or of its server if it has neither.
+func areaOf(n *link.Node) string {
+	if n.IsGap() {
+		return "(gap)"
 	}
-	return n.Message.Server.Name
+	return cmp.Or(n.Message.Server.Cluster, n.Message.Server.Name)
+}
+
+// generatedClusterName matches the random name that a cluster without a name gets at each start. A chosen name can have
+// this form too, but is then made of words, or is the same in both traces.
+var generatedClusterName = regexp.MustCompile(`^[0-9A-Za-z]{22}$`)
+
+// minGeneratedCapitals is how many of the 22 characters of a generated name are at least capitals or digits. A random
+// name has 13 on average, and fewer than this once in thousands of times.
+const minGeneratedCapitals = 5
+
+// stableNames returns a function that replaces the names that servers generate at each start, for a comparison of the
+// traces a and b.
+func stableNames(a, b *link.Node) func(string) string {
+	inA, inBoth := map[string]bool{}, map[string]bool{}
+	a.Walk(func(n *link.Node) { inA[n.Message.Server.Cluster] = true })
+	isCluster := maps.Clone(inA)
+	b.Walk(func(n *link.Node) {
+		name := n.Message.Server.Cluster
+		isCluster[name], inBoth[name] = true, inA[name]
+	})
+	return func(name string) string {
+		capitals := len(slices.DeleteFunc([]rune(name), unicode.IsLower))
+		switch {
+		case link.IsServerID(name):
+			return "(unnamed server)"
+		case isCluster[name] && !inBoth[name] && generatedClusterName.MatchString(name) && capitals >= minGeneratedCapitals:
+			return "(unnamed cluster)"
+		}
+		return name
+	}
 }
 
 // subtractLines returns the elements of a that are not in b. Each element of b cancels only one equal element of a.

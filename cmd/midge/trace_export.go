@@ -66,6 +66,9 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 			if c.Flags().Changed("limit") && f.otlp.Limit == 0 || f.stream != "" && !c.Flags().Changed("limit") {
 				f.otlp.Limit = -1 // no limit: either --limit is 0, or --stream was given without --limit
 			}
+			if c.Flags().Changed("otlp-timeout") && f.otlp.Timeout == 0 {
+				f.otlp.Timeout = conf.OTLPNoTimeout
+			}
 			return p.exportTraces(f, args)
 		},
 	}
@@ -88,7 +91,7 @@ func (f *exportFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&o.URL, "otlp", "", "`url` of the collector (default http://localhost:4318)")
 	flags.StringSliceVar(&f.headers, "headers", nil, "`key=value,...` to send to the collector")
 	flags.StringVar(&o.Compression, "compression", "", "gzip or none (default gzip)")
-	flags.DurationVar(&o.Timeout, "otlp-timeout", 0, "for one request to the collector (default 10s)")
+	flags.DurationVar(&o.Timeout, "otlp-timeout", 0, "for one request to the collector, 0 for no limit (default 10s)")
 	flags.StringVar(&o.CAFile, "otlp-ca", "", "`file` of the authority that signed the collector's certificate")
 	flags.StringVar(&o.CertFile, "otlp-cert", "", "client certificate `file` for the collector")
 	flags.StringVar(&o.KeyFile, "otlp-key", "", "private key `file` of that certificate")

@@ -97,7 +97,7 @@ func TestTraceRoute(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, out)
 		}
 	}
-	for args, want := range map[string]string{"foo --count 0": "1 to 1000 messages", "$JS.API.INFO": "which would execute each message as a request", "": "for example: midge trace route"} {
+	for args, want := range map[string]string{"foo --count 0": "1 to 1000 messages", "$JS.API.INFO": "might execute", "": "for example: midge trace route"} {
 		if status, _, errs := run(strings.Fields(args)...); status != 1 || !strings.Contains(errs, want) {
 			t.Errorf("%s: status %d, stderr %s", args, status, errs)
 		}

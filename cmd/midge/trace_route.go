@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -60,8 +59,6 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 		return err
 	case f.count < 1 || f.count > maxRouteCount:
 		return fmt.Errorf("--count %d: it takes 1 to %d messages", f.count, maxRouteCount)
-	case request.HasSideEffects():
-		return remedy.With(fmt.Errorf("%q is a service of the server, which would execute each message as a request", topic), "use midge trace %s, which sends one message", topic)
 	}
 	t, err := f.connectTracer(request)
 	if err != nil {
@@ -85,6 +82,7 @@ type routeServerStats struct {
 	name, ingressKind string          // ingressKind is the kind of connection that the messages arrived on
 	numSent           int             // messages sent to this server, whether or not their traces arrived
 	roundTrips        []time.Duration // round-trip times of the traces that arrived
+	isGap             bool            // a domain that sends no traces, so none are lost
 	children          []*routeServerStats
 }
 
@@ -110,7 +108,10 @@ func (r *routeReport) add(s *tracer.Message) {
 
 // visit records the server of the trace node n as a child of parent, and then visits the children of n.
 func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Message) {
-	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
+	name, by := n.Name(), n.Message.Ingress().Kind.String()
+	if n.IsGap() {
+		name = "gap"
+	}
 	i := slices.IndexFunc(parent.children, func(other *routeServerStats) bool { return other.name == name && other.ingressKind == by })
 	if i < 0 {
 		i = len(parent.children)
@@ -118,6 +119,7 @@ func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Me
 	}
 	here := parent.children[i]
 	here.numSent++
+	here.isGap = n.IsGap()
 	if back, ok := s.RoundTrips[n.Hop]; ok && !n.Missing {
 		here.roundTrips = append(here.roundTrips, back)
 	}
@@ -142,7 +144,7 @@ func (r *routeReport) countQueueDelivery(n *link.Node, e *trace.Event) {
 	if e.Name == "" {
 		name = fmt.Sprintf("client %d", e.CID)
 	}
-	r.groups[group][fmt.Sprintf("%s on %q", name, n.Message.Server.Name)]++
+	r.groups[group][fmt.Sprintf("%s on %q", name, n.Name())]++
 }
 
 // print writes the report to w. It returns an error if the report has no traces or if writing fails.
@@ -180,7 +182,11 @@ func (s *routeServerStats) print(w io.Writer, depth int) {
 		slices.Sort(s.roundTrips)
 		median, worst = s.roundTrips[len(s.roundTrips)/2].Round(time.Microsecond).String(), s.roundTrips[len(s.roundTrips)-1].Round(time.Microsecond).String()
 	}
-	fmt.Fprintf(w, "%s%q\t%s\t%d\t%d %%\t%s\t%s\n", strings.Repeat("  ", depth), s.name, s.ingressKind, s.numSent, percent(s.numSent-len(s.roundTrips), s.numSent), median, worst)
+	lost := fmt.Sprintf("%d %%", percent(s.numSent-len(s.roundTrips), s.numSent))
+	if s.isGap {
+		lost = "*"
+	}
+	fmt.Fprintf(w, "%s%q\t%s\t%d\t%s\t%s\t%s\n", strings.Repeat("  ", depth), s.name, s.ingressKind, s.numSent, lost, median, worst)
 	for _, next := range s.children {
 		next.print(w, depth+1)
 	}

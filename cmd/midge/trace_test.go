@@ -116,7 +116,7 @@ func TestTraceDeliversPastSilentServer(t *testing.T) {
 // probe.
 func TestTraceOfServerServiceIsSentOnce(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", bothTraces)
-	if status, _, errs := runTrace(t, url, "$JS.API.INFO"); status != 0 {
+	if status, _, errs := runTrace(t, url, "$JS.API.INFO", "--deliver"); status != 0 {
 		t.Fatalf("status %d, stderr %s", status, errs)
 	}
 	if got := f.messages(); len(got) != 1 {

@@ -57,7 +57,7 @@ var graph = []layer{
 	{packages: []string{"protocol", "internal/pubsub/subject"}},
 	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
-	{packages: []string{"internal/process"}, mayImport: []string{"conf"}},
+	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", compress}}, // they work with trace messages from any server
 
 	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway
@@ -142,7 +142,7 @@ var graph = []layer{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
-			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, xsys, slimotlp,
+			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),
 	},
 

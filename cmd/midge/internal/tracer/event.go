@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // StreamEvent reports something that happened to a message after a stream stored it, such as a delivery to a
@@ -32,7 +34,7 @@ func parseStreamEvent(body []byte) (s StreamEvent, ok bool) {
 
 // String returns the event as one line of text.
 func (s *StreamEvent) String() string {
-	line := fmt.Sprintf("%s  %-14s  message %d of stream %q on server %q", s.JS.Time.Format("15:04:05.000"), s.JS.Type, s.JS.Seq, s.JS.Stream, s.Server.Name)
+	line := fmt.Sprintf("%s  %-14s  message %d of stream %q on server %q", s.JS.Time.Format("15:04:05.000"), s.JS.Type, s.JS.Seq, s.JS.Stream, link.ShortName(s.Server.Name))
 	if s.JS.Consumer != "" {
 		line += fmt.Sprintf(", consumer %q, delivery %d", s.JS.Consumer, s.JS.Deliveries)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,13 +40,6 @@ type Request struct {
 	Compress       bool // let servers compress their traces
 }
 
-// HasSideEffects reports whether the message may have side effects even if it is trace-only. That is the case for
-// subjects that begin with "$JS." or "$SYS.", because the server's internal services execute trace-only requests too.
-// [trace.md 13]
-func (r *Request) HasSideEffects() bool {
-	return strings.HasPrefix(r.Subject, "$JS.") || strings.HasPrefix(r.Subject, "$SYS.")
-}
-
 // Message is a message that the Tracer published, together with the traces received for it.
 type Message struct {
 	dest       string                   // trace destination, used for this message only
@@ -56,15 +50,15 @@ type Message struct {
 	Events     []StreamEvent            // events that occurred after a stream stored the message
 }
 
-// pathSignature returns a string that lists the hops of the message and marks the hops whose trace is missing. Two
-// probes have the same signature if they took the same path and the same servers sent traces.
+// pathSignature returns a string that describes the shape of the message's tree and marks the servers whose trace is
+// missing. It has no hop ids, because those behind a private domain differ from one probe to the next. [D-8]
 func (s *Message) pathSignature() string {
 	root := s.Collector.Root()
 	if root == nil {
 		return ""
 	}
 	var b strings.Builder
-	root.Walk(func(n *link.Node) { fmt.Fprintf(&b, "%s:%v ", n.Hop, n.Missing) })
+	root.Walk(func(n *link.Node) { fmt.Fprintf(&b, "%d:%v ", len(n.Children()), n.Missing) })
 	return b.String()
 }
 
@@ -81,6 +75,7 @@ type Tracer struct {
 	// The following fields need no lock, because only one method runs at a time.
 	sent          []*Message          // all messages sent so far, including probes
 	byDest        map[string]*Message // the messages in sent, by trace destination
+	hasNoViews    bool                // the connected server does not know trace.ViewHeader, and would pass it to subscribers
 	permissionErr error               // permission violation caused by the publish; reported if no trace arrives
 }
 
@@ -117,24 +112,37 @@ func NewWithInbox(nc *nats.Conn, request Request, asyncErrors <-chan error, subs
 // has a trace from every server that it reached. If the message is to be delivered or has a reply subject, Trace then
 // sends the real message. Otherwise it returns the complete probe as the result.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
-	if t.request.HasSideEffects() {
+	if t.request.HasSideEffects() && !t.request.Deliver {
+		if err := t.requireMidge(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if t.request.HasSideEffects() && t.request.Deliver {
+		// Some servers would execute each probe.
 		if err := t.receiveUntil(ctx, propagationDelay, func() bool { return false }); err != nil {
 			return nil, err
 		}
 	} else {
 		probe, err := t.sendProbes(ctx)
-		if err != nil || !t.request.Deliver && t.request.Reply == "" {
-			return probe, err
+		if err != nil {
+			return nil, err
 		}
+		// A probe without any trace does not stop the real message: a private domain reports late, or never. [D-5] [D-10]
+		root, isResult := probe.Collector.Root(), !t.request.Deliver && t.request.Reply == ""
+		switch {
+		case root == nil && (isResult || t.permissionErr != nil):
+			return nil, t.errNoTrace()
+		case isResult:
+			return probe, nil
+		}
+		t.hasNoViews = root != nil && isOtherServer(root)
 	}
 	final, err := t.send(t.request.Deliver, t.request.Reply)
 	if err != nil {
 		return nil, err
 	}
-	for ctx.Err() == nil && !final.Collector.Complete() {
-		if err := t.receiveUntil(ctx, time.Hour, final.Collector.Complete); err != nil {
-			return nil, err
-		}
+	if err := t.await(ctx, final.Collector.Complete); err != nil {
+		return nil, err
 	}
 	if final.Collector.Root() == nil {
 		return nil, t.errNoTrace()
@@ -197,13 +205,18 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 		if err := t.receiveUntil(limited, wait, func() bool { return t.findCompleteMessage() != nil }); err != nil {
 			return nil, err
 		}
+		for _, s := range t.sent {
+			if err := t.checkNoEffects(s); err != nil {
+				return nil, err
+			}
+		}
 		if done := t.findCompleteMessage(); done != nil {
 			return done, nil
 		}
 		shape := p.pathSignature()
 		settled := limited != ctx && shape != "" && shape == last && time.Since(begin) > propagationDelay
 		if settled || limited.Err() != nil {
-			return t.messageWithMostTraces()
+			return t.messageWithMostTraces(), nil
 		}
 		last = shape
 	}
@@ -220,43 +233,53 @@ func (t *Tracer) findCompleteMessage() *Message {
 }
 
 // messageWithMostTraces returns the sent message with the most traces. In a tie, the latest message wins.
-func (t *Tracer) messageWithMostTraces() (*Message, error) {
+func (t *Tracer) messageWithMostTraces() *Message {
 	var best *Message
 	for _, s := range t.sent {
 		if best == nil || s.Collector.Len() >= best.Collector.Len() {
 			best = s
 		}
 	}
-	if best == nil || best.Collector.Root() == nil {
-		return nil, t.errNoTrace()
-	}
-	return best, nil
+	return best
 }
 
 // send publishes the message with a new, unique trace destination.
 func (t *Tracer) send(deliver bool, reply string) (*Message, error) {
-	s := &Message{dest: t.inbox + "." + strconv.Itoa(len(t.sent)+1), Published: time.Now(), RoundTrips: map[string]time.Duration{}}
-	m := &nats.Msg{Subject: t.request.Subject, Reply: reply, Data: t.request.Payload, Header: nats.Header{}}
-	for k, v := range t.request.Header {
-		if !deliver && t.request.Deliver && strings.EqualFold(k, "traceparent") {
+	return t.sendRequest(&t.request, deliver, reply)
+}
+
+func (t *Tracer) sendRequest(r *Request, deliver bool, reply string) (*Message, error) {
+	s := &Message{dest: t.inbox + "." + strconv.Itoa(len(t.byDest)+1), Published: time.Now(), RoundTrips: map[string]time.Duration{}}
+	m := &nats.Msg{Subject: r.Subject, Reply: reply, Data: r.Payload, Header: nats.Header{}}
+	for k, v := range r.Header {
+		if !deliver && r.Deliver && strings.EqualFold(k, "traceparent") {
 			continue // omit traceparent from probes, so that OpenTelemetry shows only the real message
 		}
 		m.Header[k] = v
 	}
 	m.Header.Set(trace.DestHeader, s.dest)
+	m.Header.Set(trace.DetailHeader, "true")
+	if !t.hasNoViews && m.Header[trace.ViewHeader] == nil {
+		m.Header.Set(trace.ViewHeader, trace.ViewFull.String()) // [D-2]
+	}
 	if !deliver {
 		m.Header.Set(trace.OnlyHeader, "true")
 		m.Header.Set(trace.RoomHeader, "true")
 	}
-	if t.request.Compress {
+	if r.Compress {
 		m.Header.Set(trace.AcceptEncodingHeader, "snappy")
 	}
 	if err := t.nc.PublishMsg(m); err != nil {
-		return nil, fmt.Errorf("publish to %q: %w", t.request.Subject, err)
+		return nil, fmt.Errorf("publish to %q: %w", r.Subject, err)
 	}
 	t.sent = append(t.sent, s)
 	t.byDest[s.dest] = s
 	return s, nil
+}
+
+// await is like receiveUntil, with no time limit but that of ctx.
+func (t *Tracer) await(ctx context.Context, done func() bool) error {
+	return t.receiveUntil(ctx, math.MaxInt64, done)
 }
 
 // receiveUntil handles incoming traces until done returns true, d has passed or ctx ends. It returns an error if the
@@ -308,17 +331,6 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	}
 }
 
-// addAdvice wraps a permission violation with advice that lists the permissions that the user needs. It returns other
-// errors, such as a lost connection, unchanged.
-func (t *Tracer) addAdvice(err error) error {
-	if errors.Is(err, nats.ErrPermissionViolation) {
-		return remedy.With(fmt.Errorf("the server refused: %w", err),
-			"the user must be allowed to publish to %q, and to publish and subscribe to %q;\nuse --inbox-prefix to receive the traces on other subjects",
-			t.request.Subject, t.inbox+".>")
-	}
-	return err
-}
-
 // errNoTrace returns the error to report when no trace was received.
 func (t *Tracer) errNoTrace() error {
 	if t.permissionErr != nil {
@@ -328,8 +340,9 @@ func (t *Tracer) errNoTrace() error {
 	if t.request.Deliver {
 		how = "the message was published, but no trace of it came back"
 	}
-	return remedy.With(fmt.Errorf("trace %q: %s from server %q", t.request.Subject, how, t.nc.ConnectedServerName()),
-		"the server needs a system account, and the user permission to publish to the trace's destination;\nor try a longer --timeout")
+	return remedy.With(fmt.Errorf("trace %q: %s from server %q", t.request.Subject, how, link.ShortName(t.nc.ConnectedServerName())),
+		"the server needs a system account, and the user permission to publish to the trace's destination;\n"+
+			"a server or account with the trace view none sends no traces; or try a longer --timeout")
 }
 
 // checkTracingSupport returns an error if the connected server does not support message tracing. Such a server would deliver a
@@ -338,7 +351,7 @@ func checkTracingSupport(nc *nats.Conn) error {
 	v := nc.ConnectedServerVersion()
 	var major, minor int
 	if _, err := fmt.Sscanf(v, "%d.%d", &major, &minor); err != nil || major < 2 || major == 2 && minor < 11 || !nc.HeadersSupported() {
-		return remedy.With(fmt.Errorf("server %q (version %q) has no message tracing", nc.ConnectedServerName(), v),
+		return remedy.With(fmt.Errorf("server %q (version %q) has no message tracing", link.ShortName(nc.ConnectedServerName()), v),
 			"tracing needs version 2.11 or later, and headers; nothing was published")
 	}
 	return nil

@@ -1,0 +1,49 @@
+package tracer
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+)
+
+// InboxError reports that the user may not use the subjects on which traces are received. [T-14]
+type InboxError struct {
+	Dest      string // one of those subjects
+	Pattern   string // what to allow, such as _INBOX.>
+	Subscribe bool   // the subscription was refused; otherwise only the permission to publish is missing
+	Err       error  // the server's error
+}
+
+// Error implements error.
+func (e *InboxError) Error() string { return "the server refused: " + e.Err.Error() }
+
+// Unwrap returns the server's error.
+func (e *InboxError) Unwrap() error { return e.Err }
+
+// addAdvice wraps a permission violation with advice that names the permission that the user needs. It returns other
+// errors, such as a lost connection, unchanged.
+func (t *Tracer) addAdvice(err error) error {
+	if !errors.Is(err, nats.ErrPermissionViolation) {
+		return err
+	}
+	if !strings.Contains(err.Error(), t.inbox) {
+		return remedy.With(fmt.Errorf("the server refused: %w", err), "the user must be allowed to publish to %q", t.request.Subject)
+	}
+	e := &InboxError{
+		Dest: t.inbox + ".1", Pattern: t.inbox[:strings.LastIndexByte(t.inbox, '.')] + ".>",
+		Subscribe: strings.Contains(err.Error(), "for Subscription"), Err: err,
+	}
+	verbs, line, flag := "publish", fmt.Sprintf("publish: [ ..., %q ]", e.Pattern), "--allow-pub"
+	if e.Subscribe {
+		verbs, line, flag = "publish and subscribe", line+fmt.Sprintf(", subscribe: [ ..., %q ]", e.Pattern), "--allow-pubsub"
+	}
+	return remedy.With(e, `traces are sent to the user's inbox, so the user must be allowed to %s to %q.
+Add it to the subjects that are allowed, and reload the server:
+  permissions: { %s }
+In operator mode: nsc edit user NAME %s '%s'
+To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, verbs, e.Pattern, line, flag, e.Pattern)
+}

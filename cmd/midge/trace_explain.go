@@ -1,0 +1,105 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+)
+
+// fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
+// the configuration file or server that --explain names, and returns nil if that flag is not set. s is nil if the
+// message could not be traced.
+func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
+	if f.explain == "" {
+		return nil, nil
+	}
+	ask := &explainFlags{timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.userName(), Size: int64(len(r.Payload))}}
+	fetch, account := ask.explainFromConfig, f.connect.jwtAccount
+	if s != nil {
+		account = cmp.Or(s.Collector.Root().Message.Ingress().Account, account)
+	}
+	if strings.Contains(f.explain, "://") {
+		fetch, ask.connect = ask.explainFromServer, f.connect.forURL(f.explain)
+	} else {
+		ask.config = f.explain
+		if o, _, err := conf.Load(f.explain); err == nil && f.connect.token == "" && f.connect.tlsCert == "" { // fetch reports the error
+			ask.question.User = cmp.Or(ask.question.User, o.NoAuthUser)
+		}
+	}
+	if ask.question.User == "" {
+		ask.question.Account = cmp.Or(account, conf.GlobalAccount)
+	}
+	return fetch()
+}
+
+// explainWithoutTrace prints the rules that --explain asks for, although the trace has failed. It returns that failure,
+// with the place in the configuration if a permission for the inbox caused it.
+func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure error) error {
+	why, err := f.fetchExplanation(r, nil)
+	if err != nil {
+		return remedy.With(failure, "--explain failed too: %v", redact.Text(err.Error()))
+	}
+	if why == nil {
+		return failure
+	}
+	out := p.stdout
+	if f.json || f.mermaid {
+		out = p.stderr
+	}
+	if _, err := why.WriteTo(out); err != nil {
+		return fmt.Errorf("write the result: %w", err)
+	}
+	fmt.Fprintln(out)
+	if inbox, ok := errors.AsType[*tracer.InboxError](failure); ok {
+		denial, err := f.fetchExplanation(tracer.Request{Subject: inbox.Dest}, nil)
+		if err == nil && denial.Rule == explain.ByPermission && denial.Because != nil && denial.Because.At != "" {
+			return remedy.With(failure, "%s: %s", denial.Because.At, strings.ReplaceAll(denial.Because.Text, inbox.Dest, inbox.Pattern))
+		}
+	}
+	return failure
+}
+
+// userName returns the name or nkey by which a configuration file knows the user, or "" if there is none.
+func (c *connectFlags) userName() string {
+	if c.jwtAccount != "" {
+		return ""
+	}
+	// A URL's user overrides the flags. Without a password, it is a token.
+	if u := firstURL(c.server).User; u != nil {
+		if _, ok := u.Password(); ok {
+			return u.Username()
+		}
+	}
+	return cmp.Or(c.publicKey, c.user)
+}
+
+// forURL returns the settings for a second connection, whose user is in the URL. It keeps c's TLS settings if the URL
+// asks for TLS or names the same server.
+func (c *connectFlags) forURL(server string) connectFlags {
+	if u := firstURL(server); u.Scheme != "tls" && u.Host != firstURL(c.server).Host {
+		return connectFlags{server: server}
+	}
+	return connectFlags{server: server, tls: c.tls, tlsFirst: c.tlsFirst, tlsCA: c.tlsCA, tlsCert: c.tlsCert, tlsKey: c.tlsKey}
+}
+
+// firstURL parses the first of a comma-separated list of servers. It returns an empty URL if that is invalid.
+func firstURL(servers string) *url.URL {
+	first, _, _ := strings.Cut(cmp.Or(servers, nats.DefaultURL), ",")
+	if !strings.Contains(first, "://") {
+		first = "nats://" + first
+	}
+	if u, err := url.Parse(strings.TrimSpace(first)); err == nil {
+		return u
+	}
+	return new(url.URL)
+}

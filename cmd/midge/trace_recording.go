@@ -1,0 +1,100 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// maxRecordingBytes is the maximum size of a recorded trace file, and of the payload that it describes, in bytes.
+const maxRecordingBytes = 64 << 20
+
+// recording is what midge trace --json prints and midge trace expect reads. The message's headers are only in the trace
+// messages, so that a value that servers redact does not end up in a file.
+type recording struct {
+	Subject   string            `json:"subject"`
+	Reply     string            `json:"reply,omitempty"`
+	Size      int               `json:"size,omitempty"` // of the payload, in bytes
+	Delivered bool              `json:"delivered"`
+	Complete  bool              `json:"complete"`
+	Messages  []json.RawMessage `json:"messages"`
+
+	root *link.Node // set by readRecording
+}
+
+// readRecording reads a file written by midge trace --json. It ignores the stream events that --follow appends.
+func readRecording(file string) (*recording, error) {
+	r := new(recording)
+	if err := textfile.ReadJSON(file, maxRecordingBytes, r); err != nil {
+		return nil, err
+	}
+	var c link.Collector
+	for i, raw := range r.Messages {
+		m, err := trace.ParseLimited(raw, "", maxRecordingBytes)
+		if err != nil {
+			return nil, fmt.Errorf("%s: entry %d: %w", file, i+1, err)
+		}
+		c.Add(m)
+	}
+	switch r.root = c.Root(); {
+	case r.root == nil || !subject.ValidLiteral(r.Subject):
+		return nil, errors.New(file + ": it contains no trace")
+	case r.Size < 0 || r.Size > maxRecordingBytes:
+		return nil, fmt.Errorf("%s: no message has a size of %d", file, r.Size)
+	case r.root.LacksTraces():
+		return nil, errors.New(file + ": not all servers had responded")
+	}
+	return r, nil
+}
+
+// request returns a message like the recorded one. A header among the flags replaces the recorded one of that name.
+func (r *recording) request(f *traceFlags) (tracer.Request, error) {
+	f.reply = r.Reply
+	request, err := f.request([]string{r.Subject})
+	if err != nil {
+		return request, err
+	}
+	// Like the recording, it does not ask for compression: that header would count against size limits.
+	request.Payload, request.Compress = make([]byte, r.Size), false
+	for name, values := range r.header() {
+		if request.Header[name] != nil {
+			continue
+		}
+		if slices.Contains(values, trace.Redacted) {
+			return request, remedy.With(fmt.Errorf("the server redacted header %q in the recorded trace", name), "give its value with -H NAME:VALUE")
+		}
+		request.Header[name] = values
+	}
+	return request, nil
+}
+
+// header returns the headers that the user gave the recorded message. If a stream stored that message, it leaves out
+// those that are good for only one message, since the stream would now refuse them.
+func (r *recording) header() nats.Header {
+	var header nats.Header
+	stored := false
+	r.root.Walk(func(n *link.Node) {
+		if header == nil {
+			header = maps.Clone(n.Message.Request.Header) // nil for a gap
+		}
+		stored = stored || r.Delivered && (n.Domain() != "" ||
+			slices.ContainsFunc(n.Message.Events, func(e trace.Event) bool { return e.Type == trace.JetStreamType && e.Error == "" }))
+	})
+	maps.DeleteFunc(header, func(name string, _ []string) bool {
+		return strings.HasPrefix(name, "Nats-Trace-") || strings.HasPrefix(name, "Midge-Trace-") || name == "Nats-Request-Info" ||
+			stored && (name == nats.MsgIdHdr || strings.HasPrefix(name, "Nats-Expected-Last-"))
+	})
+	return header
+}
