@@ -15,7 +15,7 @@ import (
 )
 
 // The waits of a message fit into the time that its publisher waited, and the majority has only servers that run. [D-30]
-func TestStreamDetail(t *testing.T) {
+func TestTraceHasStreamDetail(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
 	ctx, js := t.Context(), s.clients[0]
