@@ -30,14 +30,16 @@ var watchEndReasons = map[string]string{
 // "A → (B → billing, stream ORDERS)". Messages that took the same path get the same text. root may be nil. [D-23]
 func describeWatchedPath(r *watch.Result, root *link.Node) string {
 	text := displayName(r.Server)
-	switch {
-	case root != nil:
+	incomplete := root == nil
+	if root != nil {
 		text = describeBranch(root)
-	case r.Receivers > 0:
-		text += " → " + formatCount(r.Receivers, "receiver")
+		root.Walk(func(n *link.Node) { incomplete = incomplete || n.Missing })
 	}
 	if cut := fmt.Sprintf("%.*s", maxPathRunes, text); cut != text {
 		text = cut + "…"
+	}
+	if incomplete && r.Receivers > 0 { // a small max_payload leaves out trace messages, but not this count
+		text += ", " + formatCount(r.Receivers, "receiver") + " in all"
 	}
 	if !r.Failed {
 		return text

@@ -106,13 +106,18 @@ func TestWatchLeaseExpires(t *testing.T) {
 // [D-24]
 func TestWatchSurvivesChangesOfServers(t *testing.T) {
 	t.Parallel()
-	a := startWatchServer(t, "A", harness.Cluster{}.String())
+	// The addresses of stopped servers are still dialed, so they stay reserved for this test.
+	reserved := func(seed ...harness.Server) string {
+		return fmt.Sprintf("listen: %q", harness.FreeAddr(t)) + harness.Cluster{Listen: harness.FreeAddr(t)}.Join(seed...).String()
+	}
+	listeners := reserved()
+	a := startWatchServer(t, "A", listeners)
 	w := startWatch(t, a)
 	publish := func(srv harness.Server, subject string) {
 		harness.Publish(t, watchClient(t, srv, "shop", ""), subject, "")
 		w.Await(t, subject)
 	}
-	a.Reload(t, "server_name: A, max_payload: 64k"+watchAccounts+harness.Cluster{}.String())
+	a.Reload(t, "server_name: A, max_payload: 64k"+watchAccounts+listeners)
 	publish(a, "orders.reloaded")
 	b := startWatchServer(t, "B", harness.Cluster{}.Join(a).String())
 	w.Await(t, `Server "B" has joined the watch`)
@@ -122,7 +127,7 @@ func TestWatchSurvivesChangesOfServers(t *testing.T) {
 		t.Error("the end of the watch is not in the log")
 	}
 	w.Await(t, `Connected to server "B"`)
-	c := startWatchServer(t, "C", harness.Cluster{}.Join(b).String())
+	c := startWatchServer(t, "C", reserved(b))
 	w.Await(t, `Server "C" has joined the watch`)
 	publish(c, "orders.reconnected")
 
