@@ -53,7 +53,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
-	m.recordDrop(r)
+	m.recordDrop(r, to)
 	p.dropCount++
 	l := p.broker.drops
 	if m.Account != nil {
@@ -123,7 +123,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	if !m.From.IsClient() && !m.From.IsLink() || p.dropIfLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
 	}
-	m.recordDrop(drops.NoInterest)
+	m.recordDrop(drops.NoInterest, nil)
 	p.dropCount++
 	st := &p.stateFor(m.Account).stats
 	if st.noInterest++; st.noInterest == 1 {

@@ -63,7 +63,7 @@ func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 			return true
 		}
 	}
-	m.recordDrop(drops.StreamNoLeader)
+	m.recordDrop(drops.StreamNoLeader, nil)
 	p.dropCount++
 	l := m.Account.dropLedger()
 	l.Add(drops.StreamNoLeader, 1)

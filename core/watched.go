@@ -28,6 +28,9 @@ type watchedMsg struct {
 	reporter
 	handled bool          // the server itself has taken the message, as it does a request to the JetStream API
 	export  *trace.Export // this server's span, if it exports the message regardless of the watch
+	// keptInDomain is set if the message was denied to another JetStream domain. That happens to successful requests too,
+	// so it counts as a drop only if the message went nowhere else.
+	keptInDomain bool
 
 	// Only on the entry server.
 	watches []*Watch
@@ -144,11 +147,20 @@ func (p *Publisher) handleWatched(h MsgHandler, sub *Subscription, m *Msg, s *wa
 	return accepted
 }
 
-// recordDrop notes why m was dropped, if m is watched.
-func (m *Msg) recordDrop(why drops.Reason) {
-	if s := m.watchState(); s != nil {
+// recordDrop notes why m was dropped, if m is watched. to is the intended receiver, or nil.
+func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
+	switch s := m.watchState(); {
+	case s == nil:
+	case why == drops.PublishDenied && to != nil && to.Kind().IsLeafnode() && staysInJetStreamDomain(m.Subject):
+		s.keptInDomain = true
+	default:
 		s.Drops = appendDistinct(s.Drops, why.String())
 	}
+}
+
+// staysInJetStreamDomain reports whether leafnode connections deny subj in order to keep JetStream domains apart.
+func staysInJetStreamDomain(subj []byte) bool {
+	return subject.HasPrefix(subj, apiPrefix) || subject.HasPrefix(subj, "$KV.") || subject.HasPrefix(subj, "$OBJ.")
 }
 
 func appendDistinct(list []string, more ...string) []string {
@@ -166,6 +178,9 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 	s, summary := r.State().(*watchedMsg), r.Summarize()
 	if s.Receivers += summary.Receivers; s.handled {
 		s.Receivers++
+	}
+	if s.keptInDomain && s.Receivers == 0 && len(s.Forwarded) == 0 {
+		s.Drops = appendDistinct(s.Drops, drops.PublishDenied.String())
 	}
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
 	// The trace message names the span, so that nobody exports it again. It is set only now, because a Recorder with

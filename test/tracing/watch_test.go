@@ -186,6 +186,47 @@ func TestWatchOverBadLink(t *testing.T) {
 	failed.Await(t, "1 message shown")
 }
 
+// The outcome of a message is right even if its trace messages do not fit into max_payload. [D-23]
+func TestWatchWithSmallMaxPayload(t *testing.T) {
+	t.Parallel()
+	a := startWatchServer(t, "A", "max_payload: 1000"+harness.Cluster{}.String())
+	b := startWatchServer(t, "B", "max_payload: 1000"+harness.Cluster{}.Join(a).String())
+	pub, sub := watchClient(t, a, "app", "web"), watchClient(t, b, "app", "billing")
+	harness.Subscribe(t, sub, "orders.new")
+	harness.AwaitDelivery(t, pub, sub, "probe")
+	harness.AwaitDelivery(t, watchClient(t, b, "admin", ""), watchClient(t, a, "admin", ""), "probe")
+	w := startWatch(t, a)
+	harness.Publish(t, pub, "orders.new", "")
+	w.Await(t, ", 1 receiver in all\n")
+}
+
+// JetStream's subjects do not cross a leafnode connection between domains. That is no loss. [D-23]
+func TestWatchOfJetStreamBesideLeafnode(t *testing.T) {
+	t.Parallel()
+	domain := func(name string) string {
+		return fmt.Sprintf("jetstream { store_dir: %q, domain: %s }\n", t.TempDir(), name)
+	}
+	hub := startWatchServer(t, "HUB", domain("hub")+`leafnodes { listen: "127.0.0.1:-1" }`)
+	leaf := startWatchServer(t, "L", domain("edge")+fmt.Sprintf(`leafnodes { remotes: [
+		{url: "nats://app:x@%[1]s", account: APP}, {url: "nats://admin:x@%[1]s", account: SYS} ] }`, hub.LeafAddr()))
+	clients := []*nats.Conn{watchClient(t, hub, "app", "web"), watchClient(t, leaf, "app", "web")}
+	for i, nc := range clients {
+		addWatchStream(t, nc, &nats.StreamConfig{Name: "KV_B", Subjects: []string{"$KV.B.>"}})
+		harness.AwaitDelivery(t, clients[1-i], nc, fmt.Sprint("probe", i))
+	}
+	awaitWatchSystem(t, hub, leaf)
+	w := harness.StartCommand(t, "trace", "watch", ">", "--account", "APP", "--client", "web", "--server", hub.URL(), "--user", "admin", "--password", "x")
+	w.Await(t, "Watching ")
+	for _, nc := range clients {
+		for _, subject := range []string{"$JS.API.INFO", "$JS.hub.API.INFO", "$JS.edge.API.INFO", "$KV.B.key"} {
+			harness.Request(t, nc, subject, "")
+		}
+	}
+	harness.Until(t, "the results", func() bool { return strings.Count(w.Stdout(), "\n") == 8 })
+	w.Interrupt(t)
+	w.Await(t, "8 messages shown, 0 failed")
+}
+
 func TestWatchErrors(t *testing.T) {
 	t.Parallel()
 	srv := startWatchServer(t, "A", "")
