@@ -39,7 +39,11 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	if ask.question.User == "" {
 		ask.question.Account = cmp.Or(account, conf.GlobalAccount)
 	}
-	return fetch()
+	why, err := fetch()
+	if err != nil && ask.config != "" && f.connect.jwtAccount != "" {
+		err = remedy.With(err, "in operator mode the rules are in JWTs, not in the file: use midge explain --account with a user of the system account")
+	}
+	return why, err
 }
 
 // explainWithoutTrace prints the rules that --explain asks for, although the trace has failed. It returns that failure,
