@@ -25,6 +25,10 @@ func Main(m *testing.M) {
 		}
 		return
 	}
+	if err := hideNATSSettings(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 	code := m.Run()
 	if builtBinary.dir != "" {
 		if err := os.RemoveAll(builtBinary.dir); err != nil {

@@ -1,0 +1,28 @@
+package harness
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// hideNATSSettings keeps the commands that tests run from using the developer's own servers and credentials, which the
+// variables and the selected context of the nats command would name.
+func hideNATSSettings() (err error) {
+	for name := range strings.FieldsSeq("URL USER PASSWORD TOKEN CREDS NKEY JWT SEED CERT KEY CA CONTEXT TIMEOUT") {
+		err = errors.Join(err, os.Unsetenv("NATS_"+name))
+	}
+	dir := os.Getenv("XDG_CONFIG_HOME")
+	if dir == "" {
+		dir = filepath.Join(os.Getenv("HOME"), ".config")
+	}
+	if _, missing := os.Stat(filepath.Join(dir, "nats", "context.txt")); missing != nil {
+		return err
+	}
+	// The go command must still find its own settings.
+	if own, unknown := os.UserConfigDir(); unknown == nil && os.Getenv("GOENV") == "" {
+		err = errors.Join(err, os.Setenv("GOENV", filepath.Join(own, "go", "env")))
+	}
+	return errors.Join(err, os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), "midge-test-config")))
+}
