@@ -31,7 +31,8 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if acc.IsWatched() {
 		c.conn.MatchWatches(m)
 	}
-	if m.HdrLen > 0 && m.WantsTrace() && !c.startTrace(m) {
+	// The condition is that of Msg.WantsTrace, which is too large to be inlined.
+	if m.HdrLen > 0 && (trace.Wanted(m.Header(), acc.Tracing() != nil) || acc.HasViewHeader(m.Header())) && !c.startTrace(m) {
 		pub.Pop()
 		return nil
 	}

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -44,19 +45,29 @@ func TestWatchCountsEveryMessageOfABurst(t *testing.T) {
 // BenchmarkUnwatchedPublish measures what a watch costs the messages that it does not match. They have reply subjects,
 // so that they form no burst. [D-25]
 func BenchmarkUnwatchedPublish(b *testing.B) {
-	msg := "PUB perf.a reply 128\r\n" + strings.Repeat("x", 128) + "\r\n"
-	for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new"} {
-		b.Run(name, func(b *testing.B) {
-			s := newPipeServer(b, defaults())
-			if pattern != "" {
-				startWatch(s.broker, watch.Spec{Subject: pattern})
-			}
-			s.clients.Serve(&discardingConn{repeatingConn{first: quietConnect + "SUB perf.a 1\r\n" + strings.Repeat(msg, 5000), batch: []byte(strings.Repeat(msg, 200)), rounds: b.N/200 + 1}})
-		})
+	payload := strings.Repeat("x", 128) + "\r\n"
+	for kind, msg := range map[string]string{"plain": "PUB perf.a reply 128\r\n", "headers": "HPUB perf.a reply 18 146\r\nNATS/1.0\r\nA: b\r\n\r\n"} {
+		for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new"} {
+			b.Run(kind+"/"+name, func(b *testing.B) {
+				s := newPipeServer(b, defaults())
+				if pattern != "" {
+					startWatch(s.broker, watch.Spec{Subject: pattern})
+				}
+				batch, input := strings.Repeat(msg+payload, 200), []io.Reader{strings.NewReader(quietConnect + "SUB perf.a 1\r\n")}
+				for range b.N/200 + 1 {
+					input = append(input, strings.NewReader(batch))
+				}
+				s.clients.Serve(&discardingConn{input: io.MultiReader(input...)})
+			})
+		}
 	}
 }
 
-// discardingConn takes all output at once, as the socket of a fast subscriber does.
-type discardingConn struct{ repeatingConn }
+// discardingConn sends its input, and takes all output at once, as the socket of a fast subscriber does.
+type discardingConn struct {
+	repeatingConn
+	input io.Reader
+}
 
+func (c *discardingConn) Read(b []byte) (int, error)   { return c.input.Read(b) }
 func (*discardingConn) TryWrite(b []byte) (int, error) { return len(b), nil }

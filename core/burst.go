@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // burst is a run of messages to one subject within one read from a client or another server. Permissions and
@@ -87,7 +88,8 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 // headerPreventsBurst reports whether a message has to be processed individually because of its headers: they ask for
 // tracing, or the message comes from a leafnode and has a request info header.
 func (p *Publisher) headerPreventsBurst(header []byte) bool {
-	return p.burst.account.acc.mentionsTracing(header) ||
+	acc := p.burst.account.acc
+	return trace.Wanted(header, acc.Tracing() != nil) || acc.HasViewHeader(header) ||
 		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader)
 }
 

@@ -72,7 +72,7 @@ func (m *Msg) WantsTrace() bool {
 	if m.Account == nil {
 		return trace.Wanted(m.Header(), false)
 	}
-	return m.Account.mentionsTracing(m.Header())
+	return trace.Wanted(m.Header(), m.Account.Tracing() != nil) || m.Account.HasViewHeader(m.Header())
 }
 
 // Payload returns the message without its header block.

@@ -37,10 +37,10 @@ func (a *Account) hasViews() bool {
 	return p.Domain != "" || len(p.Insiders) > 0 || a.OutsiderView() != trace.ViewFull
 }
 
-// mentionsTracing reports whether Conn.StartTrace must see a message of the account with the header block hdr. Where
-// there are insiders, that includes untraced messages from which it has to remove trace.ViewHeader.
-func (a *Account) mentionsTracing(hdr []byte) bool {
-	return trace.Wanted(hdr, a.Tracing() != nil) || len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
+// HasViewHeader reports whether there are insiders and the header block hdr has a trace.ViewHeader. Conn.StartTrace must
+// then see the message to remove that header, even if the message is not traced. Hot path.
+func (a *Account) HasViewHeader(hdr []byte) bool {
+	return len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
 }
 
 // isInsider reports whether c is a client that may ask for full traces. In operator mode only public keys count, because
