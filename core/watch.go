@@ -24,10 +24,10 @@ type WatchConfig struct {
 // Watch traces the matching messages that enter at this server from clients and leafnodes. [D-20]
 type Watch struct {
 	// Immutable after construction.
-	broker *Broker
-	config WatchConfig
-	dest   []byte
-	prefix string // the subject up to its first wildcard
+	broker         *Broker
+	config         WatchConfig
+	dest           []byte
+	prefix, suffix string // the subject before its first wildcard, and after its last
 
 	reported, filtered, skipped atomic.Uint64
 
@@ -40,7 +40,7 @@ type Watch struct {
 func newWatch(b *Broker, cfg WatchConfig) *Watch {
 	w := &Watch{broker: b, config: cfg, dest: []byte(cfg.Dest), prefix: cfg.Subject}
 	if i := strings.IndexAny(cfg.Subject, "*>"); i >= 0 {
-		w.prefix = cfg.Subject[:i]
+		w.prefix, w.suffix = cfg.Subject[:i], cfg.Subject[strings.LastIndexAny(cfg.Subject, "*>")+1:]
 	}
 	return w
 }
@@ -91,10 +91,16 @@ func (b *Broker) SetSystemMembers(isMember func(serverID string) bool) {
 // IsWatched reports whether the account has a watch, in which case Conn.MatchWatches must see its messages.
 func (a *Account) IsWatched() bool { return a.watches.Load() != nil }
 
+// mayMatch rules out most subjects at a fraction of the cost of matches. [D-25]
+func (w *Watch) mayMatch(subj []byte) bool {
+	start := len(subj) - len(w.suffix)
+	return (w.suffix == "" || start >= 0 && string(subj[start:]) == w.suffix) && (w.prefix == "" || subject.HasPrefix(subj, w.prefix))
+}
+
 // matches reports whether the watch selects a message that c has sent to subj.
 func (w *Watch) matches(c *Conn, subj []byte) bool {
 	cfg := &w.config
-	if !isClientOrLeafnode(c.Kind()) || !subject.Matches(subj, cfg.Subject) || cfg.Client != "" && cfg.Client != c.Name() {
+	if !isClientOrLeafnode(c.Kind()) || cfg.Client != "" && cfg.Client != c.Name() {
 		return false
 	}
 	g := c.Grant()
@@ -102,7 +108,7 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 	if g.Account.IsSystem() && c.Kind().IsLeafnode() && subject.HasPrefix(subj, "$SYS.TRACE.") {
 		return false
 	}
-	return cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName
+	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && subject.Matches(subj, cfg.Subject)
 }
 
 // admit reports whether a matching message is to be traced. A watch with a filter counts a message against its rate

@@ -51,7 +51,7 @@ func (m *Msg) watchState() *watchedMsg {
 func (c *Conn) MatchWatches(m *Msg) {
 	if list := m.Account.watches.Load(); list != nil {
 		for _, w := range *list {
-			if subject.HasPrefix(m.Subject, w.prefix) && w.matches(c, m.Subject) {
+			if w.mayMatch(m.Subject) && w.matches(c, m.Subject) {
 				c.addWatch(m, w)
 			}
 		}
