@@ -47,7 +47,7 @@ func TestWatchCountsEveryMessageOfABurst(t *testing.T) {
 func BenchmarkUnwatchedPublish(b *testing.B) {
 	payload := strings.Repeat("x", 128) + "\r\n"
 	for kind, msg := range map[string]string{"plain": "PUB perf.a reply 128\r\n", "headers": "HPUB perf.a reply 18 146\r\nNATS/1.0\r\nA: b\r\n\r\n"} {
-		for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new"} {
+		for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new", "sibling": "perf.b.>"} {
 			b.Run(kind+"/"+name, func(b *testing.B) {
 				s := newPipeServer(b, defaults())
 				if pattern != "" {

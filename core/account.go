@@ -32,7 +32,7 @@ type Account struct {
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
 	traceView     atomic.Uint32            // a trace.View
-	watches       atomic.Pointer[[]*Watch] // nil if there are none
+	watches       atomic.Pointer[watchSet] // nil if there are none
 	traffic       inOutTraffic
 	linkTraffic   [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers

@@ -122,7 +122,7 @@ func (p *Publisher) endBurst() {
 			p.dropBurst()
 		}
 		if watches := b.account.acc.watches.Load(); watches != nil {
-			p.skipBurst(*watches)
+			p.skipBurst(watches.list)
 		}
 		p.truncateLinks(0)
 	}

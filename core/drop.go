@@ -67,7 +67,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 // because only the control line of such a message is read.
 func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	m := p.pushUnread(acc, subject)
-	if acc != nil && acc.IsWatched() {
+	if acc != nil && acc.MayBeWatched(m.Subject) {
 		p.conn.MatchWatches(m)
 	}
 	if m.Trace != nil {

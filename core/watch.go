@@ -38,7 +38,7 @@ type Watch struct {
 }
 
 func newWatch(b *Broker, cfg WatchConfig) *Watch {
-	w := &Watch{broker: b, config: cfg, dest: []byte(cfg.Dest), prefix: cfg.Subject}
+	w := &Watch{broker: b, config: cfg, dest: []byte(cfg.Dest), prefix: cfg.Subject, suffix: cfg.Subject}
 	if i := strings.IndexAny(cfg.Subject, "*>"); i >= 0 {
 		w.prefix, w.suffix = cfg.Subject[:i], cfg.Subject[strings.LastIndexAny(cfg.Subject, "*>")+1:]
 	}
@@ -74,7 +74,29 @@ func (b *Broker) assignWatchesLocked(acc *Account) {
 		acc.watches.Store(nil)
 		return
 	}
-	acc.watches.Store(&list)
+	acc.watches.Store(newWatchSet(list))
+}
+
+// watchSet holds the watches of an account. It is immutable.
+type watchSet struct {
+	list []*Watch
+	// Bit i%32 of first[b] is set if list[i] may match a subject that begins with the byte b; last is for the final byte.
+	first, last [256]uint32
+}
+
+func newWatchSet(list []*Watch) *watchSet {
+	s := &watchSet{list: list}
+	for i, w := range list {
+		for b := range s.first {
+			if w.prefix == "" || int(w.prefix[0]) == b {
+				s.first[b] |= 1 << (i % 32)
+			}
+			if w.suffix == "" || int(w.suffix[len(w.suffix)-1]) == b {
+				s.last[b] |= 1 << (i % 32)
+			}
+		}
+	}
+	return s
 }
 
 // Stats returns the watch's counts so far.
@@ -88,8 +110,12 @@ func (b *Broker) SetSystemMembers(isMember func(serverID string) bool) {
 	b.isSystemMember.Store(&isMember)
 }
 
-// IsWatched reports whether the account has a watch, in which case Conn.MatchWatches must see its messages.
-func (a *Account) IsWatched() bool { return a.watches.Load() != nil }
+// MayBeWatched reports whether a watch of the account could match subj, in which case Conn.MatchWatches must see the
+// message. It is inlined, and costs the same for any number of watches. [D-25]
+func (a *Account) MayBeWatched(subj []byte) bool {
+	s := a.watches.Load()
+	return s != nil && len(subj) > 0 && s.first[subj[0]]&s.last[subj[len(subj)-1]] != 0
+}
 
 // mayMatch rules out most subjects at a fraction of the cost of matches. [D-25]
 func (w *Watch) mayMatch(subj []byte) bool {

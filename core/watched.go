@@ -49,8 +49,8 @@ func (m *Msg) watchState() *watchedMsg {
 // MatchWatches starts to record m, which was received on c, if one of its account's watches selects it. Call it before
 // StartTrace. It allocates nothing for a message that is not selected. [D-20] [D-25]
 func (c *Conn) MatchWatches(m *Msg) {
-	if list := m.Account.watches.Load(); list != nil {
-		for _, w := range *list {
+	if watches := m.Account.watches.Load(); watches != nil {
+		for _, w := range watches.list {
 			if w.mayMatch(m.Subject) && w.matches(c, m.Subject) {
 				c.addWatch(m, w)
 			}
