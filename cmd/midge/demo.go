@@ -111,6 +111,9 @@ var (
 	demoStream = jetstream.StreamConfig{Name: "INVOICES", Subjects: []string{"bill.*"}, NoAck: true}
 )
 
+// demoMessage is the subject and the payload of the message that the demo traces.
+var demoMessage = []string{"orders.new", `{"item":"hat"}`}
+
 // demoDirPlaceholder is the placeholder for the store directory in a demo configuration. demoConfigName is the file
 // name by which the output refers to these configurations.
 const (
@@ -132,6 +135,7 @@ type demoFlags struct {
 	pages       pageFlags // --html and --svg
 	fault       string    // name of the demoFault to show; empty for the normal demo
 	keepRunning bool
+	opaque      bool   // show the message to an outsider and to an insider of a tracing domain
 	otlp        string // URL of an OpenTelemetry collector
 }
 
@@ -147,6 +151,7 @@ subscribers and one member of a queue group.`,
 		Example: `  midge demo
   midge demo --html trace.html     # the same as a diagram
   midge demo --fault denied        # why does this message not arrive?
+  midge demo --opaque              # a hub that hides its inside
   midge demo --keep     # leave it running, to try midge trace on it
   midge demo --otlp http://127.0.0.1:4318     # show the trace in Jaeger, Tempo, ...`,
 		Args: cobra.NoArgs,
@@ -156,7 +161,8 @@ subscribers and one member of a queue group.`,
 	c.Flags().StringVar(&f.fault, "fault", "", "show a message that does not arrive, and why; `name` is one of "+strings.Join(faultNames(), ", "))
 	c.Flags().BoolVar(&f.keepRunning, "keep", false, "leave the system running until Ctrl-C")
 	c.Flags().StringVar(&f.otlp, "otlp", "", "send the trace to the OpenTelemetry collector at this `url` too")
-	c.MarkFlagsMutuallyExclusive("fault", "otlp")
+	c.Flags().BoolVar(&f.opaque, "opaque", false, "hide the clusters in a tracing domain, and trace as an outsider and as an insider")
+	c.MarkFlagsMutuallyExclusive("fault", "otlp", "opaque")
 	if err := c.RegisterFlagCompletionFunc("fault", cobra.FixedCompletions(faultNames(), cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic(err) // fails only if the flag is not defined
 	}
@@ -190,7 +196,12 @@ func (p *program) demo(d *demoFlags) error {
 	if err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
-	published, err := p.traceDemo(f, s, fault)
+	var published time.Time
+	if d.opaque {
+		err = p.traceOpaqueDemo(f, s)
+	} else {
+		published, err = p.traceDemo(f, s, fault)
+	}
 	if err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
@@ -236,7 +247,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 		fmt.Fprintf(p.stdout, "    %v\n", c)
 	}
 	fmt.Fprintln(p.stdout)
-	return p.trace(f, []string{"orders.new", `{"item":"hat"}`})
+	return p.trace(f, demoMessage)
 }
 
 // String describes the client in one line, for the introduction that the demo prints.

@@ -46,19 +46,24 @@ const (
 func (d *demoFlags) hasTraffic() bool { return d.keepRunning && d.fault == "" }
 
 // servers returns the servers to start. With traffic, all servers of EAST have JetStream, SHOP has standing watches, and
-// BILLING has a trace destination.
+// BILLING has a trace destination. With --opaque, the clusters are a tracing domain.
 func (d *demoFlags) servers() (list []demoServer) {
-	if !d.hasTraffic() {
-		return demoServers
-	}
 	for _, s := range demoServers {
 		list = append(list, demoServer{s.name, func(running map[string]*server.Server) string {
-			config := strings.Replace(s.config(running), "BILLING {", `BILLING { msg_trace: { dest: "traces" }`, 1)
-			if strings.HasPrefix(s.name, "EAST") {
-				config += fmt.Sprintf("\njetstream { store_dir: \"%s/%s\", cluster_size: 3 }", demoDirPlaceholder, s.name)
+			config, traceOptions := s.config(running), ""
+			if d.opaque && s.name == "EDGE" {
+				config = withoutDemoImports(config)
+			} else if d.opaque {
+				config, traceOptions = withDemoInsider(config), demoDomain
 			}
-			return config + `
-				trace { sample: [ {account: SHOP, subject: "orders.>", rate: 1}, {account: SHOP, subject: "order.*", rate: 1} ] }`
+			if d.hasTraffic() {
+				config = strings.Replace(config, "BILLING {", `BILLING { msg_trace: { dest: "traces" }`, 1)
+				if strings.HasPrefix(s.name, "EAST") {
+					config += fmt.Sprintf("\njetstream { store_dir: \"%s/%s\", cluster_size: 3 }", demoDirPlaceholder, s.name)
+				}
+				traceOptions += "\n" + `sample: [ {account: SHOP, subject: "orders.>", rate: 1}, {account: SHOP, subject: "order.*", rate: 1} ]`
+			}
+			return config + "\ntrace { " + traceOptions + " }"
 		}})
 	}
 	return list

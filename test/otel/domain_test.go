@@ -40,17 +40,18 @@ func TestSpansAcrossHiddenDomain(t *testing.T) {
 			harness.AwaitDelivery(t, clients[1], clients[0], "ready.2")
 			id, publisher := publishOrders(t, clients[0], 1)
 
+			hubIDs := []string{harness.ReadInfo(t, hub[0]).ID, harness.ReadInfo(t, hub[1]).ID}
 			var problem string
 			defer func() { t.Log(problem) }()
-			hasServers := func(list []span, names ...string) bool {
-				return !slices.ContainsFunc(names, func(name string) bool {
-					return !slices.ContainsFunc(list, func(s span) bool { return s.server == name })
+			hasServers := func(list []span, ids ...string) bool {
+				return !slices.ContainsFunc(ids, func(id string) bool {
+					return !slices.ContainsFunc(list, func(s span) bool { return s.server == id })
 				})
 			}
 			harness.Until(t, "one tree outside, and one with the inside", func() bool {
 				in, out := inner.trace(id), outer.trace(id)
 				problem = checkTree(out, publisher) + checkTree(slices.Concat(in, out), publisher)
-				return problem == "" && hasServers(in, "HUB0", "HUB1") && hasServers(out, "LEAF0", "LEAF1")
+				return problem == "" && hasServers(in, hubIDs...) && hasServers(out, clients[0].ConnectedServerId(), clients[1].ConnectedServerId())
 			})
 		})
 	}

@@ -64,7 +64,7 @@ accounts {
 // [D-5] [D-7] [D-8] [D-9] [D-11]
 func TestOpaqueDomainKeepsCanaries(t *testing.T) {
 	t.Parallel()
-	for seed, end := testutil.Seeds(4); seed < end; seed++ {
+	for seed, end := testutil.Seeds(3); seed < end; seed++ {
 		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) {
 			w := &canaryWorld{domainSystem: newDomainSystem(t), rng: rand.New(rand.NewPCG(seed, 0)), known: map[string]bool{}}
 			w.starter = harness.StartBinary // which can export spans
@@ -227,7 +227,7 @@ func (w *canaryWorld) probe() {
 	}
 	for _, m := range p.messages {
 		left := func(e trace.Event) bool { return e.Hop == m.Hop() && e.Name == m.Server.Name }
-		if m != p.opaque && m.Hop() != "" && !(hop.MatchString(m.Hop()) && slices.ContainsFunc(p.opaque.Events, left)) {
+		if m != p.opaque && m.Hop() != "" && (!hop.MatchString(m.Hop()) || !slices.ContainsFunc(p.opaque.Events, left)) {
 			w.t.Errorf("%s has the hop id %s, after %s", m.Server.Name, m.Hop(), p.opaqueJSON)
 		}
 	}

@@ -22,7 +22,7 @@ func TestNATSTraceAcrossOpaqueHub(t *testing.T) {
 		// The command does not wait until its subscription has reached the other servers, so a first run may lack some.
 		harness.Until(t, "a whole tree", func() bool {
 			cmd := exec.CommandContext(t.Context(), cli, "trace", "orders.new", "--server", from.URL(), "--timeout", "2s")
-			cmd.Env = []string{"HOME=" + t.TempDir()}
+			cmd.Env = []string{"XDG_CONFIG_HOME=" + t.TempDir()} // without the user's contexts
 			out, err := cmd.CombinedOutput()
 			t.Logf("%v\n%s", err, out)
 			if regexp.MustCompile(`[ABC]client|EAST|WEST`).Match(out) {

@@ -206,7 +206,9 @@ func (p *domainProbe) exits() string {
 
 // hubAccounts are the accounts of a hub. APP imports a service from each of the others.
 const hubAccounts = `
+system_account: SYS
 accounts {
+	SYS {}
 	APP {
 		jetstream: enabled
 		users: [

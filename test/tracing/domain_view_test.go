@@ -233,6 +233,35 @@ func TestHiddenViewsPublishNoLifecycle(t *testing.T) {
 	}
 }
 
+// A replicated stream is a receiver inside, whichever server leads it, and stores no header of the inside. [D-7] [D-9]
+func TestReplicatedStreamInOpaqueDomain(t *testing.T) {
+	s, cluster := newDomainSystem(t), harness.Cluster{}
+	for _, name := range []string{"A", "B", "C"} {
+		store := fmt.Sprintf("jetstream { store_dir: %q, cluster_size: 3 }", t.TempDir())
+		cluster = cluster.Join(s.start(name, hubAccounts+store+cluster.String(), "trace { domain: acme, view: opaque, jetstream: lifecycle }"))
+	}
+	js, _ := s.nodes[0].nc.JetStream()
+	harness.Until(t, "a stream", func() bool {
+		_, err := js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"stored"}, Replicas: 3})
+		return err == nil
+	})
+	for _, n := range s.nodes {
+		var p *domainProbe
+		harness.Until(t, "a receiver inside", func() bool {
+			p = s.expect("[acme]", n.domainClient, "stored", trace.DetailHeader, "true")
+			return p.exits() == "acme"
+		})
+		m, err := js.GetLastMsg("S", "stored")
+		if err != nil || string(m.Data) != p.payload {
+			t.Fatalf("stored %+v: %v", m, err)
+		}
+		m.Header.Del(trace.DetailHeader)
+		if m.Header.Del(trace.DestHeader); len(m.Header) > 0 || !reflect.ValueOf(p.opaque.Events[1].StreamDetail).IsZero() {
+			t.Errorf("from %s: stored %v, traced %s", n.name, m.Header, p.opaqueJSON)
+		}
+	}
+}
+
 // addDomainStream creates a stream with a consumer. The result fetches and acknowledges messages on the connection
 // reader, up to the one with the given payload.
 func addDomainStream(t *testing.T, owner, reader *nats.Conn, name, subject string) (consume func(last string) []*nats.Msg) {

@@ -1,4 +1,4 @@
-// Package tutorial runs the commands of the pages in docs/tutorial.
+// Package tutorial runs the commands of the pages in docs/tutorial, and of how-to pages that are written like them.
 package tutorial
 
 import (
@@ -36,12 +36,19 @@ func TestClusterTutorialWithCLI(t *testing.T) {
 	})
 }
 
+// The how-to on tracing domains works as written.
+func TestHideAHubHowTo(t *testing.T) {
+	t.Parallel()
+	runTutorial(t, "../how-to/hide-a-hub.md", request)
+}
+
 // natsCommand runs the arguments of a nats command and returns its output.
 type natsCommand func(t *testing.T, args []string) (string, error)
 
 var (
 	fence    = regexp.MustCompile("(?s)```(conf|console)\n(.*?)```")
-	pagePort = regexp.MustCompile(`\b[468]22[123]\b`)
+	pagePort = regexp.MustCompile(`\b([468]22[123]|7422)\b`)
+	confName = regexp.MustCompile(`^# (\w+\.conf)\n`) // a block without such a first line is cluster.conf
 )
 
 // runTutorial runs a page's commands in order, on free ports, and compares their output with the page's.
@@ -60,7 +67,11 @@ func runTutorial(t *testing.T, page string, nats natsCommand) {
 	s := &shell{t: t, dir: t.TempDir(), nats: nats, servers: map[string]chan error{}}
 	for _, block := range fence.FindAllStringSubmatch(text, -1) {
 		if block[1] == "conf" {
-			if err := os.WriteFile(filepath.Join(s.dir, "cluster.conf"), []byte(block[2]), 0o600); err != nil {
+			name := "cluster.conf"
+			if m := confName.FindStringSubmatch(block[2]); m != nil {
+				name = m[1]
+			}
+			if err := os.WriteFile(filepath.Join(s.dir, name), []byte(block[2]), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			continue
@@ -102,7 +113,7 @@ func (s *shell) step(command, want string) {
 			s.t.Logf("$ %s\n%s\nerror: %v\nthe page shows:\n%s", command, out, err, want)
 		}
 	}()
-	if slices.Contains(words, "healthcheck") || slices.Contains(words, "info") {
+	if slices.Contains(words, "healthcheck") || slices.Contains(words, "info") || slices.Contains(words, "trace") {
 		pace := time.NewTicker(100 * time.Millisecond) // each attempt starts a process
 		defer pace.Stop()
 		harness.Until(s.t, command, func() bool {

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+)
+
+// demoDomain holds the trace options that make the demo's two clusters one opaque tracing domain.
+const demoDomain = `domain: "acme-hub", view: opaque, insiders: ["SHOP/engineer"]`
+
+// withDemoInsider adds the user that demoDomain names to a demo server's configuration.
+func withDemoInsider(config string) string {
+	const shopUser = "{ user: shop, password: demo }"
+	return strings.Replace(config, shopUser, shopUser+", { user: engineer, password: demo }", 1)
+}
+
+// withoutDemoImports comments out the imports of a demo server, because a customer's leafnode does not have the hub's.
+func withoutDemoImports(config string) string {
+	return strings.ReplaceAll(config, "imports:", "# imports:")
+}
+
+// traceOpaqueDemo traces the demo's message as an outsider and as an insider. The files of --html and --svg show the
+// outsider's view.
+func (p *program) traceOpaqueDemo(f *traceFlags, s *demoSystem) error {
+	fmt.Fprintf(p.stdout, "The clusters EAST and WEST are a hub, and EDGE is a customer's leafnode. The hub's servers have:\n\n    trace { %s }\n", demoDomain)
+	for _, viewer := range []struct{ role, user string }{{"outsider", "shop"}, {"insider", "engineer"}} {
+		fmt.Fprintf(p.stdout, "\nWhat an %s sees (user %q):\n\n", viewer.role, viewer.user)
+		f.connect = connectFlags{server: s.startOrder[0].ClientURL(), user: viewer.user, password: "demo"}
+		if _, err := p.trace(f, demoMessage); err != nil {
+			return err
+		}
+		f.pages = pageFlags{}
+	}
+	return nil
+}
