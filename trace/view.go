@@ -10,7 +10,7 @@ const (
 	ViewNone               // the domain publishes nothing [D-10]
 )
 
-// ViewHeader, with the value "full", is how an insider of a tracing domain asks for ViewFull. [D-2]
+// ViewHeader is the header by which an insider of a tracing domain asks for ViewFull. Its value is "full". [D-2]
 const ViewHeader = "Midge-Trace-View"
 
 var viewNames = [...]string{ViewFull: "full", ViewOpaque: "opaque", ViewNone: "none"}

@@ -24,7 +24,7 @@ const (
 	maxIDBytes      = 64
 )
 
-// ResultPrefix, followed by a watch's id, is the subject of that watch's results in the system account.
+// ResultPrefix begins the subject of a watch's results in the system account. The watch's id follows.
 const ResultPrefix = "$SYS.TRACE.WATCH."
 
 // RequestSubject returns the subject on which a server accepts a Request from its own clients.
