@@ -152,7 +152,9 @@ func (p *textWriter) writeStream(n *link.Node, e *trace.Event, depth int) {
 	p.writeField("stream", e.Stream)
 	p.writeField("subject", e.StoredSubject)
 	p.writeField("error", e.Error)
-	p.writeStreamDetail(&e.StreamDetail)
+	if e.Error == "" || e.Duplicate { // the waits of a refusal would only distract from its reason
+		p.writeStreamDetail(&e.StreamDetail)
+	}
 }
 
 // writeStreamDetail writes the fields of d that the server has reported. [D-30]

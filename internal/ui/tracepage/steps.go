@@ -245,7 +245,7 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 	case trace.ServiceImportType, trace.StreamExportType:
 		s.Icon, s.Label, s.Phrase = "account", e.Account, makePhrase("crosses into account", e.Account, "as", e.To)
 	case trace.JetStreamType:
-		s.Icon, s.Label, s.Phrase = "stream", e.Stream, append(w.storedPhrase(e), detailPhrase(&e.StreamDetail)...)
+		s.Icon, s.Label, s.Phrase = "stream", e.Stream, append(w.storedPhrase(e), detailPhrase(e)...)
 		s.noInterest, s.storeResultPending = e.NoInterest, e.StoredSubject == ""
 	default:
 		w.describeDelivery(&s, e)

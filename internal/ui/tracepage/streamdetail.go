@@ -8,12 +8,16 @@ import (
 )
 
 // detailPhrase describes where a stream stored the message, and what the message waited for. [D-30]
-func detailPhrase(d *trace.StreamDetail) (phrase []word) {
+func detailPhrase(e *trace.Event) (phrase []word) {
+	d := &e.StreamDetail
 	switch seq := strconv.FormatUint(d.Seq, 10); {
 	case d.Duplicate:
 		phrase = makePhrase("as a duplicate of sequence", seq)
 	case d.Seq != 0:
 		phrase = makePhrase("at sequence", seq)
+	}
+	if e.Error != "" {
+		return phrase // the reason for the refusal follows
 	}
 	var waits []string
 	if d.TurnWait > 0 {

@@ -8,7 +8,7 @@ import (
 
 func TestDetailPhrase(t *testing.T) {
 	got := ""
-	for _, w := range detailPhrase(&trace.StreamDetail{Seq: 7, Duplicate: true, TurnWait: 1000, DiskWait: 2e6, MajorityWait: 3e6, Replicas: "a b"}) {
+	for _, w := range detailPhrase(&trace.Event{StreamDetail: trace.StreamDetail{Seq: 7, Duplicate: true, TurnWait: 1000, DiskWait: 2e6, MajorityWait: 3e6, Replicas: "a b"}}) {
 		got += " " + w.Text
 	}
 	want := " as a duplicate of sequence 7 after waiting " + formatDuration(1000) + " for its turn, " + formatDuration(2e6) + " for the disk, " +
