@@ -238,8 +238,8 @@ func (a *Account) privatePrefix(s []byte) string {
 }
 
 // publishPrivate delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
-// It considers only subscriptions whose subject begins with the prefix argument. If another server announces a broader
-// subscription, such as ">", it does so for a client, and an older server would pass the message on to that client.
+// It ignores subscriptions whose subject does not begin with prefix, because a broader one from another server, such as
+// ">", belongs to a client. If that server runs an older version, it would deliver m to the client.
 func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	dropped, first := p.dropCount, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {

@@ -82,7 +82,7 @@ func (h *history) record(v *View, previous time.Time) {
 	}
 }
 
-// linkKey identifies a link in addresses and in the history.
+// linkKey returns the key that identifies a link in the page's URLs and in the history.
 func (v *View) linkKey(l LinkView) string {
 	return l.Kind + "/" + v.Servers[l.From].Name + "/" + v.Servers[l.To].Name
 }

@@ -265,7 +265,7 @@ func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte
 	return ask, err
 }
 
-func (m *machine) End(err error) { m.recordError(fmt.Errorf("the group has ended: %w", err)) }
+func (m *machine) GroupEnded(err error) { m.recordError(fmt.Errorf("the group has ended: %w", err)) }
 
 // proposeRandomChange makes a random change on a leader and proposes it.
 func (s *server) proposeRandomChange(g *raft.Group) error {

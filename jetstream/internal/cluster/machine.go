@@ -50,5 +50,5 @@ func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (n
 	return nextRequest, err
 }
 
-// End implements raft.StateMachine.
-func (sm *metaMachine) End(err error) { sm.node.handleMetaEnded(sm, err) }
+// GroupEnded implements raft.StateMachine.
+func (sm *metaMachine) GroupEnded(err error) { sm.node.handleMetaEnded(sm, err) }

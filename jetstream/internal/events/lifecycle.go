@@ -20,8 +20,8 @@ const TraceHeader = "Midge-Trace-Dest"
 // added only if spans are exported. Clients can neither see nor set it. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
-// InsiderHeader marks a stored message whose TraceHeader comes from an insider's full trace. Where a tracing domain
-// hides its inside, only such messages have lifecycle messages. Clients can neither see nor set it. [D-11]
+// InsiderHeader marks a stored message that was traced by a user in the "insiders" option. If the account's view is
+// opaque or none, only marked messages produce lifecycle events. Clients can neither see nor set the header. [D-11]
 const InsiderHeader = "Midge-Trace-Insider"
 
 // lifecycleHeaderPrefix is the common prefix of the headers above.

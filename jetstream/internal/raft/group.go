@@ -214,7 +214,7 @@ func (h *Host) joinGroup(x *framePart) *Group {
 		err = g.start()
 	}
 	if err != nil {
-		machine.End(err)
+		machine.GroupEnded(err)
 		return nil
 	}
 	return g
@@ -302,7 +302,7 @@ func (g *Group) end(err error) {
 			err = errors.Join(err, lerr)
 		}
 	}
-	g.machine.End(err)
+	g.machine.GroupEnded(err)
 }
 
 // scheduleWork queues the group for the next call of Host.Work.

@@ -222,7 +222,7 @@ func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte
 	return nil, m.commit(m.incomingSnapshot)
 }
 
-func (m *machine) End(err error) {
+func (m *machine) GroupEnded(err error) {
 	m.endErr = err
 	m.world.logf("%s ends: %v", m.label, err)
 }

@@ -164,7 +164,7 @@ func (g *Group) reopenAfterReset() {
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
 	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, machineIndex: g.machineIndex, desiredServers: g.desiredServers, dirty: g.dirty}
 	if err := g.start(); err != nil {
-		g.machine.End(err)
+		g.machine.GroupEnded(err)
 	}
 }
 

@@ -35,8 +35,8 @@ type StateMachine interface {
 	// the retry passes an empty request instead of nil. Snapshot must then use the snapshot from the first call, not
 	// take a new one.
 
-	// End is called when the group has ended on this server, with the reason.
-	End(err error)
+	// GroupEnded is called when the group has ended on this server, with the reason.
+	GroupEnded(err error)
 }
 
 // Replayer is a state machine that keeps part of its state only in memory, and rebuilds that part from the log. After a

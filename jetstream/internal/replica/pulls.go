@@ -131,7 +131,7 @@ func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [
 	asking.Wait()
 }
 
-// serve handles the leader's request about waiting pulls. Normally it stores the list of pulls in q. If q.Collect is
+// serve handles the leader's request about waiting pulls. Normally it saves the list that q carries. If q.Collect is
 // set, it instead returns the list that the previous leader sent.
 func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
 	p.mu.Lock()

@@ -104,8 +104,8 @@ func (rep *Replica) Follow(leader string) {
 	})
 }
 
-// End implements raft.StateMachine.
-func (rep *Replica) End(err error) {
+// GroupEnded implements raft.StateMachine.
+func (rep *Replica) GroupEnded(err error) {
 	rep.Follow("")
 	rep.group = nil
 	if errors.Is(err, raft.ErrRemoved) {

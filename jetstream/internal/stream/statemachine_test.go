@@ -120,8 +120,8 @@ func (m machine) Lead(uint64) {
 	m.member.cluster.leaders++
 	m.recordError(m.StateMachine.Lead())
 }
-func (m machine) Follow(string) { m.recordError(m.StateMachine.Follow()) }
-func (m machine) End(err error) { m.recordError(err) }
+func (m machine) Follow(string)        { m.recordError(m.StateMachine.Follow()) }
+func (m machine) GroupEnded(err error) { m.recordError(err) }
 
 // Apply and Committed do not return their errors to the Raft group, because in a real server the group learns of them
 // only later.

@@ -68,7 +68,7 @@ func ClearOwnFiles(fs vfs.FS, dir string, keep ...string) error {
 // isOwnFile reports whether a file was written by a file.Store or by Write. Segments and indexes are recognized
 // by their names, other files by their first bytes. An error means that the file could not be read.
 func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
-	made, err := recognizeOwnFile(fs, dir, name)
+	made, err := isOwnFileStrict(fs, dir, name)
 	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
 		return made, nil
 	}
@@ -79,9 +79,9 @@ func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
-// recognizeOwnFile reports whether a file's name and first bytes show that midge wrote it. Unlike isOwnFile, it returns
+// isOwnFileStrict reports whether a file's name and first bytes show that midge wrote it. Unlike isOwnFile, it returns
 // every read error, even for a missing file or a denied permission.
-func recognizeOwnFile(fs vfs.FS, dir, name string) (bool, error) {
+func isOwnFileStrict(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	if isSegmentOrIndexName(trimLostPrefix(base)) {
 		return true, nil
