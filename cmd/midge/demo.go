@@ -331,9 +331,9 @@ func (s *demoSystem) addStream(config jetstream.StreamConfig, subjects ...string
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", config.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), demoTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), demoSetupTimeout)
 	defer cancel()
-	if _, err := js.CreateStream(ctx, config); err != nil {
+	if _, err := createDemoStream(ctx, js, config); err != nil {
 		return fmt.Errorf("stream %q: %w", config.Name, err)
 	}
 	for _, subject := range subjects {

@@ -163,7 +163,7 @@ func (t *demoTraffic) startStreams() error {
 	if _, err := js.UpdateStream(ctx, invoices); err != nil {
 		return err
 	}
-	payments, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "PAYMENTS", Subjects: []string{"paid.*"}, Replicas: 3, MaxAge: demoRetention})
+	payments, err := createDemoStream(ctx, js, jetstream.StreamConfig{Name: "PAYMENTS", Subjects: []string{"paid.*"}, Replicas: 3, MaxAge: demoRetention})
 	if err != nil {
 		return err
 	}
@@ -182,6 +182,23 @@ func (t *demoTraffic) startStreams() error {
 		})
 	}
 	return nil
+}
+
+// createDemoStream creates a stream. It retries until ctx ends, because the servers may still be forming their cluster.
+func createDemoStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) (jetstream.Stream, error) {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, demoTimeout)
+		s, err := js.CreateStream(attempt, config)
+		cancel()
+		if err == nil {
+			return s, nil
+		}
+		select {
+		case <-time.After(demoTick):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
 }
 
 // stallingConn is the connection of a slow client: now and then it stops reading, for less than the server's write

@@ -1,6 +1,7 @@
 package bench_test
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,8 +14,8 @@ import (
 )
 
 // BenchmarkLivePage measures the share of a CPU core that a server uses while its live page (/ui/) is open. It runs
-// with many clients, and with many streams and consumers. Each round measures for 30 seconds with the page open, and
-// for 30 seconds with the page closed:
+// with many clients, with many streams and consumers, and with a standing watch. Each round measures for 30 seconds
+// with the page open, and for 30 seconds with the page closed:
 //
 //	go test -run - -bench LivePage -benchtime 5x ./test/bench
 func BenchmarkLivePage(b *testing.B) {
@@ -22,13 +23,15 @@ func BenchmarkLivePage(b *testing.B) {
 	for name, c := range map[string]struct {
 		crowd              harness.Crowd
 		streams, consumers int
+		config             string
 	}{
+		"watch":                        {crowd: harness.Crowd{Clients: 10, MessagesPerSecond: 100}, config: `trace { sample: [ {account: "$G", subject: ">"} ] }`},
 		"clients=10000":                {crowd: harness.Crowd{Clients: 10_000}},
 		"clients=10000,messages=20000": {crowd: harness.Crowd{Clients: 10_000, MessagesPerSecond: 20_000}},
 		"streams=1000":                 {crowd: harness.Crowd{Clients: 1}, streams: 1000, consumers: 10},
 	} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartBinary(b, fmt.Sprintf("ui: true\nping_interval: \"1h\"\njetstream { store_dir: %q }", b.TempDir()))
+			srv := harness.StartBinary(b, fmt.Sprintf("ui: true\nping_interval: \"1h\"\njetstream { store_dir: %q }\n%s", b.TempDir(), c.config))
 			addStreams(b, srv, c.streams, c.consumers)
 			c.crowd.Start(b, srv)
 			cpuTimeDuring(b, srv, watched) // lets the clients' startup work finish
@@ -38,7 +41,7 @@ func BenchmarkLivePage(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				go io.Copy(io.Discard, page.Body) // returns when page.Body is closed
+				go followPage(srv, page.Body) // returns when page.Body is closed
 				open += cpuTimeDuring(b, srv, watched)
 				page.Body.Close()
 				closed += cpuTimeDuring(b, srv, watched)
@@ -48,6 +51,21 @@ func BenchmarkLivePage(b *testing.B) {
 			b.ReportMetric(closed.Seconds()*percent, "%core-closed")
 			b.ReportMetric(0, "ns/op")
 		})
+	}
+}
+
+// followPage does what the page's script does: after each event, it fetches the new points of the charts.
+func followPage(srv harness.Server, events io.Reader) {
+	lines := bufio.NewScanner(events)
+	lines.Buffer(nil, 8<<20)
+	for lines.Scan() {
+		if len(lines.Bytes()) > 0 {
+			continue
+		}
+		if r, err := http.Get(fmt.Sprintf("%s/ui/history?of=system&after=%d", srv.MonitorURL(), time.Now().Add(-time.Second).UnixMilli())); err == nil {
+			io.Copy(io.Discard, r.Body)
+			r.Body.Close()
+		}
 	}
 }
 

@@ -161,17 +161,23 @@ func (b *browser) open(file string, s screen) {
 // visit is like open, but takes a URL.
 func (b *browser) visit(url string, s screen) {
 	b.t.Helper()
+	b.setScreen(s)
+	b.loaded = false
+	b.request("Page.navigate", map[string]any{"url": url}, nil)
+	for !b.loaded {
+		b.read()
+	}
+}
+
+// setScreen changes the size and the colour scheme.
+func (b *browser) setScreen(s screen) {
+	b.t.Helper()
 	scheme := "light"
 	if s.dark {
 		scheme = "dark"
 	}
 	b.request("Emulation.setDeviceMetricsOverride", map[string]any{"width": s.width, "height": s.height, "deviceScaleFactor": 1, "mobile": s.width < 600}, nil)
 	b.request("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]any{"name": "prefers-color-scheme", "value": scheme}}}, nil)
-	b.loaded = false
-	b.request("Page.navigate", map[string]any{"url": url}, nil)
-	for !b.loaded {
-		b.read()
-	}
 }
 
 // eval returns the value of a JavaScript expression.

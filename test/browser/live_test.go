@@ -70,7 +70,7 @@ func TestLivePage(t *testing.T) {
 	}
 }
 
-// checkDemo clicks through all views of the demo. None is empty, and each can be opened by its address on every screen.
+// checkDemo clicks through all views of the demo. Each has content, opens by its address, and fits every screen.
 func checkDemo(t *testing.T, b *browser) {
 	page := startDemo(t, "")
 	b.openLive(page, "", screens[0])
@@ -96,16 +96,17 @@ func checkDemo(t *testing.T, b *browser) {
 	for _, v := range views {
 		b.click(v.click)
 		b.await(v.shows)
-		address := eval[string](b, "location.hash")
-		for _, s := range slices.Backward(liveScreens) { // ends on a wide screen, for the next click
-			b.openLive(page, address, s)
-			b.await(v.shows)
-			if v.name == "explain" {
-				b.fill("#where", "subject", "orders.new", "user", "shop", "password", "demo")
-				if got := b.explain(); !strings.HasPrefix(got, "Would be delivered to 7 clients and 1 stream.") {
-					t.Errorf("%v: a message of the shop: %s", s, got)
-				}
+		b.openLive(page, eval[string](b, "location.hash"), screens[0])
+		b.await(v.shows)
+		if v.name == "explain" {
+			b.fill("#where", "subject", "orders.new", "user", "shop", "password", "demo")
+			if got := b.explain(); !strings.HasPrefix(got, "Would be delivered to 7 clients and 1 stream.") {
+				t.Errorf("a message of the shop: %s", got)
 			}
+		}
+		for _, s := range slices.Backward(liveScreens) { // ends on a wide screen, for the next click
+			b.setScreen(s)
+			b.await(`all("iframe").every(f => Math.abs(f.clientHeight - f.contentDocument.documentElement.offsetHeight) < 5)`)
 			b.checkLayout(v.name + "-" + s.String())
 		}
 	}

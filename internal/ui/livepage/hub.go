@@ -2,6 +2,7 @@ package livepage
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -47,10 +48,11 @@ type records struct {
 // pollLoop polls the servers and builds the views that are sent to all listeners.
 type pollLoop struct {
 	*records
-	survey     Survey
-	closers    []func() // end the survey and the subscriptions to traces
-	stop       chan struct{}
-	goroutines group.Group
+	survey       Survey
+	destinations destinations
+	closers      []func() // end the survey and the subscriptions to traces
+	stop         chan struct{}
+	goroutines   group.Group
 
 	mu          sync.Mutex    // guards the fields below
 	view        []byte        // the latest View, encoded as JSON
@@ -112,12 +114,13 @@ func (l *pollLoop) subscribe(s System) (err error) {
 		return err
 	}
 	l.closers = append(l.closers, l.survey.Close)
-	stop, err := s.Watch(l.traces.receive)
-	if err != nil {
+	l.destinations.watch, l.destinations.into = s.Watch, &l.traces
+	if err := l.destinations.renew(); err != nil {
 		return err
 	}
-	l.closers = append(l.closers, stop)
-	if stop, err = s.WatchSamples(l.traces.receiveSample); err == nil {
+	l.closers = append(l.closers, func() { l.destinations.stop() })
+	stop, err := s.WatchSamples(l.traces.receiveSample)
+	if err == nil {
 		l.closers = append(l.closers, stop)
 	}
 	return err
@@ -154,7 +157,7 @@ func (l *pollLoop) run() {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {
-		err := l.survey.Ask(pace.takeDueRequests(time.Now()))
+		err := errors.Join(l.survey.Ask(pace.takeDueRequests(time.Now())), l.destinations.renew())
 		select {
 		case <-l.stop:
 			return

@@ -211,8 +211,12 @@ type polled[T any] struct {
 	at, previousAt   time.Time // when they arrived; zero if they have not
 }
 
+// set stores a response. The first polls follow each other too closely for steady rates, so they share one baseline.
 func (p *polled[T]) set(page T, at time.Time) {
-	*p = polled[T]{latest: page, at: at, previous: p.latest, previousAt: p.at}
+	if p.previousAt.IsZero() || at.Sub(p.at) > defaultInterval/2 {
+		p.previous, p.previousAt = p.latest, p.at
+	}
+	p.latest, p.at = page, at
 }
 
 // decode is like set, but takes JSON. It ignores invalid data.
