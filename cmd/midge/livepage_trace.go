@@ -12,6 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/ui/livepage"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
@@ -38,7 +39,6 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set(trace.ViewHeader, "full") // granted only to insiders [D-2]
 	refusals := make(chan error, 1)
 	nc, err := t.connect(q, refusals)
 	if err != nil {
@@ -95,7 +95,7 @@ func (t pageTracer) connect(q livepage.TraceRequest, refusals chan<- error) (*na
 	login := nats.UserInfo(q.User, q.Password)
 	switch {
 	case q.Credentials != "":
-		login = nats.UserCredentialBytes([]byte(q.Credentials))
+		login = nats.UserCredentialBytes(textfile.CleanKeyMaterial([]byte(q.Credentials)))
 	case q.User == "":
 		login = nats.Token(q.Password)
 	}

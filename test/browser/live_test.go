@@ -54,6 +54,7 @@ var liveScreens = []screen{screens[0], screens[1], {"light", 390, 844, false}, {
 // TestLivePage uses the live page in a browser, as an operator would.
 func TestLivePage(t *testing.T) {
 	b := startBrowser(t)
+	b.request("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil)
 	for name, look := range map[string]func(*testing.T, *browser){
 		"demo": checkDemo, "traces": checkLiveTraces, "many servers": checkManyServers, "many clients": checkManyClients,
 		"faults": checkDemoFaults, "nginx": checkBehindNginx, "outage": checkOutage,
@@ -111,6 +112,7 @@ func checkDemo(t *testing.T, b *browser) {
 		}
 	}
 	b.click(`nav [href$="clients"]`)
+	b.await(`one("#clients") && one(".plot").dispatchEvent(new PointerEvent("pointermove", {bubbles: true, clientX: 300})) && all(".cursor").length === 2`)
 	b.click(`th [href*="Published"]`)
 	b.await(`one("[aria-sort]") && parseInt(text("#clients td:nth-child(5)")) > 0`)
 	b.fill("#filter", "q", "PACKER")

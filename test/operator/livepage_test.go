@@ -34,7 +34,8 @@ func TestLivePageTakesCredentials(t *testing.T) {
 		"orders.new":    "Would be delivered to 1 client.",
 		"orders.secret": "Not delivered (permission): its sender may not publish to",
 	} {
-		response, err := http.PostForm(srv.MonitorURL()+"/ui/where", url.Values{"subject": {subject}, "credentials": {string(file)}})
+		pasted := strings.ReplaceAll(string(file), "\n", " \r\n") // as copied from a terminal
+		response, err := http.PostForm(srv.MonitorURL()+"/ui/where", url.Values{"subject": {subject}, "credentials": {pasted}})
 		if err != nil {
 			t.Fatal(err)
 		}

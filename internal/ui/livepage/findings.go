@@ -63,7 +63,7 @@ func findingsOf(v *View, h *history) []Finding {
 	for _, s := range v.Streams {
 		if growth := steadyGrowth(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
 			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing",
-				fmt.Sprintf("Consumer %s is %d messages behind", s.Consumers[0].Name, s.Consumers[0].backlog()))
+				fmt.Sprintf("Consumer %q is %d messages behind", s.Consumers[0].Name, s.Consumers[0].backlog()))
 		}
 	}
 	f.addDrops(v.Drops, time.UnixMilli(since))
@@ -78,7 +78,7 @@ func (f *findings) addReplicas(s *StreamView) {
 		return
 	}
 	for _, r := range s.Replicas {
-		if r.State == replicaOffline || r.State == replicaBehind && r.Lag >= minBacklogGrowth {
+		if r.State == replicaOffline || r.State == replicaBehind {
 			f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, fmt.Sprintf("On %s, with a lag of %d", r.Server, r.Lag))
 		}
 	}
@@ -92,11 +92,11 @@ func (f *findings) addDrops(all []DropView, since time.Time) {
 		if slices.Contains(intendedDrops, d.Reason) || d.Rate <= 0 && d.latest().Before(since) {
 			continue
 		}
-		detail := cmp.Or(d.Text, d.Reason)
+		title := "Messages are dropped"
 		if len(d.Last) > 0 && d.Last[0].Subject != "" {
-			detail = d.Last[0].Subject + ": " + detail
+			title = "Drops on " + d.Last[0].Subject
 		}
-		f.add(false, "drops", "Messages of "+d.Account+" are dropped", detail)
+		f.add(false, "drops", title, d.Account+": "+cmp.Or(d.Text, d.Reason))
 	}
 }
 

@@ -35,7 +35,7 @@ func TestStreamsAndFindings(t *testing.T) {
 	if got := p.history.after("stream/A/S", 0)["consumer/c"]; len(got) != 3 || got[1][1] != 60 {
 		t.Errorf("the consumer's backlog over time is %v", got)
 	}
-	expect("1 slow consumer on b", "A replica of S is behind", "The backlog of S is growing", "Messages of A are dropped")
+	expect("1 slow consumer on b", "A replica of S is behind", "The backlog of S is growing", "Messages are dropped")
 	for range findingSpan / defaultInterval {
 		v = p.poll(jsz("b", `{"name": "a"}`, 120))
 	}

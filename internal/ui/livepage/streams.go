@@ -40,6 +40,9 @@ const (
 	replicaWaiting = "waiting" // for a leader
 )
 
+// toleratedLag is the lag at which a replica counts as behind. The replicas of a busy stream always lack a few entries.
+const toleratedLag = 100
+
 // ConsumerView is the backlog of one consumer.
 type ConsumerView struct {
 	Name        string `json:"name"`
@@ -145,7 +148,7 @@ func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 			v.State = replicaLeader
 		case leader == "" || silent[leader]:
 			v.State = replicaWaiting
-		case !current && r.leads(): // only the leader knows
+		case !current && lag >= toleratedLag && r.leads(): // only the leader knows
 			v.State = replicaBehind
 		}
 		if !slices.ContainsFunc(list, func(o ReplicaView) bool { return o.Server == v.Server }) {

@@ -45,7 +45,7 @@ function timeSpan({ system, series }) {
  */
 function axisTop(highest) {
   const power = 10 ** Math.floor(Math.log10(highest));
-  return power * ([1, 2, 3, 4, 6, 8].find(step => step * power >= highest) ?? 10);
+  return power * ([1, 1.2, 1.6, 2, 3, 4, 6, 8].find(step => step * power >= highest) ?? 10);
 }
 
 /** @param {Point[]} points @param {number} end @param {number} span @param {number} top @param {string} tone */

@@ -40,6 +40,14 @@ async function refresh() {
   render();
 }
 
+/** Scrolls and focuses a view that has just been opened. */
+function enterView() {
+  document.querySelector("#traces [aria-current]")?.scrollIntoView({ block: "nearest" });
+  scrollTo(0, 0);
+  const field = document.querySelector("[data-focus]");
+  if (isField(field)) field.focus();
+}
+
 /** @param {boolean} connected @param {string} text */
 function showState(connected, text) {
   byID("offline").hidden = connected;
@@ -52,11 +60,13 @@ function listen() {
   events?.close();
   if (document.hidden) return;
   const source = events = new EventSource("events");
-  source.onmessage = event => {
+  source.onmessage = async event => {
+    const first = !system;
     system = /** @type {import("./types.js").System} */ (JSON.parse(event.data));
     const responding = system.servers.filter(s => !s.outside && !s.silent);
     showState(true, `${plural(responding.length, "server")}, ${plural(responding.reduce((n, s) => n + s.clients, 0), "client")}`);
-    refresh();
+    await refresh();
+    if (first) enterView();
   };
   source.onerror = () => {
     showState(false, "Disconnected");
@@ -66,12 +76,7 @@ function listen() {
 
 addEventListener("hashchange", ({ oldURL, newURL }) => {
   render();
-  if (oldURL.split("?")[0] !== newURL.split("?")[0]) {
-    document.querySelector("#traces [aria-current]")?.scrollIntoView({ block: "nearest" });
-    scrollTo(0, 0);
-  }
-  const first = document.querySelector("[data-focus]");
-  if (isField(first)) first.focus();
+  if (oldURL.split("?")[0] !== newURL.split("?")[0]) enterView();
   refresh();
 });
 document.addEventListener("input", ({ target }) => {

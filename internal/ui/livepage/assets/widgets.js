@@ -117,6 +117,16 @@ export const contains = (term, ...texts) => texts.some(text => text.toLowerCase(
  */
 export const allows = (chosen, ...values) => !chosen || values.includes(chosen);
 
+/** Gives a trace page the type sizes of this page, and puts its waterfall above its drawing. */
+const framedStyle = `
+  body { padding: 12px 16px 16px; font-size: 13.5px }
+  h1 { font-size: 18px }
+  h2 { margin-top: 20px; font-size: inherit }
+  .about { display: none }
+  .verdict { margin-top: 6px }
+  main { display: flex; flex-direction: column }
+  [aria-labelledby=system] { order: 1 }`;
+
 /**
  * Returns an iframe for a trace page, which is always as high as its content.
  * @param {import("./dom.js").Attributes} attributes
@@ -125,7 +135,11 @@ export function traceFrame(attributes) {
   const frame = /** @type {HTMLIFrameElement} */ (html("iframe", { class: "panel", ...attributes }));
   frame.addEventListener("load", () => {
     const page = frame.contentDocument?.documentElement;
-    if (page) new ResizeObserver(() => requestAnimationFrame(() => frame.style.height = `${page.offsetHeight + 3}px`)).observe(page);
+    if (!page) return;
+    const sheet = new (page.ownerDocument.defaultView ?? window).CSSStyleSheet();
+    sheet.replaceSync(framedStyle);
+    page.ownerDocument.adoptedStyleSheets = [sheet];
+    new ResizeObserver(() => requestAnimationFrame(() => frame.style.height = `${page.offsetHeight + 3}px`)).observe(page);
   });
   return frame;
 }
