@@ -136,9 +136,7 @@ func TestProxyProtocolTrust(t *testing.T) {
 			t.Errorf("after the reloads a client has the address %s", got)
 		}
 	}
-	if !strings.Contains(srv.Log(), "not among the trusted networks") {
-		t.Errorf("the log does not say why:\n%s", srv.Log())
-	}
+	harness.AwaitLog(t, srv, "not among the trusted networks")
 }
 
 // A header that is invalid, too long or too slow closes its connection. [V-21]
@@ -152,9 +150,9 @@ func TestProxyProtocolLimits(t *testing.T) {
 			t.Errorf("the response to %q is %q", header, got)
 		}
 	}
-	if n := strings.Count(srv.Log(), "Error reading PROXY protocol header from 127.0.0.1:"); n != 4 {
-		t.Errorf("%d errors in the log:\n%s", n, srv.Log())
-	}
+	harness.Until(t, "the log has four errors", func() bool {
+		return strings.Count(srv.Log(), "Error reading PROXY protocol header from 127.0.0.1:") == 4
+	})
 }
 
 // WebSocket and in-process clients send no PROXY protocol header, and the server does not wait for one from them.

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -33,6 +34,15 @@ func Within(t testing.TB, timeout time.Duration, what string, condition func() b
 		case <-deadline:
 			t.Fatalf("waited %v in vain: %s", timeout, what)
 		}
+	}
+}
+
+// AwaitLog waits until a server has logged each of the texts. A line may reach the log after a client has seen the
+// event that it describes.
+func AwaitLog(t testing.TB, srv Server, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		Until(t, "the log has "+text, func() bool { return strings.Contains(srv.Log(), text) })
 	}
 }
 

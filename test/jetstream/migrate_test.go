@@ -178,9 +178,7 @@ func TestMigratedQueueWithSources(t *testing.T) {
 	send()
 	arrived()
 	for _, name := range a.Consumers {
-		if !strings.Contains(srv.Log(), "nats consumer rm JOBS "+name) {
-			t.Errorf("the log does not name consumer %s", name)
-		}
+		harness.AwaitLog(t, srv, "nats consumer rm JOBS "+name)
 		check(t, js.DeleteConsumer(ctx, "JOBS", name))
 	}
 	harness.Until(t, "the queue is empty again", empty)

@@ -70,7 +70,7 @@ func TestHandshakeFirst(t *testing.T) {
 					harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 					return
 				}
-				awaitLog(t, spoke, "Error trying to connect as leafnode to remote server")
+				harness.AwaitLog(t, spoke, "Error trying to connect as leafnode to remote server")
 				if n := leafs(t, hub); n != 0 {
 					t.Errorf("%d leafnodes, want none", n)
 				}
@@ -93,7 +93,7 @@ func TestVerifyAndMap(t *testing.T) {
 		}
 		two, other := dial("TWO", "two@example.com"), dial("OTHER", "other@example.com")
 		harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://two:pw@"+hub.Addr()), harness.Connect(t, two), "a")
-		awaitLog(t, other, "Authorization Violation")
+		harness.AwaitLog(t, other, "Authorization Violation")
 	})
 }
 
@@ -123,9 +123,9 @@ func TestCredentials(t *testing.T) {
 				spoke := start(t, spokeConfig("SPOKE", leafURL(hub, tc.user), tc.remote, ""))
 				harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://"+tc.client+"@"+hub.Addr()), harness.Connect(t, spoke), "a")
 				stranger := start(t, spokeConfig("STRANGER", leafURL(hub, "who:what"), "", ""))
-				awaitLog(t, stranger, "Authorization Violation")
+				harness.AwaitLog(t, stranger, "Authorization Violation")
 				nameless := start(t, spokeConfig("NAMELESS", leafURL(hub, ""), "", ""))
-				awaitLog(t, nameless, "Authorization Violation")
+				harness.AwaitLog(t, nameless, "Authorization Violation")
 			})
 		})
 	}
@@ -178,7 +178,7 @@ func TestCredentialsFile(t *testing.T) {
 		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), fmt.Sprintf("credentials: %q", file), ""))
 		harness.AwaitDelivery(t, harness.ConnectTo(t, hub.URL(), credentials(file)), harness.Connect(t, spoke), "a")
 		nameless := start(t, spokeConfig("NAMELESS", leafURL(hub, ""), "", ""))
-		awaitLog(t, nameless, "Authorization Violation")
+		harness.AwaitLog(t, nameless, "Authorization Violation")
 	})
 }
 
@@ -199,7 +199,7 @@ func TestMinimumVersion(t *testing.T) {
 		good := start(t, spokeConfig("GOOD", leafURL(low, ""), "", ""))
 		harness.AwaitDelivery(t, harness.Connect(t, low), harness.Connect(t, good), "a")
 		bad := start(t, spokeConfig("BAD", leafURL(high, ""), "", ""))
-		awaitLog(t, bad, `connection rejected since minimum version required is "99.0.0"`)
+		harness.AwaitLog(t, bad, `connection rejected since minimum version required is "99.0.0"`)
 		harness.Until(t, "the hub forgets it", func() bool { return leafs(t, high) == 0 })
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
@@ -33,12 +32,6 @@ func leafURL(srv harness.Server, user string) string {
 		user += "@"
 	}
 	return "nats://" + user + srv.LeafAddr()
-}
-
-// awaitLog waits for a line in a server's log.
-func awaitLog(t *testing.T, srv harness.Server, text string) {
-	t.Helper()
-	harness.Until(t, fmt.Sprintf("the log says %q", text), func() bool { return strings.Contains(srv.Log(), text) })
 }
 
 // expectNotDelivered checks that a message on subject does not get from one client to the other. It uses the subject other, which

@@ -69,7 +69,7 @@ func TestProxy(t *testing.T) {
 			}
 		}
 		stranger := start(t, spokeConfig("STRANGER", leafURL(hub, ""), fmt.Sprintf("proxy: {url: %q}", newProxy(t).URL), ""))
-		awaitLog(t, stranger, "refused: 407 Proxy Authentication Required")
+		harness.AwaitLog(t, stranger, "refused: 407 Proxy Authentication Required")
 	})
 }
 

@@ -92,8 +92,8 @@ func TestDuplicate(t *testing.T) {
 		hub := start(t, hubConfig("HUB", "", ""))
 		local := strings.Replace(leafURL(hub, ""), "127.0.0.1", "localhost", 1)
 		spoke := start(t, fmt.Sprintf("server_name: SPOKE\nleafnodes { reconnect: 60, remotes: [ { url: %q }, { url: %q } ] }", leafURL(hub, ""), local))
-		awaitLog(t, hub, "Replacing connection from same server")
-		awaitLog(t, hub, "Duplicate Remote LeafNode Connection") // the spoke may find its write refused before it reads why
+		harness.AwaitLog(t, hub, "Replacing connection from same server")
+		harness.AwaitLog(t, hub, "Duplicate Remote LeafNode Connection") // the spoke may find its write refused before it reads why
 		harness.Until(t, "one is left", func() bool { return leafs(t, hub) == 1 })
 		harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 	})

@@ -88,7 +88,8 @@ func TestDistrustedServerGetsNoNewPassword(t *testing.T) {
 				}
 				distrustAt("after INFO")
 				got, err := io.ReadAll(b)
-				if os.IsTimeout(err) || strings.Contains(string(got), "changed") || !strings.Contains(a.Log(), "unknown authority") {
+				harness.AwaitLog(t, a, "unknown authority")
+				if os.IsTimeout(err) || strings.Contains(string(got), "changed") {
 					t.Errorf("the server read %q, %v\n%s", got, err, a.Log())
 				}
 			})

@@ -69,7 +69,8 @@ func (c *streamCluster) awaitHealthy(i int) {
 func (c *streamCluster) addStream(acc key, name string) nats.JetStreamContext {
 	c.t.Helper()
 	as, _ := user(c.t, acc, nil)
-	js, err := harness.Connect(c.t, c.servers[0], as).JetStream()
+	// A client of a deleted account would otherwise try the other servers, which log its failed login.
+	js, err := harness.Connect(c.t, c.servers[0], as, nats.NoReconnect()).JetStream()
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -134,6 +135,9 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 	if _, body := harness.Get(t, c.servers[2], "/healthz?details=true"); strings.Count(string(body), "its account is unknown") != 3 {
 		t.Errorf("health: %s", body)
 	}
+	// The warning follows the resolver's timeout, which the health check does not wait for.
+	remedy := "nats server account purge " + gone.public
+	harness.AwaitLog(t, c.servers[2], remedy)
 	readers := filepath.Join(c.stores[2], "readers")
 	if err := metafile.Write(vfs.OS{}, readers, gone.public, []byte(`[{"stream":"O","name":"reader"}]`)); err != nil {
 		t.Fatal(err)
@@ -146,7 +150,7 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 		awaitGone(filepath.Join(dir, "jetstream", gone.public))
 	}
 	awaitGone(filepath.Join(readers, gone.public+".meta"))
-	if log := c.servers[2].Log(); strings.Count(log, "nats server account purge "+gone.public) != 1 || strings.Contains(log, "Account fetch failed") {
+	if log := c.servers[2].Log(); strings.Count(log, remedy) != 1 || strings.Contains(log, "Account fetch failed") {
 		t.Errorf("want one warning, with the remedy:\n%s", log)
 	}
 }

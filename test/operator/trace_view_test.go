@@ -2,7 +2,6 @@ package operator_test
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
@@ -44,11 +43,7 @@ func TestTraceViewFromTags(t *testing.T) {
 	srv.Reload(t, config+"opaque }")
 	push(t, sys, tagged("trace-view:full"))
 	expect(trace.ViewOpaque)
-	for _, warning := range []string{`tag "trace-view:opak" should be`, `the insider "APP" matches nobody`} {
-		if !strings.Contains(srv.Log(), warning) {
-			t.Errorf("the log lacks %s", warning)
-		}
-	}
+	harness.AwaitLog(t, srv, `tag "trace-view:opak" should be`, `the insider "APP" matches nobody`)
 }
 
 // traceViewOf returns the view that a client of a single server gets when it asks for the full one.
