@@ -1,5 +1,4 @@
-// Package bubble_test runs a server and its client on fake time. It is a separate package because nats.go pools timers
-// across all connections of a process, and a bubble's timers must not reach a test outside it.
+// Package bubble_test runs a server and its client on fake time.
 package bubble_test
 
 import (

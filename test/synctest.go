@@ -1,0 +1,28 @@
+package test
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+)
+
+// Synctest runs f in a bubble with a fake clock, like [synctest.Test], and makes that safe for nats.go clients. Inside
+// the bubble, start servers with DontListen and connect with nats.InProcessServer.
+//
+// nats.go keeps the timers of Request, NextMsg and Flush in one pool for the whole process. A timer that is created
+// inside a bubble and reused outside it, or the reverse, hangs or crashes the test binary. Synctest empties the pool
+// before and after the bubble. No other nats.go client may be active meanwhile, so Synctest panics in a parallel test.
+// Other tests of the package may be parallel.
+func Synctest(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	t.Setenv("MIDGE_SYNCTEST", "1") // Setenv is the testing package's way to exclude t.Parallel
+	emptyPools()
+	defer emptyPools()
+	synctest.Test(t, f)
+}
+
+// emptyPools empties every sync.Pool. An idle item survives one garbage collection, but not two.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}
