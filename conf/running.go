@@ -17,6 +17,9 @@ type RunningAccount interface {
 	Share(e *Export, im *Import) error
 }
 
+// GetName returns the name of the account.
+func (a *Account) GetName() string { return a.Name }
+
 // Bind attaches the account to r, its counterpart in a running server. Afterwards, methods such as AddStreamExport and
 // EnableJetStream take effect on that server.
 func (a *Account) Bind(r RunningAccount) { a.running = r }

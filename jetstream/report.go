@@ -195,8 +195,7 @@ func (e *Engine) findHealthProblems(account, stream, consumer string) []api.Heal
 	if list := acc.streamProblems(s); len(list) > 0 || consumer == "" {
 		return list
 	}
-	found := slices.Contains(acc.replica(s).FollowerConsumers(), consumer)
-	if err := s.Inspect(func() { found = found || s.Consumer(consumer) != nil }); err != nil || !found {
+	if !acc.hasConsumer(s, consumer) {
 		return []api.HealthProblem{{
 			Type: "CONSUMER", Account: account, Stream: stream, Consumer: consumer, Missing: true,
 			Text: fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account),

@@ -45,6 +45,14 @@ func (s *Server) LookupAccount(name string) (*Account, error) {
 	return found, nil
 }
 
+// GlobalAccount returns the account of clients that the configuration assigns to no other account.
+func (s *Server) GlobalAccount() *Account {
+	if acc, err := s.LookupAccount(core.GlobalAccount); err == nil {
+		return acc
+	}
+	return &Account{Name: core.GlobalAccount} // in operator mode, no client uses this account
+}
+
 // SystemAccount returns the system account, in which the server publishes events and offers services, or nil if there
 // is none.
 func (s *Server) SystemAccount() *Account {

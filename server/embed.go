@@ -47,6 +47,9 @@ const (
 	DEFAULT_PORT = 4222
 	RANDOM_PORT  = -1
 
+	DEFAULT_GLOBAL_ACCOUNT = "$G"
+	DEFAULT_SYSTEM_ACCOUNT = "$SYS"
+
 	// JSApiStreamLeaderStepDownT is the subject that makes the leader of a stream step down; %s is the
 	// stream's name.
 	JSApiStreamLeaderStepDownT = "$JS.API.STREAM.LEADER.STEPDOWN.%s"

@@ -37,17 +37,6 @@ func (s *Server) StoreDir() string {
 // JetStreamEnabled reports whether JetStream is enabled on this server.
 func (s *Server) JetStreamEnabled() bool { return s.JetStreamConfig() != nil }
 
-// JetStreamIsLeader reports whether this server is the meta leader or, if JetStream is not clustered, the server that
-// serves the streams.
-func (s *Server) JetStreamIsLeader() bool {
-	e := s.jetstream.Load()
-	if e == nil || !s.isReady() || s.isStandby() {
-		return false
-	}
-	node := e.Node()
-	return node == nil || node.State().Leads
-}
-
 // effectiveStoreDir returns the store directory: the configured directory, or else the temporary one, or else the
 // default. If Options.StoreDir names the "jetstream" subdirectory of a store directory, it returns the parent. That
 // happens when a program restarts a server with the value of JetStreamConfig().StoreDir.

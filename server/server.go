@@ -339,6 +339,9 @@ func (s *Server) NumRoutes() int {
 	return len(s.routes.Peers())
 }
 
+// NumRemotes returns the number of servers to which this server has a route.
+func (s *Server) NumRemotes() int { return s.monitor.Varz().Remotes }
+
 // NumClients returns the number of client connections.
 func (s *Server) NumClients() int { return s.broker.ConnCount(core.KindClient) }
 

@@ -3,6 +3,7 @@ package system
 import (
 	"errors"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -26,11 +27,9 @@ func (s *System) commandHandlers() map[string]handler {
 			if err != nil {
 				return nil, err
 			}
-			c := s.broker.Conn(o.CID)
-			if c == nil || !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
-				return nil, errors.New("no such client or leafnode id")
+			if err := Kick(s.broker, o.CID); err != nil {
+				return nil, err
 			}
-			c.Close(protocol.Kicked)
 			return done(), nil
 		},
 		"RESCUE": func(r *request) (any, error) {
@@ -58,4 +57,14 @@ func (s *System) commandHandlers() map[string]handler {
 			return done(), nil
 		},
 	}
+}
+
+// Kick closes the client or leafnode connection with the given ID.
+func Kick(b *core.Broker, id uint64) error {
+	c := b.Conn(id)
+	if c == nil || !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
+		return errors.New("no such client or leafnode id")
+	}
+	c.Close(protocol.Kicked)
+	return nil
 }

@@ -188,6 +188,11 @@ func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
 	})
 }
 
+// ScheduleSync makes the periodic sync of the meta store due, so that it starts within a second.
+func (node *Node) ScheduleSync() error {
+	return node.driver.call(func() { node.secondsSinceSync = syncIntervalSeconds })
+}
+
 // syncMeta syncs the meta store on a background goroutine, so that the Raft log can be compacted.
 func (node *Node) syncMeta() {
 	sm, g, at := node.meta, node.group, node.MetaApplied()

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,6 +75,8 @@ type Replica struct {
 	unsavedBytes atomic.Int64
 	// registry is nil until the replica is added to a Registry.
 	registry atomic.Pointer[Registry]
+	// saveMu serializes Save, so that an older checkpoint never replaces a newer one.
+	saveMu sync.Mutex
 	// savedIndex is the log index up to which the replica is synced to disk.
 	savedIndex atomic.Uint64
 	// numFetched counts the damaged messages that were fetched from other replicas. logFetchedMessages resets it.

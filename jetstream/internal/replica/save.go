@@ -85,6 +85,8 @@ func (rep *Replica) saveIfChanged() error {
 
 // Save syncs the replica to disk, so that the group's log can be compacted.
 func (rep *Replica) Save() error {
+	rep.saveMu.Lock()
+	defer rep.saveMu.Unlock()
 	size := rep.unsavedBytes.Load()
 	var mark stream.Checkpoint
 	if err := rep.Stream.Inspect(func() { mark = rep.machine.Checkpoint() }); err != nil {
