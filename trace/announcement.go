@@ -114,8 +114,8 @@ func (m *Message) Announced() (Announcement, bool) {
 	return a, true
 }
 
-// LeftDomain reports whether a private tracing domain issued the last number of a hop id. Such numbers are random and
-// have nine digits, whereas a server counts from 1. [D-8]
+// LeftDomain reports whether the last number of a hop id was issued by a tracing domain that hides its servers. Such a
+// domain issues random nine-digit numbers, whereas other servers number their hops from 1. [D-8]
 func LeftDomain(hop string) bool {
 	return len(hop)-strings.LastIndexByte(hop, '.')-1 == maxHopDigits
 }

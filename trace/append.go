@@ -38,7 +38,8 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 	return append(dst, '}')
 }
 
-// marksMidge returns the value of [Message.Midge]. Only an opaque domain has no id.
+// marksMidge returns the value of [Message.Midge]. The value is false for an opaque domain, which has an empty server
+// id.
 func (r *Recorder) marksMidge(s *Server) bool { return r.headers.Detail && s.ID != "" }
 
 // appendRequest appends the members of the JSON object "request", which describes the traced message. [T-20]

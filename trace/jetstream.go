@@ -36,8 +36,8 @@ type Outcome struct {
 	// Error is why the message was refused. [T-41]
 	Error string
 
-	// Drop is the name of the reason under which the drop ledger counted the message, or empty if it was not dropped.
-	// Watches report it; it is never part of a trace message. [D-23]
+	// Drop is the name of the reason for which the message was counted as dropped, or empty if it was not dropped. The
+	// reason appears in the results of watches, but never in a trace message. [D-23]
 	Drop string `json:"-"`
 
 	// Deferred is set if the stream's leader is changing, and the message is kept for the next leader. The trace does
@@ -86,8 +86,8 @@ func appendJetStream(dst []byte, e *event, start time.Time, detail bool) []byte 
 	return dst
 }
 
-// StreamDetail says where a stream stored a message, and what the message waited for. The waits follow each other in
-// the order of the fields, and do not overlap. In JSON they are nanoseconds. [D-30]
+// StreamDetail holds the sequence at which a stream stored a message, and how long each stage of storing took. The
+// stages occur in the order of the fields, and do not overlap. In JSON the durations are in nanoseconds. [D-30]
 type StreamDetail struct {
 	// Seq is the message's sequence in the stream. For a duplicate it is the sequence of the original. It is 0 if the
 	// stream assigned none.

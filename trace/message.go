@@ -31,8 +31,9 @@ type Message struct {
 	// the server exports spans itself. [O-22]
 	Span string `json:"span"`
 
-	// Midge is set if the message had the [DetailHeader] and the server is a midge on which trace-only messages have no
-	// effect. An opaque domain is always such a server, and does not set it. [trace.md 13]
+	// Midge is set if the traced message had the [DetailHeader], and the server runs a version of midge in which
+	// trace-only messages have no side effects. An opaque domain always gives that guarantee, but does not set the
+	// field. [trace.md 13]
 	Midge bool `json:"midge,omitempty"`
 }
 

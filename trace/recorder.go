@@ -184,7 +184,7 @@ func (r *Recorder) NextHop() string {
 	r.hops++
 	n := strconv.Itoa(r.hops)
 	if r.view != ViewFull {
-		const smallest = 100_000_000 // with nine digits
+		const smallest = 100_000_000 // the smallest number with nine digits
 		n = strconv.Itoa(smallest + rand.IntN(9*smallest))
 	}
 	if r.headers.Hop == "" {

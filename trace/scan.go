@@ -41,8 +41,8 @@ type Headers struct {
 	// FullView is set if the sender asks for [ViewFull]; see [ViewHeader].
 	FullView bool
 
-	// Parent, if not empty, replaces the value of the [ParentHeader]. Scan does not set it: inside a tracing domain
-	// that value travels beside the message. [D-9]
+	// Parent, if not empty, overrides the value of the [ParentHeader]. Inside a tracing domain, servers send that value
+	// in the control line instead of a header, so Scan does not set this field. [D-9]
 	Parent string
 
 	// External is set if tracing is requested by a sampled traceparent header and there is no [DestHeader]. The trace

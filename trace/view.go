@@ -1,16 +1,17 @@
 package trace
 
-// View is how much of a tracing domain a trace shows. A greater View is stricter. [D-2]
+// View says how much a trace reveals about a tracing domain. Greater values reveal less. [D-2]
 type View uint8
 
-// The views.
+// The values of View.
 const (
 	ViewFull   View = iota // every server publishes its own trace message
-	ViewOpaque             // the domain publishes one trace message, without its inside [D-5]
+	ViewOpaque             // the domain publishes one trace message, which hides its internal hops [D-5]
 	ViewNone               // the domain publishes nothing [D-10]
 )
 
-// ViewHeader is the header by which an insider of a tracing domain asks for ViewFull. Its value is "full". [D-2]
+// ViewHeader is the header that requests ViewFull. Its value is "full". A tracing domain honors it only for its
+// insiders, the users who may see the domain's internal servers. [D-2]
 const ViewHeader = "Midge-Trace-View"
 
 var viewNames = [...]string{ViewFull: "full", ViewOpaque: "opaque", ViewNone: "none"}

@@ -62,8 +62,8 @@ func (c *Collector) Add(m *trace.Message) bool {
 	return true
 }
 
-// AddRoot makes m the root of the tree, whatever the kind of its ingress. A watch needs it, because its trace may begin
-// with a message from a leafnode. Call it before Add. [D-20]
+// AddRoot makes m the root of the tree, even if the traced message did not come from a client. The trace of a watch, for
+// example, may begin with a message from a leafnode. AddRoot must be called before Add. [D-20]
 func (c *Collector) AddRoot(m *trace.Message) {
 	if m != nil && len(m.Events) > 0 {
 		c.root = m

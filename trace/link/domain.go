@@ -14,15 +14,15 @@ func (n *Node) Domain() string {
 	return n.Message.Server.Cluster
 }
 
-// IsGap reports whether n stands for a tracing domain from which no trace message came. Only the hop ids of the servers
-// behind it show that; without such a server, the domain looks like any missing server. [D-10]
+// IsGap reports whether n is a gap: a tracing domain that sent no trace message. A gap is recognized by the hop ids of
+// the servers downstream of it. If none of them reported, the domain looks like any other missing server. [D-10]
 func (n *Node) IsGap() bool {
 	return n.Missing && len(n.reportedChildren) > 0 && trace.LeftDomain(n.reportedChildren[0].Hop)
 }
 
-// TimeSpent returns the time from n's ingress to its last event. For a gap, it returns the time from the egress before
-// the gap to the first ingress behind it, which includes both links. The second result is false if the time is unknown,
-// or negative because clocks differ.
+// TimeSpent returns the time from n's ingress to its last event. For a gap (see [Node.IsGap]), it returns the time from
+// the upstream server's egress to the first downstream ingress, including the links into and out of the domain. The
+// second result is false if the time is unknown, or if clock skew makes it negative.
 func (n *Node) TimeSpent() (spent time.Duration, known bool) {
 	if n.Missing {
 		spent, known = n.Travel()
@@ -36,7 +36,8 @@ func (n *Node) TimeSpent() (spent time.Duration, known bool) {
 	return spent, known
 }
 
-// LacksTraces reports whether the trace message of n, or of a server behind it, is missing. Gaps do not count.
+// LacksTraces reports whether the trace message of n, or of a server downstream of n, is missing. A gap (see
+// [Node.IsGap]) does not count as missing.
 func (n *Node) LacksTraces() (lacks bool) {
 	n.Walk(func(n *Node) { lacks = lacks || n.Missing && !n.IsGap() })
 	return lacks

@@ -9,17 +9,18 @@ import (
 // Ending says why a server's trace message shows neither a receiver nor an error.
 type Ending int
 
-// The endings. Only NoInterest is a failure.
+// The values of Ending. Only NoInterest means that the delivery failed.
 const (
 	NoEnding     Ending = iota // the trace message needs no such explanation
 	NoInterest                 // nobody subscribes to the subject
 	InAccount                  // the message entered another account, which may hide its receivers
 	InDomain                   // an opaque domain shows no receiver
 	AtAPI                      // the message is a request that was handed to an API of the server
-	MaybeService               // the server itself may have taken the message, for which it records no event
+	MaybeService               // a service inside the server may have received the message; such deliveries are not traced
 )
 
-// Ending returns why the trace ends at n. The name is that of the account for InAccount, and of the API for AtAPI.
+// Ending returns why the trace ends at n. The name result is the account's name for InAccount, the API's name for AtAPI,
+// and empty otherwise.
 func (n *Node) Ending() (ending Ending, name string) {
 	in := n.Message.Ingress()
 	if in.Error != "" {

@@ -2,8 +2,8 @@ package link
 
 import "strings"
 
-// The lengths of a server's id, and of the part of it that is shown. The first two characters hardly vary, which leaves
-// about 32 random bits.
+// The length of a server id, and the length of the prefix that is displayed. The first two characters of an id hardly
+// vary, so the prefix has about 32 random bits.
 const (
 	serverIDLength = 56
 	shortIDLength  = 8
@@ -15,7 +15,7 @@ func IsServerID(name string) bool {
 	return len(name) == serverIDLength && name[0] == 'N' && strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
-// ShortName returns a server's name for display: the name itself, or the beginning of the id of a server without one.
+// ShortName returns a server's name for display. If the name is a server id, ShortName returns only a prefix of it.
 func ShortName(name string) string {
 	if IsServerID(name) {
 		return name[:shortIDLength] + "…"

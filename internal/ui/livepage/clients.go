@@ -20,7 +20,7 @@ type ClientView struct {
 	Library       string  `json:"library"` // language and version
 	Subscriptions int     `json:"subscriptions"`
 	In            float64 `json:"in"`      // messages per second from the client, or -1 if unknown
-	Out           float64 `json:"out"`     // the same to the client
+	Out           float64 `json:"out"`     // messages per second to the client, or -1 if unknown
 	RTT           float64 `json:"rtt"`     // milliseconds
 	Pending       int64   `json:"pending"` // bytes
 	Behind        bool    `json:"behind"`  // Pending exceeds toleratedPendingBytes
@@ -62,7 +62,8 @@ func (c *conn) view(s *server) ClientView {
 		Library: tracepage.Clean(strings.TrimSpace(c.Lang + " " + c.Version)), Subscriptions: c.Subscriptions,
 		In: unknown, Out: unknown, RTT: milliseconds(c.RTT), Pending: c.Pending, Behind: c.Pending > toleratedPendingBytes,
 	}
-	// Other servers may report a client's token as its user. Only midge responds to DROPZ.
+	// Show the user only if the server is midge, because other servers may report a client's secret token as its user
+	// name. A response to DROPZ identifies the server as midge.
 	if !s.dropz.at.IsZero() {
 		v.User = tracepage.Clean(c.User)
 	}
@@ -74,7 +75,8 @@ func (c *conn) view(s *server) ClientView {
 	return v
 }
 
-// slowClients returns the first of the sorted clients, as far as they have pending bytes.
+// slowClients returns up to maxShownSlowClients clients that have pending bytes. The clients must be sorted by pending
+// bytes, in descending order.
 func slowClients(clients []ClientView) []SlowClientView {
 	list := []SlowClientView{}
 	for _, c := range clients[:min(len(clients), maxShownSlowClients)] {

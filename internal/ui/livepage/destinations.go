@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// renewInterval is how soon the page follows a trace destination that a reload or an account's JWT has added or changed.
+// renewInterval is how often the subscriptions to trace destinations are renewed. Renewing picks up the destinations
+// that a reload or an updated account JWT has added or changed.
 const renewInterval = 10 * time.Second
 
 // destinations holds the subscriptions to the accounts' trace destinations.
@@ -17,11 +18,11 @@ type destinations struct {
 	stop    func()
 	renewed time.Time
 
-	generation atomic.Int64 // identifies the subscriptions whose traces count
+	generation atomic.Int64 // identifies the current subscriptions; traces from older ones are ignored
 }
 
-// renew subscribes to the current destinations, unless it has done so lately. The old subscriptions end only after the new
-// ones are in place, so that other servers see no gap in the interest.
+// renew subscribes to the current destinations, at most once per renewInterval. The old subscriptions end only after the
+// new ones are in place, so that other servers keep forwarding traces.
 func (d *destinations) renew() error {
 	if time.Since(d.renewed) < renewInterval {
 		return nil

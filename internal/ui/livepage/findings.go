@@ -12,7 +12,7 @@ type Finding struct {
 	Critical bool   `json:"critical"` // something is down or was cut off, rather than slow or refused
 	Title    string `json:"title"`
 	Detail   string `json:"detail"`
-	Address  string `json:"address"` // the view that shows more, such as "servers/EAST-1"
+	Address  string `json:"address"` // address of the view with the details, such as "servers/EAST-1"
 }
 
 const (
@@ -21,7 +21,8 @@ const (
 	minBacklogGrowth = 100         // messages
 )
 
-// intendedDrops are the reasons for drops that a client or a configuration has asked for. They need no attention.
+// intendedDrops lists the drop reasons that result from a client's request or from the configuration. They are not
+// reported as findings.
 var intendedDrops = []string{"no_echo", "auto_unsubscribe", "subscription_closed", "duplicate", "expired", "stream_no_interest"}
 
 type findings []Finding
@@ -30,7 +31,7 @@ func (f *findings) add(critical bool, address, title, detail string) {
 	*f = append(*f, Finding{critical, title, detail, address})
 }
 
-// findingsOf returns what needs attention in a view, the critical findings first.
+// findingsOf returns the findings for a view, with the critical ones first.
 func findingsOf(v *View, h *history) []Finding {
 	f, since := findings{}, v.Time-findingSpan.Milliseconds()
 	for _, s := range v.Servers {

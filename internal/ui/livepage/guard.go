@@ -18,8 +18,8 @@ type requestGuard struct {
 	postOnly bool   // accept only POST, instead of only GET and HEAD
 	next     http.Handler
 
-	// anyOrigin is set for scripts, which contain no data. Browsers request modules with an Origin, which cannot be
-	// checked behind every proxy.
+	// anyOrigin disables the origin check. It is set for scripts, which contain no data about the system. Browsers send
+	// an Origin header when they load a JavaScript module, and behind some proxies that header cannot be verified.
 	anyOrigin bool
 }
 
@@ -38,7 +38,7 @@ func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine. "+
 			"A reverse proxy must send one of these as Host.", http.StatusForbidden)
 	case !g.anyOrigin && !isOwnOrigin(r):
-		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'self'") // so that the form's iframe shows the remedy
+		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'self'") // lets the form's iframe show the error
 		http.Error(w, "Other pages may not use this one. A reverse proxy must send the browser's Host as X-Forwarded-Host.", http.StatusForbidden)
 	case g.postOnly && r.Method != http.MethodPost:
 		h.Set("Allow", "POST")

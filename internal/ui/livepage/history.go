@@ -33,8 +33,8 @@ type history struct {
 	now       float64 // time of the latest view
 }
 
-// record adds the figures of a view, and forgets those older than historySpan. Streams are polled less often than views
-// are made, so they get a point only if they were reported after the previous view.
+// record adds the values of a view to the series, and discards points older than historySpan. Streams are polled less
+// often than views are built, so a stream gets a new point only if it was reported after the previous view.
 func (h *history) record(v *View, previous time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -55,7 +55,7 @@ func (h *history) record(v *View, previous time.Time) {
 			}
 		}
 	}
-	h.addLocked("system", total) // first, because maxSeries may leave no room for the last groups
+	h.addLocked("system", total) // added first, because later groups are dropped once maxSeries is reached
 	reasons := make(map[string]float64)
 	for _, d := range v.Drops {
 		if d.Rate != unknown {
@@ -87,7 +87,7 @@ func (v *View) linkKey(l LinkView) string {
 	return l.Kind + "/" + v.Servers[l.From].Name + "/" + v.Servers[l.To].Name
 }
 
-// addLocked adds a point to each series of a group whose figure is known.
+// addLocked adds one point to each of the group's series that figures names. It skips unknown values.
 func (h *history) addLocked(group string, figures map[string]float64) {
 	if h.groups == nil {
 		h.groups = make(map[string]map[string][]point)
@@ -139,7 +139,8 @@ func (h *history) after(group string, t int64) map[string][]point {
 	return found
 }
 
-// serveHistory responds with the series of the group in the parameter "of", from the time in the parameter "after".
+// serveHistory responds with the series of one group. The query parameter "of" names the group, and "after" restricts
+// the response to the points after that time.
 func (h *hub) serveHistory(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	after, err := strconv.ParseInt(query.Get("after"), 10, 64)

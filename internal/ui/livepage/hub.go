@@ -38,8 +38,8 @@ type hub struct {
 	records atomic.Pointer[records] // nil if the page has not been open lately
 }
 
-// records is what polling has collected. It outlives the polling loop by historySpan, so that reloading the page or
-// looking at another tab does not empty the charts and the list of traces.
+// records holds the data that polling has collected. It is kept for historySpan after the polling loop stops, so that
+// reloading the page or switching tabs does not clear the charts and the list of traces.
 type records struct {
 	state  *systemState
 	traces traceStore
@@ -70,7 +70,8 @@ func (h *hub) addListener() (*pollLoop, error) {
 	if h.loop == nil {
 		l := &pollLoop{records: h.records.Load(), stop: make(chan struct{}), viewChanged: make(chan struct{})}
 		if l.records == nil {
-			// IDs start at the time, so that the address of an old trace does not lead to a new one.
+			// Trace IDs count up from the current time, so that the URL of a discarded trace never refers to a newer
+			// trace.
 			l.records = &records{state: newSystemState(), traces: traceStore{lastID: time.Now().UnixMilli()}}
 		}
 		if err := l.subscribe(h.system); err != nil {
@@ -108,7 +109,7 @@ func (h *hub) removeListener(l *pollLoop) {
 	})
 }
 
-// subscribe connects the loop to its sources. Call unsubscribe even if it fails.
+// subscribe starts the survey and subscribes to traces. The caller must call unsubscribe even if subscribe fails.
 func (l *pollLoop) subscribe(s System) (err error) {
 	if l.survey, err = s.StartSurvey(l.receive); err != nil {
 		return err

@@ -27,7 +27,8 @@ type server struct {
 	dropz    polled[dropz]
 }
 
-// systemState holds the latest state of all servers in the system. Only the polling loop uses it, except for history.
+// systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with the
+// exception of the history field.
 type systemState struct {
 	servers      map[string]*server // by ID
 	pollingSince time.Time          // when the page was last opened
@@ -58,8 +59,8 @@ func (k *systemState) update(in *inbox, now time.Time) *View {
 	return v
 }
 
-// findSilentServers marks the servers that have missed several polls. It removes those that have expired, and those
-// that have restarted: they are back under the same name with a new ID.
+// findSilentServers marks the servers that have missed several polls. It removes a server that has been silent for
+// serverExpiry. It also removes the old entry of a restarted server, which reappears with the same name and a new ID.
 func (k *systemState) findSilentServers(now time.Time) {
 	newest := make(map[[2]string]time.Time)
 	for _, s := range k.servers {
@@ -75,7 +76,7 @@ func (k *systemState) findSilentServers(now time.Time) {
 			delete(k.servers, id)
 		case quiet <= tolerated:
 			s.silence = 0
-		case s.silence > 0 || now.Sub(k.pollingSince) > tolerated: // nobody asked while the page was closed
+		case s.silence > 0 || now.Sub(k.pollingSince) > tolerated: // servers are not polled while the page is closed
 			s.silence = quiet
 		}
 	}

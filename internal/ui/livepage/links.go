@@ -59,9 +59,9 @@ func (l *linkBuilder) leafnodeIndex(name string) (int, bool) {
 	return l.byName[name], true
 }
 
-// linkEnd sums up the connections of one kind from one server to another.
+// linkEnd holds the combined statistics of all connections of one kind from one server to another.
 type linkEnd struct {
-	rtt              float64 // the highest, in milliseconds
+	rtt              float64 // highest round-trip time, in milliseconds
 	pending, in, out int64
 }
 
@@ -100,7 +100,8 @@ func (z leafz) ends() linkEnds {
 	return ends
 }
 
-// addLinksOf adds the links that the server s with the given index reports, unless its reports are out of date.
+// addLinksOf adds the links that s reports, unless its reports are out of date. index is the position of s in
+// View.Servers.
 func (l *linkBuilder) addLinksOf(index int, s *server) {
 	if s.silence > 0 {
 		return

@@ -91,7 +91,7 @@ func (h *hub) serveEvents(w http.ResponseWriter, r *http.Request) {
 	}
 	defer h.removeListener(l)
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the events back until its buffer is full
+	w.Header().Set("X-Accel-Buffering", "no") // keeps nginx from buffering the events
 	out := http.NewResponseController(w)
 	for {
 		view, next := l.latest()

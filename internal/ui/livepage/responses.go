@@ -76,7 +76,7 @@ func (f *serverStats) clientTraffic() (in, out traffic) {
 	return f.Received, f.Sent
 }
 
-// traffic is what a server has sent or received.
+// traffic counts the messages and bytes that a server has sent or received.
 type traffic struct {
 	Msgs  int64 `json:"msgs"`
 	Bytes int64 `json:"bytes"`
@@ -208,10 +208,11 @@ const unknown = -1
 // polled holds a server's last two responses from one monitoring endpoint, so that counters can be turned into rates.
 type polled[T any] struct {
 	latest, previous T
-	at, previousAt   time.Time // when they arrived; zero if they have not
+	at, previousAt   time.Time // arrival times of the two responses; zero for a response that has not arrived
 }
 
-// set stores a response. The first polls follow each other too closely for steady rates, so they share one baseline.
+// set stores a response as the latest one. If it closely follows the last response, as in the first few polls,
+// p.previous is kept, because a rate over such a short interval would fluctuate.
 func (p *polled[T]) set(page T, at time.Time) {
 	if p.previousAt.IsZero() || at.Sub(p.at) > defaultInterval/2 {
 		p.previous, p.previousAt = p.latest, p.at
@@ -236,7 +237,7 @@ func (p *polled[T]) rate(previous, latest int64) float64 {
 	return math.Round(100*(float64(latest)-float64(previous))/p.at.Sub(p.previousAt).Seconds()) / 100
 }
 
-// addRates returns the sum of those rates that are known.
+// addRates returns the sum of two rates, ignoring a rate that is unknown.
 func addRates(a, b float64) float64 {
 	if a < 0 || b < 0 {
 		return max(a, b)

@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// maxSampleBytes limits the results of standing watches that are decoded for one view, and with that the CPU time that
-// they cost. Failed messages may use as much again, so that successful ones cannot crowd them out.
+// maxSampleBytes limits the total size of the standing watches' results that are decoded for one view, which bounds the
+// CPU time for decoding. The limit is doubled for failed messages, so that successful ones cannot crowd them out.
 const maxSampleBytes = 64 << 10
 
 // receiveSample queues the result of a standing watch. It is decoded when the next view is built. [D-26]
 func (t *traceStore) receiveSample(result []byte) {
 	limit := maxSampleBytes
-	if bytes.Contains(result, []byte(`"failed":true`)) { // inside a string, the quotes would be escaped
+	if bytes.Contains(result, []byte(`"failed":true`)) { // cannot match inside a JSON string, where quotes are escaped
 		limit *= 2
 	}
 	t.mu.Lock()
@@ -69,8 +69,9 @@ func decodeSample(body []byte) *tracedMessage {
 	return m
 }
 
-// hasCompleteCopy reports whether m is what an opaque domain published to an account's destination, and the domain has
-// also reported the whole path. Only an opaque trace lacks the server's ID. [D-6] [D-11]
+// hasCompleteCopy reports whether m is an opaque trace of a message whose full trace is also in the store. An opaque
+// domain publishes the opaque trace to the account's trace destination, and may report the full path separately. An
+// opaque trace is recognized by its empty server ID. [D-6] [D-11]
 func (t *traceStore) hasCompleteCopy(m *tracedMessage) bool {
 	return m.sample == nil && m.parts[""].Server.ID == "" && slices.ContainsFunc(t.messages, func(o *tracedMessage) bool {
 		return o.sample != nil && o.traceparent == m.traceparent && o.view.Subject == m.view.Subject

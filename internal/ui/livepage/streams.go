@@ -12,7 +12,7 @@ import (
 type StreamView struct {
 	Account   string         `json:"account"`
 	Name      string         `json:"name"`
-	Key       string         `json:"key"`      // identifies the stream in addresses and in the history
+	Key       string         `json:"key"`      // identifies the stream in the page's URLs and in the history
 	Server    string         `json:"server"`   // the leader, or "" if there is none that responds
 	Replicas  []ReplicaView  `json:"replicas"` // including the leader
 	Messages  uint64         `json:"messages"`
@@ -28,7 +28,7 @@ type StreamView struct {
 type ReplicaView struct {
 	Server string `json:"server"`
 	State  string `json:"state"`
-	Lag    uint64 `json:"lag"` // entries of the Raft log that it lacks
+	Lag    uint64 `json:"lag"` // number of Raft log entries that the replica lacks
 }
 
 // The values of ReplicaView.State.
@@ -37,7 +37,7 @@ const (
 	replicaCurrent = "current"
 	replicaBehind  = "behind"
 	replicaOffline = "offline"
-	replicaWaiting = "waiting" // for a leader
+	replicaWaiting = "waiting" // the replica is waiting for a leader
 )
 
 // toleratedLag is the lag at which a replica counts as behind. The replicas of a busy stream always lack a few entries.
@@ -96,12 +96,12 @@ func streamsOf(all []*server) []StreamView {
 	return list
 }
 
-// jetStreamSystem returns a name that the servers of a stream's replicas share. Leafnodes with a JetStream of their own
-// often have streams of the same name.
+// jetStreamSystem returns a name for the JetStream system that s belongs to: its cluster name, or else its own name. It
+// distinguishes unrelated streams with the same name, which are common on leafnodes that run their own JetStream.
 func (s *server) jetStreamSystem() string { return cmp.Or(s.Cluster, s.Name) }
 
-// mergeReports describes a stream by the report of its leader, or else by the latest one. The silent map has an entry
-// for each known server.
+// mergeReports builds a stream's view from its leader's report, or from the latest report if no leader responds. The
+// silent map says, for each known server, whether the server has stopped responding.
 func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 	best := slices.MaxFunc(reports, func(a, b streamReport) int {
 		switch {
@@ -148,7 +148,7 @@ func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 			v.State = replicaLeader
 		case leader == "" || silent[leader]:
 			v.State = replicaWaiting
-		case !current && lag >= toleratedLag && r.leads(): // only the leader knows
+		case !current && lag >= toleratedLag && r.leads(): // only the leader knows a replica's lag
 			v.State = replicaBehind
 		}
 		if !slices.ContainsFunc(list, func(o ReplicaView) bool { return o.Server == v.Server }) {
@@ -166,8 +166,8 @@ func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 	return list
 }
 
-// consumersOf returns a stream's consumers, those with the largest backlog first. On nats-server a consumer has a leader
-// of its own, whose figures are preferred to those in the best report of the stream.
+// consumersOf returns a stream's consumers, those with the largest backlog first. best is the report that mergeReports
+// chose. On nats-server each consumer has its own leader, whose report takes precedence over best.
 func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
 	byName := make(map[string]*consumer)
 	for _, r := range reports {

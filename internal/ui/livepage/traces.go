@@ -168,8 +168,8 @@ func (t *traceStore) addPart(p *tracePart) bool {
 	return i >= 0
 }
 
-// addMessage gives m an ID and adds it to the list. If the list is full, the oldest message makes room. Failed messages
-// are rare and matter most, so they stay as long as they fill at most half of the list.
+// addMessage gives m an ID and adds it to the list. If the list is full, the oldest message is evicted. Failed messages
+// are rare and matter most, so they are exempt from eviction as long as they fill at most half of the list.
 func (t *traceStore) addMessage(m *tracedMessage) {
 	t.lastID++
 	m.id = t.lastID
@@ -257,8 +257,8 @@ func (m *tracedMessage) summarize() *TraceView {
 	}
 }
 
-// encodable returns t, or the zero time if JSON cannot represent t. Such a time, in a trace that any client may have
-// forged, would keep the whole view from being sent.
+// encodable returns t, or the zero time if JSON cannot represent t. Otherwise any client could make the encoding of the
+// whole view fail, by forging a trace with such a time.
 func encodable(t time.Time) time.Time {
 	if _, err := t.MarshalJSON(); err != nil {
 		return time.Time{}

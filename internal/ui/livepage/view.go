@@ -18,7 +18,7 @@ const (
 	maxShownSlowClients = 20
 	maxShownDrops       = 100
 	maxShownClients     = 300
-	clientsPerServer    = 50 // those with the most pending bytes
+	clientsPerServer    = 50 // the clients with the most pending bytes are shown
 	maxShownConsumers   = 20 // per stream; those furthest behind are shown
 	maxShownExamples    = 3  // dropped messages per account and reason; the newest are shown
 )
@@ -71,7 +71,7 @@ type LinkView struct {
 	RTT     float64 `json:"rtt"`     // highest round-trip time among the connections, in milliseconds; 0 if unknown
 	Pending int64   `json:"pending"` // pending bytes, summed over both ends
 	Forward float64 `json:"forward"` // messages per second from From to To, or -1 if unknown
-	Back    float64 `json:"back"`    // the same from To to From
+	Back    float64 `json:"back"`    // messages per second in the opposite direction, or -1 if unknown
 }
 
 // view returns the state of the system for the page.
@@ -139,7 +139,7 @@ func (s *server) view() ServerView {
 	v.Drops = s.dropz.rate(s.dropz.previous.total(), s.dropz.latest.total())
 	if !s.statsz.previousAt.IsZero() {
 		v.NewSlow = max(0, stats.Slow-s.statsz.previous.Slow)
-		s.statsz.previous.Slow = stats.Slow // so that they are not counted again if the next response is late
+		s.statsz.previous.Slow = stats.Slow // avoids counting these slow consumers again if the next response is late
 	}
 	for _, c := range s.connz.latest.Conns {
 		if c.Pending > toleratedPendingBytes {

@@ -153,8 +153,8 @@ func (a *drawingBuilder) drawVisit(i int) {
 	a.links = append(a.links, link)
 }
 
-// addDomainCard adds the card for the ith visit, which is to a tracing domain. Each entry into a domain gets its own
-// card, because each has its own time. [D-15]
+// addDomainCard adds the card for the ith visit, which must be a visit to a tracing domain. A message that enters a
+// domain several times gets a card for each visit, because the times differ. [D-15]
 func (a *drawingBuilder) addDomainCard(i int) int {
 	v := &a.visits[i]
 	c := card{Class: "opaque", Name: v.server(), Target: fmt.Sprintf("s%d", i), Lines: []cardLine{{Icon: "quiet", Text: "opaque domain"}}}

@@ -1,4 +1,4 @@
-// Shows the way to a server while its card or one of its lines is pointed at or has the focus.
+// Highlights the message's path to a server while the server's card, or one of its lines, is hovered over or focused.
 "use strict";
 
 /** @typedef {Element & HTMLOrSVGElement} Part */

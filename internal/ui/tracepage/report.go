@@ -19,7 +19,7 @@ const (
 type Report struct {
 	Root      *link.Node // the first server's trace, the root of the tree of all servers' traces
 	Subject   string     // as published
-	Size      int        // of the payload, in bytes
+	Size      int        // payload size in bytes
 	Delivered bool       // false for a trace-only message
 	Published time.Time
 

@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// detailPhrase describes where a stream stored the message, and what the message waited for. [D-30]
+// detailPhrase describes the sequence at which a stream stored the message, and how long each stage of storing took.
+// [D-30]
 func detailPhrase(e *trace.Event) (phrase []word) {
 	d := &e.StreamDetail
 	switch seq := strconv.FormatUint(d.Seq, 10); {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// maxTicks is the number of labels that fit on the time axis of a phone.
+// maxTicks is the number of labels that fit on the time axis on a phone's screen.
 const maxTicks = 6
 
 // tick is a labelled mark on the time axis.
@@ -15,8 +15,8 @@ type tick struct {
 	Label string
 }
 
-// axisFor returns the distance between ticks, and the length of a time axis that ends at the first tick from end on.
-// The distance is 1, 2 or 5 times a power of ten.
+// axisFor returns the distance between ticks and the length of the time axis. The distance is 1, 2 or 5 times a power of
+// ten, and the length is end rounded up to a multiple of that distance.
 func axisFor(end time.Duration) (step, length time.Duration) {
 	for power := time.Duration(1); ; power *= 10 {
 		for _, step := range []time.Duration{power, 2 * power, 5 * power} {
@@ -27,7 +27,8 @@ func axisFor(end time.Duration) (step, length time.Duration) {
 	}
 }
 
-// ticks returns the marks of the time axis, and the SVG path of the grid lines that continue them through a row.
+// ticks returns the ticks of the time axis, and the SVG path that draws a grid line for each tick in one row of the
+// chart.
 func (w *waterfall) ticks() (list []tick, grid string) {
 	step, length := axisFor(w.end)
 	var path strings.Builder

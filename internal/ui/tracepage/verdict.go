@@ -125,9 +125,8 @@ func appliedRules(why *explain.Answer) (list []explain.Step) {
 	return list
 }
 
-// atLeastPrefix returns the words to put before the number of receivers. They are "at least " if a server omitted
-// events from its trace or a domain shows nothing, because the number may then be too low.
-// Otherwise they are empty.
+// atLeastPrefix returns "at least " if the trace may show too few receivers, and "" otherwise. Receivers may be missing
+// if a server omitted events from its trace, or if a tracing domain hides them.
 func atLeastPrefix(r *Report) (words string) {
 	r.Root.Walk(func(n *link.Node) {
 		if n.Message.OmittedEvents > 0 || n.IsGap() {

@@ -60,7 +60,7 @@ func (v *visit) server() string {
 	return link.ShortName(v.via.Name)
 }
 
-// isOpaque reports whether the visit is to a tracing domain that shows only its borders. [D-5]
+// isOpaque reports whether the visit is to a tracing domain that shows only where the message entered and left it. [D-5]
 func (v *visit) isOpaque() bool { return v.node != nil && v.node.Domain() != "" }
 
 // isGap reports whether the visit is to a tracing domain that sent no trace. [D-10]

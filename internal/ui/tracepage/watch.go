@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// maxWatchExampleBytes limits the total size of the traces in the page of a watch. Further paths have no trace.
+// maxWatchExampleBytes limits the total size of the example traces in a watch's page. Once the limit is reached, the
+// remaining paths are listed without an example.
 const maxWatchExampleBytes = 8 << 20
 
 var (
@@ -25,7 +26,7 @@ var watchTemplate = template.Must(template.New("watch").Funcs(template.FuncMap{"
 type WatchReport struct {
 	Subject string
 	About   string // which messages were watched
-	Counts  string // how many were shown and left out
+	Counts  string // how many messages were shown, and how many were omitted
 	Notes   []string
 	Paths   []WatchPath
 }
@@ -39,7 +40,8 @@ type WatchPath struct {
 	Example   *Report // one of the messages, or nil
 }
 
-// WatchHTML writes the summary of a watch to w as a self-contained HTML page. Each path opens to the page of its example.
+// WatchHTML writes the summary of a watch to w as a self-contained HTML page. Each path in the summary can be expanded
+// to show the trace page of an example message.
 func WatchHTML(w io.Writer, r *WatchReport) error {
 	p := struct {
 		*WatchReport
@@ -48,14 +50,16 @@ func WatchHTML(w io.Writer, r *WatchReport) error {
 		Failed       bool
 		Examples     []string // a page for each path, or ""
 	}{WatchReport: r, Mark: Mark, Style: template.CSS(Style() + watchCSS), Examples: make([]string, len(r.Paths))}
-	// The frames inherit this page's policy, so it must allow their style and script too.
+	// The examples' iframes inherit this page's content security policy, so the policy must allow their style and script
+	// too.
 	p.Policy = strings.Replace(Policy(), "style-src", fmt.Sprintf("style-src '%s'", cspHash(string(p.Style))), 1)
 	size := 0
 	for i, path := range r.Paths {
 		p.Failed = p.Failed || path.Failed
 		var b strings.Builder
 		if path.Example != nil && size < maxWatchExampleBytes && HTML(&b, path.Example) == nil {
-			// Without a base, the example's links to its own rows would load this page into the frame.
+			// Without a <base> element, a link from the example to one of its own rows would load the outer page into
+			// the iframe.
 			p.Examples[i] = strings.Replace(b.String(), "<head>", `<head><base href="about:srcdoc">`, 1)
 			size += b.Len()
 		}

@@ -1,5 +1,5 @@
-// Reads and writes addresses, which have the form #/VIEW/ITEM?FILTERS. They are fragments, so that the page works under
-// any path of a reverse proxy.
+// Reads and writes the addresses of views, which have the form #/VIEW/ITEM?FILTERS. An address is a URL fragment, so
+// that the page works under any path of a reverse proxy.
 
 /** @param {string} path @param {URLSearchParams | Record<string, string>} [filters] */
 export function address(path, filters) {
@@ -12,7 +12,7 @@ export function currentAddress() {
   try {
     path = decodeURIComponent(path);
   } catch {
-    // A mistyped escape stays as it is, and the page says that it has no such item.
+    // An invalid percent-encoding is left undecoded. The page then reports that the item does not exist.
   }
   const [name, ...item] = path.split("/");
   return { path, name: name || "overview", item: item.join("/"), query: new URLSearchParams(query) };

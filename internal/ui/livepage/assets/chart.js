@@ -1,4 +1,4 @@
-// Draws series over time. A plot is 100 by 100 units, stretched to its box, so that it needs no redrawing on a resize.
+// Draws time series. Each plot is 100 by 100 units and is stretched to fill its box, so resizing needs no redraw.
 import { html, svg } from "./dom.js";
 import { bytes, clock, compact } from "./format.js";
 import { historyMillis } from "./history.js";
@@ -8,7 +8,7 @@ import { name, panel, row } from "./widgets.js";
 /** @typedef {import("./types.js").Point} Point */
 /** @typedef {{series: string, label: string, tone?: string}} Line */
 
-/** The number of lines that have colours of their own. */
+/** The maximum number of lines in a chart that get distinct colours. */
 export const maxLines = 6;
 
 /** Points further apart than this are joined by a dashed line: the page was closed in between. */
@@ -21,7 +21,7 @@ const gapMillis = 25e3;
 let cursor;
 
 /**
- * Moves the cursor to the pointer, and reports whether that changed it.
+ * Moves the charts' cursor to the pointer's position, and reports whether the cursor has moved.
  * @param {PointerEvent} event
  */
 export function moveCursor(event) {
@@ -40,7 +40,7 @@ function timeSpan({ system, series }) {
 }
 
 /**
- * Returns a round number for the top of the value axis, whose half is round too.
+ * Returns the maximum of the value axis. Both the maximum and half of it are round numbers.
  * @param {number} highest
  */
 function axisTop(highest) {
@@ -64,7 +64,7 @@ function curve(points, end, span, top, tone) {
 }
 
 /**
- * Returns the value nearest to a time, or -1 if none is near.
+ * Returns the value of the point closest to the given time, or -1 if no point is close enough.
  * @param {Point[]} points @param {number} time
  */
 function valueAt(points, time) {

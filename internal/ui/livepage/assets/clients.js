@@ -6,7 +6,7 @@ import { allows, badge, choice, contains, filters, heading, name, numbers, panel
 /** @typedef {import("./types.js").Client} Client */
 
 /**
- * Puts slow clients first, and keeps the others from changing places.
+ * Sorts slow clients first. The other clients are sorted by name, so that their rows do not move between updates.
  * @param {Client} a @param {Client} b
  */
 const slowFirst = (a, b) => (a.behind || b.behind ? b.pending - a.pending : 0) || compareNames(a.name, b.name) || compareNames(a.server, b.server) || a.id - b.id;

@@ -26,9 +26,9 @@ export function byID(id) {
 }
 
 /**
- * Makes the children of shown equal to those of wanted. Nodes stay in place where possible, so that an update disturbs
- * neither the focus, nor a selection, nor a scroll position. An element with data-keep is left alone until that
- * attribute changes.
+ * Updates the children of the element "shown" to match the children of "wanted". Existing nodes are reused where
+ * possible, to preserve the focus, the selection and scroll positions. An element with a data-keep attribute is not
+ * updated until that attribute changes.
  * @param {Element} shown @param {Element} wanted
  */
 export function patch(shown, wanted) {

@@ -10,7 +10,8 @@ const example = m => html("div", { class: "example" },
   html("span", {},
     m.messages > 0 && plural(m.messages, "message") + (m.subject && ", such as "), m.subject && html("code", {}, name(m.subject)),
     small(clock(m.time), m.from && [" from ", name(m.from)], m.user && m.user !== m.from && [" as ", name(m.user)], m.to && [" to ", name(m.to)], " on ", serverLink(m.server))),
-  // Messages that were lost with a connection have no subject to ask about.
+  // The subject is unknown for messages that were lost when a connection closed, so they get no link to the Explain
+  // view.
   m.subject && html("a", { class: "button", href: address("explain", { subject: m.subject, user: m.user }), "aria-label": `Why was ${m.subject} not delivered?` }, "Why?"));
 
 /** @type {import("./types.js").View} */

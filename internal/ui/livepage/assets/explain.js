@@ -24,7 +24,7 @@ export const explain = {
     const whole = html("div", { class: "stack", "data-keep": address("explain", { subject, user }) },
       panel("Where would this go?", "The message is only traced: nobody receives it, and no stream stores it", form), answer);
     form.addEventListener("submit", () => {
-      // The address gets the question, but never the credentials.
+      // Record the query in the page's URL, but never the credentials.
       const values = new FormData(form), asked = address("explain", { subject: String(values.get("subject")), user: String(values.get("user")) });
       whole.setAttribute("data-keep", asked);
       history.replaceState(null, "", asked);

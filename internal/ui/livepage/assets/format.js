@@ -1,4 +1,4 @@
-// Formats numbers and times. A negative number is one that is not known yet.
+// Formats numbers and times. A negative number means that the value is not known yet.
 
 const unknown = "–";
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });

@@ -1,4 +1,4 @@
-// Keeps a copy of the series that the current view shows.
+// Caches the time series that the current view's charts show.
 
 /** @typedef {import("./types.js").Point} Point */
 
@@ -7,7 +7,7 @@ export const historyMillis = 10 * 60e3;
 let copy = { group: "", latest: 0, series: /** @type {Map<string, Point[]>} */ (new Map()) };
 
 /**
- * Returns the series of a group, as far as they have been fetched.
+ * Returns the cached series of a group.
  * @param {string} group
  */
 export function seriesOf(group) {
@@ -16,7 +16,7 @@ export function seriesOf(group) {
 }
 
 /**
- * Fetches the points of a group that the copy lacks.
+ * Fetches the points of a group's series that are not cached yet.
  * @param {string} group
  */
 export async function fetchHistory(group) {
@@ -26,7 +26,7 @@ export async function fetchHistory(group) {
   try {
     added = await (await fetch("history?" + new URLSearchParams({ of: group, after: String(into.latest) }))).json();
   } catch {
-    return; // the next update tries again, and the event stream reports a lost server
+    return; // the next update retries; if the server is unreachable, the event stream reports that
   }
   for (const [name, points] of Object.entries(added)) {
     const known = series.get(name) ?? [], last = known.at(-1)?.[0] ?? 0;

@@ -7,7 +7,7 @@ import { badge, heading, linkTo, name, notFound, numbers, panel, row, serverLink
 /** @typedef {import("./types.js").Link} Link */
 
 /**
- * Identifies a link in addresses and in the history.
+ * Returns the key that identifies a link in the page's URLs and in the history.
  * @param {System} system @param {Link} l
  */
 export const linkKey = (system, l) => `${l.kind}/${system.servers[l.from].name}/${system.servers[l.to].name}`;
@@ -26,7 +26,7 @@ export const linkTable = (system, server) =>
   ]);
 
 /**
- * Lists all gateways between the clusters of one, since the drawing has a single line for them.
+ * Lists all gateway links between the two clusters that the given link connects. The drawing shows them as one line.
  * @param {System} system @param {Link} link
  */
 function gateways(system, link) {

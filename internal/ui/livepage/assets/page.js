@@ -33,7 +33,7 @@ function render() {
     html("ul", { id: "notes" }, system?.notes.map(note => html("li", {}, note)))));
 }
 
-/** Renders the view when its charts are up to date. */
+/** Fetches the latest data for the current view's charts, and then renders the view. */
 async function refresh() {
   const { name, item } = currentAddress(), group = views.get(name)?.history?.(item);
   if (group) await fetchHistory(group);
@@ -55,7 +55,7 @@ function showState(connected, text) {
   patch(byID("state"), html("p", {}, html("i", { class: "dot" }), text));
 }
 
-/** Listens to the server while the page is visible. A page that nobody looks at asks for nothing. */
+/** Subscribes to the server's updates only while the page is visible, so that a hidden page causes no polling. */
 function listen() {
   events?.close();
   if (document.hidden) return;

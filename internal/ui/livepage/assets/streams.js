@@ -16,7 +16,7 @@ const replicaBadge = r => html("a", { class: "badge " + replicaTones[r.state], h
   name(r.server), r.state === "current" || r.state === "behind" ? ` · lag ${count(r.lag)}` : " · " + r.state);
 
 /**
- * Returns lines for the first items, sorted by name so that they keep their colours.
+ * Returns the first maxLines chart lines, sorted by name so that each line keeps its colour between updates.
  * @param {import("./chart.js").Line[]} lines
  */
 const firstLines = lines => lines.slice(0, maxLines).sort((a, b) => compareNames(a.series, b.series));

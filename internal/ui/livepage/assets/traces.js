@@ -7,13 +7,13 @@ import { allows, choice, filters, heading, name, numbers, panel, search, sentenc
 /** @typedef {import("./types.js").Trace} Trace */
 
 /**
- * The traces in the list, which lag behind the system's while the list is paused.
+ * The traces that the list shows. They are not updated while the list is paused.
  * @type {Trace[]}
  */
 let listed = [];
 
 /**
- * Reports whether a subject matches a filter with wildcards, or contains one without.
+ * Reports whether a subject matches a filter. A filter without wildcards matches any subject that contains it.
  * @param {string} subject @param {string} filter
  */
 function matches(subject, filter) {

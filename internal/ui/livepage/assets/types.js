@@ -1,4 +1,5 @@
-// The types that the modules share. Those of the data mirror the Go types of package livepage, which describe the fields.
+// The types that the modules share. The data types mirror the Go types of package livepage, where the fields are
+// documented.
 export {};
 
 /**
@@ -25,7 +26,7 @@ export {};
  */
 
 /**
- * @typedef {object} Context What a view is rendered from.
+ * @typedef {object} Context The data from which a view is rendered.
  * @property {System} system
  * @property {string} item the part of the address after the view's name, such as a server's name
  * @property {URLSearchParams} query the filters in the address
@@ -35,7 +36,7 @@ export {};
 /**
  * @typedef {object} View
  * @property {string} title
- * @property {string} [tab] the entry of the navigation that it belongs to, if it has none of its own
+ * @property {string} [tab] the navigation tab to highlight, if the view has no tab of its own
  * @property {(item: string) => string} [history] names the group of series that its charts need
  * @property {(context: Context) => Content} render
  */

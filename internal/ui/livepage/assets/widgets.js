@@ -1,4 +1,4 @@
-// The parts that several views are made of.
+// User interface components that several views share.
 import { address, currentAddress, withFilter } from "./address.js";
 import { html } from "./dom.js";
 import { compareNames } from "./format.js";
@@ -6,13 +6,13 @@ import { compareNames } from "./format.js";
 /** @typedef {import("./types.js").Content} Content */
 
 /**
- * Shows a name or subject in one piece, shortened if it does not fit.
+ * Shows a name or subject without line breaks, truncated if it does not fit.
  * @param {string} text
  */
 export const name = text => html("bdi", { title: text }, text);
 
 /**
- * Shows a sentence that may contain names, which a browser would break at a hyphen.
+ * Shows a sentence, and keeps the browser from breaking the names in it at a hyphen.
  * @param {string} text
  */
 export const sentence = text => text.split(/( )/).map(word => /[-/]|.{24}/.test(word) ? name(word) : word);
@@ -41,7 +41,7 @@ export const panel = (title, aside, ...content) =>
   html("section", { class: "panel" }, html("header", {}, html("h2", {}, title), html("div", {}, aside)), ...content);
 
 /**
- * Puts panels side by side, as far as they fit.
+ * Lays out panels side by side, and wraps those that do not fit.
  * @param {...Content} panels
  */
 export const row = (...panels) => html("div", { class: "row" }, ...panels);
@@ -59,7 +59,7 @@ export const notFound = (kind, item) =>
  * @typedef {object} Column
  * @property {string} title
  * @property {(item: T) => Content} cell
- * @property {string} [kind] classes: number aligns right; on a phone, full takes a line of its own and extra is hidden
+ * @property {string} [kind] CSS classes: "number" aligns right; on a phone, "full" gets its own line and "extra" is hidden
  * @property {(item: T) => number} [order] lets a click on the title sort by this value, the largest first
  */
 
@@ -86,7 +86,7 @@ export function table(id, items, ifEmpty, columns) {
 export const numbers = (title, value, format, kind = "") => ({ title, kind: "number " + kind, order: value, cell: item => format(value(item)) });
 
 /**
- * Groups fields whose values page.js copies into the address.
+ * Groups the filter fields of a view. page.js copies their values into the page's URL.
  * @param {...Content} fields
  */
 export const filters = (...fields) => html("div", { id: "filter", role: "search" }, ...fields);
@@ -106,18 +106,18 @@ export function choice(key, fixed, values) {
 }
 
 /**
- * Reports whether one of the texts contains the search term, in any case.
+ * Reports whether one of the texts contains the search term, ignoring case.
  * @param {string | null} term @param {...string} texts
  */
 export const contains = (term, ...texts) => texts.some(text => text.toLowerCase().includes((term ?? "").trim().toLowerCase()));
 
 /**
- * Reports whether nothing is chosen, or one of the values.
+ * Reports whether the chosen filter option is one of the values. An empty choice matches everything.
  * @param {string | null} chosen @param {...string} values
  */
 export const allows = (chosen, ...values) => !chosen || values.includes(chosen);
 
-/** Gives a trace page the type sizes of this page, and puts its waterfall above its drawing. */
+/** Styles for an embedded trace page: they apply this page's font sizes, and put the waterfall above the drawing. */
 const framedStyle = `
   body { padding: 12px 16px 16px; font-size: 13.5px }
   h1 { font-size: 18px }
@@ -128,7 +128,7 @@ const framedStyle = `
   [aria-labelledby=system] { order: 1 }`;
 
 /**
- * Returns an iframe for a trace page, which is always as high as its content.
+ * Returns an iframe for a trace page. The iframe's height follows the height of its content.
  * @param {import("./dom.js").Attributes} attributes
  */
 export function traceFrame(attributes) {
