@@ -26,15 +26,16 @@ func (c *Conn) expectConnect() {
 // the no_auth_user if one is configured.
 func (c *Conn) admitWithoutConnect() error {
 	o := protocol.DefaultConnect()
-	if err := c.admit(&o); err != nil {
+	if err := c.authenticateAndBind(&o); err != nil {
 		return err
 	}
 	stopTimer(&c.authTimer)
 	return nil
 }
 
-// admit authenticates the client with the CONNECT options o, binds it to its account, and applies its limits.
-func (c *Conn) admit(o *protocol.Connect) error {
+// authenticateAndBind authenticates the client with the CONNECT options o, binds it to its account, and applies its
+// limits.
+func (c *Conn) authenticateAndBind(o *protocol.Connect) error {
 	g, err := c.server.auth.Authenticate(c.conn, o)
 	if err != nil {
 		if e, ok := errors.AsType[*protocol.Error](err); ok {
@@ -78,7 +79,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	c.conn.SetConnect(o)
 	c.conn.SetName(o.Name)
-	if err := c.admit(o); err != nil {
+	if err := c.authenticateAndBind(o); err != nil {
 		return err
 	}
 	if o.Protocol < 0 || o.Protocol > 1 {

@@ -6,9 +6,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// logRefused logs why the parser refused a client's input. The log is needed because the error is not always sent to
+// logParseError logs why the parser refused a client's input. The log is needed because the error is not always sent to
 // the client, and the close reason does not include it. [C-14]
-func (c *Conn) logRefused(err error, p *protocol.Parser) {
+func (c *Conn) logParseError(err error, p *protocol.Parser) {
 	log := c.server.broker.Log()
 	switch {
 	case errors.Is(err, protocol.ErrMaxPayload):

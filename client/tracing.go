@@ -47,7 +47,7 @@ func (s *Server) AllowTraceInbox(id uint64, inbox string) *core.Conn {
 // maximum payload, Refused also traces that message, provided that its tracing headers arrived together with the
 // control line. The payload is never read. [T-23]
 func (c *Conn) Refused(err error, p *protocol.Parser) {
-	c.logRefused(err, p)
+	c.logParseError(err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || c.conn.Grant() == nil {
 		return
 	}

@@ -10,11 +10,11 @@ type accountEntry struct {
 	usersPos position // position of the users list in the file
 }
 
-var accountFields block[accountEntry]
+var accountFields optionDecoders[accountEntry]
 
 func init() {
 	type A = accountEntry
-	accountFields = block[A]{
+	accountFields = optionDecoders[A]{
 		"nkey": func(d *decoder, a *A, f *field) {
 			if v, ok := typedValue[string](d, f); ok {
 				if !validAccountKey(v) {
@@ -25,18 +25,18 @@ func init() {
 		},
 		"users": func(d *decoder, a *A, f *field) {
 			a.usersPos = f.Pos
-			a.users, a.nkeys = d.userList(f, a.Account)
+			a.users, a.nkeys = d.decodeUserList(f, a.Account)
 		},
-		"default_permissions": func(d *decoder, a *A, f *field) { a.DefaultPermissions = d.permissions(f) },
-		"imports":             func(d *decoder, a *A, f *field) { a.Imports = d.imports(f) },
-		"exports":             func(d *decoder, a *A, f *field) { a.Exports = d.exports(f) },
-		"jetstream":           func(d *decoder, a *A, f *field) { a.JetStream = d.accountJetStream(f) },
-		"mappings":            func(d *decoder, a *A, f *field) { a.Mappings = d.mappings(f) },
-		"limits":              func(d *decoder, a *A, f *field) { a.Limits = d.accountLimits(f) },
+		"default_permissions": func(d *decoder, a *A, f *field) { a.DefaultPermissions = d.decodePermissions(f) },
+		"imports":             func(d *decoder, a *A, f *field) { a.Imports = d.decodeImports(f) },
+		"exports":             func(d *decoder, a *A, f *field) { a.Exports = d.decodeExports(f) },
+		"jetstream":           func(d *decoder, a *A, f *field) { a.JetStream = d.decodeAccountJetStream(f) },
+		"mappings":            func(d *decoder, a *A, f *field) { a.Mappings = d.decodeMappings(f) },
+		"limits":              func(d *decoder, a *A, f *field) { a.Limits = d.decodeAccountLimits(f) },
 		"msg_trace":           func(d *decoder, a *A, f *field) { d.decodeMsgTrace(a.Account, f) },
 	}
-	accountFields.alias("mappings", "maps")
-	accountFields.alias("msg_trace", "trace_dest")
+	accountFields.addAliases("mappings", "maps")
+	accountFields.addAliases("msg_trace", "trace_dest")
 }
 
 // GlobalAccount is the name of the default account. The name is reserved: a configuration must not define an account
@@ -70,7 +70,7 @@ func decodeAccounts(d *decoder, o *Options, f *field) {
 			entry := &accountEntry{Account: a}
 			decodeBlock(d, accountFields, entry, t, unknownField)
 			applyDefaultPermissions(entry.users, entry.nkeys, a.DefaultPermissions)
-			d.refuseDuplicates(entry.usersPos, entry.users, entry.nkeys)
+			d.refuseDuplicateUsers(entry.usersPos, entry.users, entry.nkeys)
 			if len(entry.users)+len(entry.nkeys) > 0 && d.accountUsersPos.Line == 0 {
 				d.accountUsersPos = entry.usersPos
 			}
@@ -100,24 +100,24 @@ func (d *decoder) addAccount(o *Options, at position, name string) *Account {
 	return a
 }
 
-var accountLimitFields block[AccountLimits]
+var accountLimitFields optionDecoders[AccountLimits]
 
 func init() {
 	type L = AccountLimits
-	accountLimitFields = block[L]{
+	accountLimitFields = optionDecoders[L]{
 		"max_connections":   intOption(func(l *L) *int { return &l.MaxConn }),
 		"max_subscriptions": intOption(func(l *L) *int { return &l.MaxSubs }),
 		"max_payload":       intOption(func(l *L) *int64 { return &l.MaxPayload }),
 		"max_leafnodes":     intOption(func(l *L) *int { return &l.MaxLeafs }),
 	}
-	accountLimitFields.alias("max_connections", "max_conn")
-	accountLimitFields.alias("max_subscriptions", "max_subs")
-	accountLimitFields.alias("max_payload", "max_pay")
-	accountLimitFields.alias("max_leafnodes", "max_leafs")
+	accountLimitFields.addAliases("max_connections", "max_conn")
+	accountLimitFields.addAliases("max_subscriptions", "max_subs")
+	accountLimitFields.addAliases("max_payload", "max_pay")
+	accountLimitFields.addAliases("max_leafnodes", "max_leafs")
 }
 
-// accountLimits decodes an account's limits block. Limits that the block omits are unlimited.
-func (d *decoder) accountLimits(f *field) *AccountLimits {
+// decodeAccountLimits decodes an account's limits block. Limits that the block omits are unlimited.
+func (d *decoder) decodeAccountLimits(f *field) *AccountLimits {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "Expected account limits to be a map/struct, got %v", f.Node.PlainValue())
@@ -139,7 +139,7 @@ func (d *decoder) decodeMsgTrace(a *Account, f *field) {
 		a.TraceSampling = maxTraceSampling
 	case *tree:
 		sampled := false
-		decodeBlock(d, block[Account]{
+		decodeBlock(d, optionDecoders[Account]{
 			"dest": func(d *decoder, a *Account, f *field) {
 				if s, ok := f.Node.Value.(string); ok {
 					d.setTraceDest(a, f, s)
@@ -149,9 +149,9 @@ func (d *decoder) decodeMsgTrace(a *Account, f *field) {
 			},
 			"sampling": func(d *decoder, a *Account, f *field) {
 				sampled = true
-				a.TraceSampling = d.traceSampling(f)
+				a.TraceSampling = d.decodeTraceSampling(f)
 			},
-			"view": func(d *decoder, a *Account, f *field) { a.TraceView, a.TraceViewPos = d.traceView(f), Pos(f.Pos) },
+			"view": func(d *decoder, a *Account, f *field) { a.TraceView, a.TraceViewPos = d.decodeTraceView(f), Pos(f.Pos) },
 		}, a, v, unknownMsgTraceKey)
 		switch {
 		case a.TraceDest == "" && sampled:
@@ -174,7 +174,7 @@ func (d *decoder) setTraceDest(a *Account, f *field, dest string) {
 	a.TraceDest = dest
 }
 
-func (d *decoder) traceSampling(f *field) int {
+func (d *decoder) decodeTraceSampling(f *field) int {
 	var n int64
 	switch v := f.Node.Value.(type) {
 	case int64:
@@ -198,8 +198,9 @@ func (d *decoder) traceSampling(f *field) int {
 	return int(n)
 }
 
-// accountJetStream decodes an account's JetStream limits. It returns nil if JetStream is disabled for the account.
-func (d *decoder) accountJetStream(f *field) *JetStreamLimits {
+// decodeAccountJetStream decodes an account's JetStream limits. It returns nil if JetStream is disabled for the
+// account.
+func (d *decoder) decodeAccountJetStream(f *field) *JetStreamLimits {
 	l := &JetStreamLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
 	switch v := f.Node.Value.(type) {
 	case bool:
@@ -222,11 +223,11 @@ func (d *decoder) accountJetStream(f *field) *JetStreamLimits {
 	return l
 }
 
-var accountJSLimitFields block[JetStreamLimits]
+var accountJSLimitFields optionDecoders[JetStreamLimits]
 
 func init() {
 	type L = JetStreamLimits
-	accountJSLimitFields = block[L]{
+	accountJSLimitFields = optionDecoders[L]{
 		"max_memory":              sizeOption(func(l *L) *int64 { return &l.MaxMemory }),
 		"max_store":               sizeOption(func(l *L) *int64 { return &l.MaxStore }),
 		"max_streams":             intOption(func(l *L) *int { return &l.MaxStreams }),
@@ -237,11 +238,11 @@ func init() {
 		"max_ack_pending":         intOption(func(l *L) *int { return &l.MaxAckPending }),
 		"cluster_traffic":         withNoEffectNote(stringOption(func(l *L) *string { return &l.ClusterTraffic }), "replication always uses the system account"),
 	}
-	accountJSLimitFields.alias("max_memory", "max_mem", "mem", "memory")
-	accountJSLimitFields.alias("max_store", "max_file", "max_disk", "store", "disk")
-	accountJSLimitFields.alias("max_streams", "streams")
-	accountJSLimitFields.alias("max_consumers", "consumers")
-	accountJSLimitFields.alias("max_bytes_required", "max_stream_bytes", "max_bytes")
-	accountJSLimitFields.alias("memory_max_stream_bytes", "mem_max_stream_bytes", "memory_stream_bytes")
-	accountJSLimitFields.alias("store_max_stream_bytes", "disk_max_stream_bytes", "disk_stream_bytes")
+	accountJSLimitFields.addAliases("max_memory", "max_mem", "mem", "memory")
+	accountJSLimitFields.addAliases("max_store", "max_file", "max_disk", "store", "disk")
+	accountJSLimitFields.addAliases("max_streams", "streams")
+	accountJSLimitFields.addAliases("max_consumers", "consumers")
+	accountJSLimitFields.addAliases("max_bytes_required", "max_stream_bytes", "max_bytes")
+	accountJSLimitFields.addAliases("memory_max_stream_bytes", "mem_max_stream_bytes", "memory_stream_bytes")
+	accountJSLimitFields.addAliases("store_max_stream_bytes", "disk_max_stream_bytes", "disk_stream_bytes")
 }

@@ -19,39 +19,39 @@ type authBlock struct {
 
 // The decoders for authorization blocks. Each kind of listener accepts a different set of options.
 var (
-	authFields              block[authBlock] // for clients
-	linkAuthFields          block[authBlock] // for routes and gateways
-	leafAuthFields          block[authBlock]
-	websocketMQTTAuthFields block[authBlock] // for WebSocket and MQTT
+	authFields              optionDecoders[authBlock] // for clients
+	linkAuthFields          optionDecoders[authBlock] // for routes and gateways
+	leafAuthFields          optionDecoders[authBlock]
+	websocketMQTTAuthFields optionDecoders[authBlock] // for WebSocket and MQTT
 )
 
 func init() {
 	type A = authBlock
-	authFields = block[A]{
+	authFields = optionDecoders[A]{
 		"user":     stringOption(func(a *A) *string { return &a.user }),
 		"password": stringOption(func(a *A) *string { return &a.password }),
 		"token":    stringOption(func(a *A) *string { return &a.token }),
 		"timeout":  decodeAuthTimeout,
 		"users": func(d *decoder, a *A, f *field) {
 			a.hasUsers = true
-			a.users, a.nkeys = d.userList(f, nil)
+			a.users, a.nkeys = d.decodeUserList(f, nil)
 		},
-		"default_permissions": func(d *decoder, a *A, f *field) { a.defaultPermissions = d.permissions(f) },
-		"auth_callout":        func(d *decoder, a *A, f *field) { a.callout = d.callout(f) },
+		"default_permissions": func(d *decoder, a *A, f *field) { a.defaultPermissions = d.decodePermissions(f) },
+		"auth_callout":        func(d *decoder, a *A, f *field) { a.callout = d.decodeAuthCallout(f) },
 		"proxy_required":      boolOption(func(a *A) *bool { return &a.proxyRequired }),
 	}
-	authFields.alias("user", "username")
-	authFields.alias("password", "pass")
-	authFields.alias("default_permissions", "default_permission", "permissions")
-	authFields.alias("auth_callout", "auth_hook")
-	linkAuthFields = authFields.only("user", "username", "token", "timeout", "default_permissions", "default_permission", "permissions")
+	authFields.addAliases("user", "username")
+	authFields.addAliases("password", "pass")
+	authFields.addAliases("default_permissions", "default_permission", "permissions")
+	authFields.addAliases("auth_callout", "auth_hook")
+	linkAuthFields = authFields.withOnlyOptions("user", "username", "token", "timeout", "default_permissions", "default_permission", "permissions")
 	linkAuthFields["password"], linkAuthFields["users"] = decodeLinkPassword, decodeLinkUsers
-	linkAuthFields.alias("password", "pass")
-	websocketMQTTAuthFields = authFields.only("user", "username", "password", "pass", "token", "timeout")
-	leafAuthFields = authFields.only("user", "username", "password", "pass", "timeout", "proxy_required")
+	linkAuthFields.addAliases("password", "pass")
+	websocketMQTTAuthFields = authFields.withOnlyOptions("user", "username", "password", "pass", "token", "timeout")
+	leafAuthFields = authFields.withOnlyOptions("user", "username", "password", "pass", "timeout", "proxy_required")
 	leafAuthFields["account"] = stringOption(func(a *A) *string { return &a.account })
 	leafAuthFields["nkey"] = decodeLeafNkey
-	leafAuthFields["users"] = func(d *decoder, a *A, f *field) { a.hasUsers, a.users = true, d.leafUsers(f) }
+	leafAuthFields["users"] = func(d *decoder, a *A, f *field) { a.hasUsers, a.users = true, d.decodeLeafUsers(f) }
 }
 
 // longAuthTimeout is the authentication timeout, in seconds, above which the decoder warns that the timeout is high.
@@ -64,9 +64,9 @@ func decodeAuthTimeout(d *decoder, a *authBlock, f *field) {
 	}
 }
 
-// authorization decodes an authorization block. The fields argument lists the options that the block may contain. If
-// the value is not a map, authorization reports an error and returns nil.
-func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
+// decodeAuthorization decodes an authorization block. The fields argument lists the options that the block may contain.
+// If the value is not a map, decodeAuthorization reports an error and returns nil.
+func (d *decoder) decodeAuthorization(f *field, fields optionDecoders[authBlock]) *authBlock {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "Expected authorization to be a map, got %s", typeName(f.Node.Value))
@@ -77,10 +77,10 @@ func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 	return a
 }
 
-// linkAuthorization decodes the authorization block inside a cluster or gateway block. blockName is "Cluster" or
+// decodeLinkAuthorization decodes the authorization block inside a cluster or gateway block. blockName is "Cluster" or
 // "Gateway" and is used in error messages.
-func (d *decoder) linkAuthorization(f *field, blockName string) *authBlock {
-	a := d.authorization(f, linkAuthFields)
+func (d *decoder) decodeLinkAuthorization(f *field, blockName string) *authBlock {
+	a := d.decodeAuthorization(f, linkAuthFields)
 	if a == nil {
 		return nil
 	}
@@ -109,7 +109,7 @@ func applyDefaultPermissions(users []*User, nkeys []*NkeyUser, p *Permissions) {
 }
 
 func decodeAuthorization(d *decoder, o *Options, f *field) {
-	a := d.authorization(f, authFields)
+	a := d.decodeAuthorization(f, authFields)
 	if a == nil {
 		return
 	}
@@ -127,12 +127,12 @@ func decodeAuthorization(d *decoder, o *Options, f *field) {
 	o.DefaultPermissions, o.AuthCallout, o.ProxyRequired = a.defaultPermissions, a.callout, a.proxyRequired
 	o.Users = append(a.users, o.Users...)
 	o.Nkeys = append(a.nkeys, o.Nkeys...)
-	d.refuseDuplicates(f.Pos, a.users, a.nkeys)
+	d.refuseDuplicateUsers(f.Pos, a.users, a.nkeys)
 }
 
-// refuseDuplicates reports an error for each user name or nkey that is already defined, in the same account or in
+// refuseDuplicateUsers reports an error for each user name or nkey that is already defined, in the same account or in
 // another one.
-func (d *decoder) refuseDuplicates(at position, users []*User, nkeys []*NkeyUser) {
+func (d *decoder) refuseDuplicateUsers(at position, users []*User, nkeys []*NkeyUser) {
 	if d.users == nil {
 		d.users, d.nkeys = make(map[string]bool), make(map[string]bool)
 	}
@@ -150,8 +150,8 @@ func (d *decoder) refuseDuplicates(at position, users []*User, nkeys []*NkeyUser
 	}
 }
 
-// callout decodes the auth_callout block.
-func (d *decoder) callout(f *field) *AuthCallout {
+// decodeAuthCallout decodes the auth_callout block.
+func (d *decoder) decodeAuthCallout(f *field) *AuthCallout {
 	t, ok := typedValue[*tree](d, f)
 	if !ok {
 		return nil
@@ -167,25 +167,25 @@ func (d *decoder) callout(f *field) *AuthCallout {
 	return c
 }
 
-var calloutFields block[AuthCallout]
+var calloutFields optionDecoders[AuthCallout]
 
 func init() {
 	type C = AuthCallout
-	calloutFields = block[C]{
+	calloutFields = optionDecoders[C]{
 		"issuer":           stringOption(func(c *C) *string { return &c.Issuer }),
 		"account":          stringOption(func(c *C) *string { return &c.Account }),
 		"auth_users":       stringListOption(func(c *C) *[]string { return &c.AuthUsers }),
 		"xkey":             stringOption(func(c *C) *string { return &c.XKey }),
 		"allowed_accounts": stringListOption(func(c *C) *[]string { return &c.AllowedAccounts }),
 	}
-	calloutFields.alias("account", "acc")
-	calloutFields.alias("auth_users", "users")
-	calloutFields.alias("xkey", "key")
+	calloutFields.addAliases("account", "acc")
+	calloutFields.addAliases("auth_users", "users")
+	calloutFields.addAliases("xkey", "key")
 }
 
-// finish runs the checks that are possible only after the whole file has been decoded, and sets the Account field
-// of each leafnode user.
-func (d *decoder) finish() {
+// runFinalChecks runs the checks that are possible only after the whole file has been decoded, and sets the Account
+// field of each leafnode user.
+func (d *decoder) runFinalChecks() {
 	o := d.o
 	if !d.accountsHaveErrors {
 		for _, p := range CheckImports(o.Accounts) {

@@ -31,9 +31,9 @@ func compressionOption[T any](parts func(*T) (mode *string, rtt *[]time.Duration
 			d.decodeCompressionMode(f, mode, onMode)
 			return
 		}
-		decodeBlock(d, block[T]{
+		decodeBlock(d, optionDecoders[T]{
 			"mode":           func(d *decoder, _ *T, f *field) { d.decodeCompressionMode(f, mode, onMode) },
-			"rtt_thresholds": func(d *decoder, _ *T, f *field) { *rtt = d.rttThresholds(f) },
+			"rtt_thresholds": func(d *decoder, _ *T, f *field) { *rtt = d.decodeRTTThresholds(f) },
 		}, to, t, unknownField)
 	}
 }
@@ -58,9 +58,9 @@ func (d *decoder) decodeCompressionMode(f *field, mode *string, onMode string) {
 	}
 }
 
-// rttThresholds decodes rtt_thresholds, the round-trip times at which s2_auto moves to the next compression level. The
-// times must increase, except that a zero skips a level.
-func (d *decoder) rttThresholds(f *field) (list []time.Duration) {
+// decodeRTTThresholds decodes rtt_thresholds, the round-trip times at which s2_auto moves to the next compression
+// level. The times must increase, except that a zero skips a level.
+func (d *decoder) decodeRTTThresholds(f *field) (list []time.Duration) {
 	last := time.Duration(0)
 	for _, w := range d.stringsWithPos(f) {
 		t, ok := d.parseDuration(w.pos, f.Key, w.text)

@@ -13,11 +13,11 @@ type exportEntry struct {
 	responsePos, thresholdPos, latencyPos, tracePos position // positions of the keys that are valid only for service exports
 }
 
-var exportFields block[exportEntry]
+var exportFields optionDecoders[exportEntry]
 
 func init() {
 	type E = exportEntry
-	exportFields = block[E]{
+	exportFields = optionDecoders[E]{
 		"stream": func(d *decoder, e *E, f *field) {
 			if e.Service != "" {
 				d.fail(f.Pos, "Detected stream %q but already saw a service", f.Node.Value)
@@ -37,16 +37,16 @@ func init() {
 		"response_type":          func(d *decoder, e *E, f *field) { e.responsePos = f.Pos; d.decodeResponseType(&e.Export, f) },
 		"response_threshold": func(d *decoder, e *E, f *field) {
 			e.thresholdPos = f.Pos
-			e.ResponseThreshold = d.responseThreshold(f)
+			e.ResponseThreshold = d.decodeResponseThreshold(f)
 		},
-		"latency": func(d *decoder, e *E, f *field) { e.latencyPos = f.Pos; e.Latency = d.latency(f) },
+		"latency": func(d *decoder, e *E, f *field) { e.latencyPos = f.Pos; e.Latency = d.decodeLatency(f) },
 		"allow_trace": func(d *decoder, e *E, f *field) {
 			e.tracePos = f.Pos
 			boolOption(func(e *E) *bool { return &e.AllowTrace })(d, e, f)
 		},
 	}
-	exportFields.alias("response_type", "response")
-	exportFields.alias("response_threshold", "threshold", "response_max_time", "response_time")
+	exportFields.addAliases("response_type", "response")
+	exportFields.addAliases("response_threshold", "threshold", "response_max_time", "response_time")
 }
 
 func (d *decoder) decodeExportSubject(f *field, to *string) {
@@ -73,8 +73,8 @@ func (d *decoder) decodeResponseType(e *Export, f *field) {
 	e.ResponseType = typ
 }
 
-// responseThreshold decodes response_threshold, the time that a service has to respond to a request.
-func (d *decoder) responseThreshold(f *field) time.Duration {
+// decodeResponseThreshold decodes response_threshold, the time that a service has to respond to a request.
+func (d *decoder) decodeResponseThreshold(f *field) time.Duration {
 	v, ok := f.Node.Value.(string)
 	if !ok {
 		d.fail(f.Pos, "Expected response threshold to be a parseable time duration, got %s", typeName(f.Node.Value))
@@ -87,16 +87,16 @@ func (d *decoder) responseThreshold(f *field) time.Duration {
 	return t
 }
 
-// latency decodes the latency option of a service export, which configures latency tracking.
-func (d *decoder) latency(f *field) *Latency {
+// decodeLatency decodes the latency option of a service export, which configures latency tracking.
+func (d *decoder) decodeLatency(f *field) *Latency {
 	l := &Latency{Sampling: 100}
 	switch v := f.Node.Value.(type) {
 	case string:
 		l.Subject = v
 	case *tree:
-		decodeBlock(d, block[Latency]{
+		decodeBlock(d, optionDecoders[Latency]{
 			"subject":  stringOption(func(l *Latency) *string { return &l.Subject }),
-			"sampling": func(d *decoder, l *Latency, f *field) { l.Sampling = d.latencySampling(f) },
+			"sampling": func(d *decoder, l *Latency, f *field) { l.Sampling = d.decodeLatencySampling(f) },
 		}, l, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected latency entry to be a map/struct or string, got %s", typeName(v))
@@ -108,7 +108,7 @@ func (d *decoder) latency(f *field) *Latency {
 	return l
 }
 
-func (d *decoder) latencySampling(f *field) int {
+func (d *decoder) decodeLatencySampling(f *field) int {
 	var n int64
 	switch v := f.Node.Value.(type) {
 	case int64:
@@ -134,8 +134,8 @@ func (d *decoder) latencySampling(f *field) int {
 	return int(n)
 }
 
-// exports decodes an account's list of exports.
-func (d *decoder) exports(f *field) []*Export {
+// decodeExports decodes an account's list of exports.
+func (d *decoder) decodeExports(f *field) []*Export {
 	var list []*Export
 	for _, n := range d.mapList(f, "Exports should", "export entry") {
 		e := &exportEntry{Export: Export{Pos: Pos(n.Pos)}}

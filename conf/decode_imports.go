@@ -15,17 +15,17 @@ type importEntry struct {
 	prefixPos, toPos, tracePos position // positions of the keys "prefix", "to" and "allow_trace"; zero if absent
 }
 
-var importFields block[importEntry]
+var importFields optionDecoders[importEntry]
 
 func init() {
 	type I = importEntry
-	importFields = block[I]{
+	importFields = optionDecoders[I]{
 		"stream": func(d *decoder, i *I, f *field) {
 			if i.Service != "" {
 				d.fail(f.Pos, "Detected stream but already saw a service")
 				return
 			}
-			s := d.importSource(f)
+			s := d.decodeImportSource(f)
 			i.Account, i.Stream = s.account, s.subject
 		},
 		"service": func(d *decoder, i *I, f *field) {
@@ -33,7 +33,7 @@ func init() {
 				d.fail(f.Pos, "Detected service but already saw a stream")
 				return
 			}
-			s := d.importSource(f)
+			s := d.decodeImportSource(f)
 			i.Account, i.Service = s.account, s.subject
 		},
 		"prefix": func(d *decoder, i *I, f *field) {
@@ -55,15 +55,16 @@ func init() {
 // capitalize returns a word with its first letter in upper case.
 func capitalize(word string) string { return strings.ToUpper(word[:1]) + strings.ToLower(word[1:]) }
 
-// importSource decodes the stream or service key of an import, whose value is a map with an account and a subject.
-func (d *decoder) importSource(f *field) (s importSource) {
+// decodeImportSource decodes the stream or service key of an import, whose value is a map with an account and a
+// subject.
+func (d *decoder) decodeImportSource(f *field) (s importSource) {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "%s entry should be an account map, got %s", capitalize(f.Key), typeName(f.Node.Value))
 		return s
 	}
 	before := len(d.problems)
-	decodeBlock(d, block[importSource]{
+	decodeBlock(d, optionDecoders[importSource]{
 		"account": stringOption(func(s *importSource) *string { return &s.account }),
 		"subject": stringOption(func(s *importSource) *string { return &s.subject }),
 	}, &s, t, unknownField)
@@ -77,8 +78,8 @@ func (d *decoder) importSource(f *field) (s importSource) {
 	return s
 }
 
-// imports decodes an account's imports.
-func (d *decoder) imports(f *field) []*Import {
+// decodeImports decodes an account's imports.
+func (d *decoder) decodeImports(f *field) []*Import {
 	var list []*Import
 	services := make(map[string]*Import)
 	for _, n := range d.mapList(f, "Imports should", "import entry") {

@@ -11,11 +11,11 @@ import (
 // jetStreamEntry wraps Options for decoding the jetstream block, whose settings are stored directly in Options.
 type jetStreamEntry struct{ *Options }
 
-var jetStreamFields block[jetStreamEntry]
+var jetStreamFields optionDecoders[jetStreamEntry]
 
 func init() {
 	type J = jetStreamEntry
-	jetStreamFields = block[J]{
+	jetStreamFields = optionDecoders[J]{
 		"store_dir":        func(d *decoder, j *J, f *field) { decodeStoreDir(d, j.Options, f) },
 		"max_memory_store": sizeOption(func(j *J) *int64 { return &j.JetStreamMaxMemory }),
 		"max_file_store":   sizeOption(func(j *J) *int64 { return &j.JetStreamMaxStore }),
@@ -54,7 +54,7 @@ func init() {
 		"store_dir": {"store", "storedir"}, "max_memory_store": {"max_mem_store", "max_mem"}, "max_file_store": {"max_file"},
 		"sync_interval": {"sync"}, "key": {"ek", "encryption_key"}, "prev_key": {"prev_ek", "prev_encryption_key"},
 	} {
-		jetStreamFields.alias(name, others...)
+		jetStreamFields.addAliases(name, others...)
 	}
 }
 
@@ -93,11 +93,11 @@ func decodeCipher(d *decoder, j *jetStreamEntry, f *field) {
 	}
 }
 
-var serverJSLimitFields, batchLimitFields block[JSLimitOpts]
+var serverJSLimitFields, batchLimitFields optionDecoders[JSLimitOpts]
 
 func init() {
 	type L = JSLimitOpts
-	serverJSLimitFields = block[L]{
+	serverJSLimitFields = optionDecoders[L]{
 		"max_ack_pending":       intOption(func(l *L) *int { return &l.MaxAckPending }),
 		"max_ha_assets":         intOption(func(l *L) *int { return &l.MaxHAAssets }),
 		"max_request_batch":     intOption(func(l *L) *int { return &l.MaxRequestBatch }),
@@ -105,7 +105,7 @@ func init() {
 		"default_max_consumers": intOption(func(l *L) *int { return &l.DefaultMaxConsumers }),
 		"batch":                 blockOption(&batchLimitFields, func(l *L) *L { return l }, unknownField),
 	}
-	batchLimitFields = block[L]{
+	batchLimitFields = optionDecoders[L]{
 		"max_inflight_per_stream": intOption(func(l *L) *int { return &l.MaxBatchInflightPerStream }),
 		"max_inflight_total":      intOption(func(l *L) *int { return &l.MaxBatchInflightTotal }),
 		"max_msgs":                intOption(func(l *L) *int { return &l.MaxBatchSize }),

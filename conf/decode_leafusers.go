@@ -4,23 +4,23 @@ import "strings"
 
 // leafUserFields holds the decoders for a user entry in the leafnodes block. Such an entry has an account option,
 // whereas other users belong to the account in whose block they are listed.
-var leafUserFields block[User]
+var leafUserFields optionDecoders[User]
 
 func init() {
 	type U = User
-	leafUserFields = block[U]{
+	leafUserFields = optionDecoders[U]{
 		"user":     stringOption(func(u *U) *string { return &u.Username }),
 		"password": stringOption(func(u *U) *string { return &u.Password }),
 		"account":  stringOption(func(u *U) *string { return &u.AccountName }),
 
 		"proxy_required": boolOption(func(u *U) *bool { return &u.ProxyRequired }),
 	}
-	leafUserFields.alias("user", "username")
-	leafUserFields.alias("password", "pass")
+	leafUserFields.addAliases("user", "username")
+	leafUserFields.addAliases("password", "pass")
 }
 
-// leafUsers decodes the users in the leafnodes block.
-func (d *decoder) leafUsers(f *field) []*User {
+// decodeLeafUsers decodes the users in the leafnodes block.
+func (d *decoder) decodeLeafUsers(f *field) []*User {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
 		d.fail(f.Pos, "Expected users field to be an array, got %v", redactedUserValue(f.Node))
@@ -56,7 +56,7 @@ func decodeLeafNkey(d *decoder, a *authBlock, f *field) {
 
 // decodeLeafAuth decodes the authorization of the leafnode listener.
 func decodeLeafAuth(d *decoder, l *LeafNodeOpts, f *field) {
-	a := d.authorization(f, leafAuthFields)
+	a := d.decodeAuthorization(f, leafAuthFields)
 	if a == nil {
 		return
 	}

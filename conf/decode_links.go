@@ -12,17 +12,17 @@ import (
 
 // The decoders for the options in the cluster, gateway and leafnodes blocks, and in the blocks nested in them.
 var (
-	clusterFields       block[ClusterOpts]
-	gatewayFields       block[GatewayOpts]
-	remoteGatewayFields block[RemoteGatewayOpts]
-	leafFields          block[LeafNodeOpts]
-	leafRemoteFields    block[RemoteLeafOpts]
-	httpProxyFields     block[ProxyOpts]
+	clusterFields       optionDecoders[ClusterOpts]
+	gatewayFields       optionDecoders[GatewayOpts]
+	remoteGatewayFields optionDecoders[RemoteGatewayOpts]
+	leafFields          optionDecoders[LeafNodeOpts]
+	leafRemoteFields    optionDecoders[RemoteLeafOpts]
+	httpProxyFields     optionDecoders[ProxyOpts]
 )
 
-// tlsTargets holds pointers to the TLSConfig, TLSTimeout and TLSBlock fields of an options struct, so that one decoder
-// can store a tls block in any such struct.
-type tlsTargets struct {
+// tlsOptionFields holds pointers to the TLSConfig, TLSTimeout and TLSBlock fields of an options struct, so that one
+// decoder can store a tls block in any such struct.
+type tlsOptionFields struct {
 	config  **tls.Config
 	timeout *float64 // seconds
 	block   **TLS
@@ -30,9 +30,9 @@ type tlsTargets struct {
 
 // tlsOption returns a decoder for a tls block. The decoder stores its results through the pointers that the targets
 // function returns.
-func tlsOption[T any](targets func(*T) tlsTargets, fields *block[tlsEntry]) decodeField[T] {
+func tlsOption[T any](targets func(*T) tlsOptionFields, fields *optionDecoders[tlsEntry]) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
-		if t, cfg := d.tlsBlock(f, *fields); t != nil {
+		if t, cfg := d.decodeTLSBlock(f, *fields); t != nil {
 			p := targets(to)
 			*p.config, *p.timeout, *p.block = cfg, t.Timeout, t
 		}
@@ -65,7 +65,7 @@ func subjectListOption[T any](target func(*T) *[]string) decodeField[T] {
 
 func init() {
 	type C = ClusterOpts
-	clusterFields = block[C]{
+	clusterFields = optionDecoders[C]{
 		"name":   func(d *decoder, c *C, f *field) { d.decodeName(f, &c.Name, "cluster name") },
 		"listen": func(d *decoder, c *C, f *field) { d.decodeAddress(f, &c.Host, &c.Port) },
 		"port":   portOption(func(c *C) *int { return &c.Port }),
@@ -74,15 +74,15 @@ func init() {
 			urlListOption(func(o *Options) *[]*url.URL { return &o.Routes }, "route")(d, d.o, f)
 		},
 		"authorization": func(d *decoder, c *C, f *field) {
-			if a := d.linkAuthorization(f, "Cluster"); a != nil {
+			if a := d.decodeLinkAuthorization(f, "Cluster"); a != nil {
 				c.Username, c.Password, c.OtherUsers, c.AuthTimeout = a.user, a.password, a.otherUsers, a.timeout
 				// Permissions inside the authorization block are deprecated. The cluster's own permissions option
 				// takes precedence.
 				c.Permissions = cmp.Or(c.Permissions, a.defaultPermissions)
 			}
 		},
-		"permissions":     func(d *decoder, c *C, f *field) { c.Permissions = d.permissions(f) },
-		"tls":             tlsOption(func(c *C) tlsTargets { return tlsTargets{&c.TLSConfig, &c.TLSTimeout, &c.TLSBlock} }, &linkTLSFields),
+		"permissions":     func(d *decoder, c *C, f *field) { c.Permissions = d.decodePermissions(f) },
+		"tls":             tlsOption(func(c *C) tlsOptionFields { return tlsOptionFields{&c.TLSConfig, &c.TLSTimeout, &c.TLSBlock} }, &linkTLSFields),
 		"advertise":       stringOption(func(c *C) *string { return &c.Advertise }),
 		"no_advertise":    boolOption(func(c *C) *bool { return &c.NoAdvertise }),
 		"connect_retries": intOption(func(c *C) *int { return &c.ConnectRetries }),
@@ -95,28 +95,28 @@ func init() {
 		"write_deadline":  durationOption(func(c *C) *time.Duration { return &c.WriteDeadline }),
 		"write_timeout":   linkWriteTimeoutOption(func(c *C) *string { return &c.WriteTimeout }),
 	}
-	clusterFields.alias("host", "net")
-	clusterFields.alias("advertise", "cluster_advertise")
+	clusterFields.addAliases("host", "net")
+	clusterFields.addAliases("advertise", "cluster_advertise")
 	initGatewayFields()
 	initLeafFields()
 }
 
 func initGatewayFields() {
 	type G = GatewayOpts
-	gatewayFields = block[G]{
+	gatewayFields = optionDecoders[G]{
 		"name":   func(d *decoder, g *G, f *field) { d.decodeName(f, &g.Name, "gateway name") },
 		"listen": func(d *decoder, g *G, f *field) { d.decodeAddress(f, &g.Host, &g.Port) },
 		"port":   portOption(func(g *G) *int { return &g.Port }),
 		"host":   stringOption(func(g *G) *string { return &g.Host }),
 		"authorization": func(d *decoder, g *G, f *field) {
-			if a := d.linkAuthorization(f, "Gateway"); a != nil {
+			if a := d.decodeLinkAuthorization(f, "Gateway"); a != nil {
 				g.Username, g.Password, g.OtherUsers, g.AuthTimeout = a.user, a.password, a.otherUsers, a.timeout
 				if a.defaultPermissions != nil {
 					d.fail(f.Pos, `"permissions" is not supported for gateways: restrict the users or accounts instead`)
 				}
 			}
 		},
-		"tls":             tlsOption(func(g *G) tlsTargets { return tlsTargets{&g.TLSConfig, &g.TLSTimeout, &g.TLSBlock} }, &linkTLSFields),
+		"tls":             tlsOption(func(g *G) tlsOptionFields { return tlsOptionFields{&g.TLSConfig, &g.TLSTimeout, &g.TLSBlock} }, &linkTLSFields),
 		"advertise":       stringOption(func(g *G) *string { return &g.Advertise }),
 		"connect_retries": intOption(func(g *G) *int { return &g.ConnectRetries }),
 		"connect_backoff": boolOption(func(g *G) *bool { return &g.ConnectBackoff }),
@@ -131,25 +131,25 @@ func initGatewayFields() {
 			}
 		},
 	}
-	gatewayFields.alias("host", "net")
-	gatewayFields.alias("reject_unknown", "reject_unknown_cluster")
+	gatewayFields.addAliases("host", "net")
+	gatewayFields.addAliases("reject_unknown", "reject_unknown_cluster")
 	type R = RemoteGatewayOpts
-	remoteGatewayFields = block[R]{
+	remoteGatewayFields = optionDecoders[R]{
 		"name": stringOption(func(r *R) *string { return &r.Name }),
 		"url":  urlListOption(func(r *R) *[]*url.URL { return &r.URLs }, "gateway"),
-		"tls":  tlsOption(func(r *R) tlsTargets { return tlsTargets{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &linkTLSFields),
+		"tls":  tlsOption(func(r *R) tlsOptionFields { return tlsOptionFields{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &linkTLSFields),
 	}
-	remoteGatewayFields.alias("url", "urls")
+	remoteGatewayFields.addAliases("url", "urls")
 }
 
 func initLeafFields() {
 	type L = LeafNodeOpts
-	leafFields = block[L]{
+	leafFields = optionDecoders[L]{
 		"listen":         func(d *decoder, l *L, f *field) { d.decodeAddress(f, &l.Host, &l.Port) },
 		"port":           portOption(func(l *L) *int { return &l.Port }),
 		"host":           stringOption(func(l *L) *string { return &l.Host }),
 		"authorization":  decodeLeafAuth,
-		"tls":            tlsOption(func(l *L) tlsTargets { return tlsTargets{&l.TLSConfig, &l.TLSTimeout, &l.TLSBlock} }, &tlsFields),
+		"tls":            tlsOption(func(l *L) tlsOptionFields { return tlsOptionFields{&l.TLSConfig, &l.TLSTimeout, &l.TLSBlock} }, &tlsFields),
 		"advertise":      stringOption(func(l *L) *string { return &l.Advertise }),
 		"no_advertise":   boolOption(func(l *L) *bool { return &l.NoAdvertise }),
 		"reconnect":      quietDurationOption(func(l *L) *time.Duration { return &l.ReconnectInterval }),
@@ -167,18 +167,18 @@ func initLeafFields() {
 			}
 		},
 	}
-	leafFields.alias("host", "net")
-	leafFields.alias("advertise", "leafnode_advertise")
-	leafFields.alias("reconnect", "reconnect_delay", "reconnect_interval")
-	leafFields.alias("min_version", "minimum_version")
-	leafFields.alias("isolate", "isolate_leafnode_interest")
+	leafFields.addAliases("host", "net")
+	leafFields.addAliases("advertise", "leafnode_advertise")
+	leafFields.addAliases("reconnect", "reconnect_delay", "reconnect_interval")
+	leafFields.addAliases("min_version", "minimum_version")
+	leafFields.addAliases("isolate", "isolate_leafnode_interest")
 	type R = RemoteLeafOpts
-	leafRemoteFields = block[R]{
+	leafRemoteFields = optionDecoders[R]{
 		"url":                       urlListOption(func(r *R) *[]*url.URL { return &r.URLs }, "leafnode"),
 		"account":                   stringOption(func(r *R) *string { return &r.LocalAccount }),
 		"credentials":               stringOption(func(r *R) *string { return &r.Credentials }),
 		"nkey":                      stringOption(func(r *R) *string { return &r.Nkey }),
-		"tls":                       tlsOption(func(r *R) tlsTargets { return tlsTargets{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &tlsFields),
+		"tls":                       tlsOption(func(r *R) tlsOptionFields { return tlsOptionFields{&r.TLSConfig, &r.TLSTimeout, &r.TLSBlock} }, &tlsFields),
 		"hub":                       boolOption(func(r *R) *bool { return &r.Hub }),
 		"deny_imports":              subjectListOption(func(r *R) *[]string { return &r.DenyImports }),
 		"deny_exports":              subjectListOption(func(r *R) *[]string { return &r.DenyExports }),
@@ -203,10 +203,10 @@ func initLeafFields() {
 		"no_randomize": {"dont_randomize"}, "isolate": {"isolate_leafnode_interest"}, "jetstream_cluster_migrate": {"js_cluster_migrate"},
 		"ws_compression": {"ws_compress", "websocket_compress", "websocket_compression"}, "ws_no_masking": {"websocket_no_masking"},
 	} {
-		leafRemoteFields.alias(name, others...)
+		leafRemoteFields.addAliases(name, others...)
 	}
 	type P = ProxyOpts
-	httpProxyFields = block[P]{
+	httpProxyFields = optionDecoders[P]{
 		"url":      decodeProxyURL,
 		"username": stringOption(func(p *P) *string { return &p.Username }),
 		"password": stringOption(func(p *P) *string { return &p.Password }),

@@ -14,8 +14,8 @@ func parsePercent(s string) (int, error) {
 	return strconv.Atoi(strings.TrimSuffix(strings.TrimSpace(s), "%"))
 }
 
-// mappings decodes subject mappings.
-func (d *decoder) mappings(f *field) []*Mapping {
+// decodeMappings decodes subject mappings.
+func (d *decoder) decodeMappings(f *field) []*Mapping {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "Expected account mappings to be a map/struct, got %v", f.Node.PlainValue())
@@ -55,7 +55,7 @@ func (d *decoder) mappings(f *field) []*Mapping {
 // decodeMapDest decodes a mapping destination that is written as a map, and adds it to m. The map must include a weight.
 func (d *decoder) decodeMapDest(m *Mapping, t *tree, e *field) {
 	dest, weighted := MapDest{}, false
-	decodeBlock(d, block[MapDest]{
+	decodeBlock(d, optionDecoders[MapDest]{
 		"destination": stringOption(func(m *MapDest) *string { return &m.Subject }),
 		"dest":        stringOption(func(m *MapDest) *string { return &m.Subject }),
 		"cluster":     stringOption(func(m *MapDest) *string { return &m.Cluster }),

@@ -4,17 +4,17 @@ import (
 	"time"
 )
 
-var mqttFields block[MQTTOpts]
+var mqttFields optionDecoders[MQTTOpts]
 
 func init() {
 	type M = MQTTOpts
-	mqttFields = block[M]{
+	mqttFields = optionDecoders[M]{
 		"listen": func(d *decoder, m *M, f *field) { d.decodeAddress(f, &m.Host, &m.Port) },
 		"port":   portOption(func(m *M) *int { return &m.Port }),
 		"host":   stringOption(func(m *M) *string { return &m.Host }),
-		"tls":    tlsOption(func(m *M) tlsTargets { return tlsTargets{&m.TLSConfig, &m.TLSTimeout, &m.TLSBlock} }, &tlsFields),
+		"tls":    tlsOption(func(m *M) tlsOptionFields { return tlsOptionFields{&m.TLSConfig, &m.TLSTimeout, &m.TLSBlock} }, &tlsFields),
 		"authorization": func(d *decoder, m *M, f *field) {
-			if a := d.authorization(f, websocketMQTTAuthFields); a != nil {
+			if a := d.decodeAuthorization(f, websocketMQTTAuthFields); a != nil {
 				m.Username, m.Password, m.Token, m.AuthTimeout = a.user, a.password, a.token, a.timeout
 			}
 		},
@@ -32,10 +32,10 @@ func init() {
 			d.warn(f.Pos, "invalid use of field %q: consumer replicas setting ignored in this server version", f.Key)
 		},
 	}
-	mqttFields.alias("host", "net")
-	mqttFields.alias("js_api_timeout", "api_timeout")
-	mqttFields.alias("max_ack_pending", "max_pending", "max_inflight")
-	mqttFields.alias("consumer_inactive_threshold", "consumer_auto_cleanup")
+	mqttFields.addAliases("host", "net")
+	mqttFields.addAliases("js_api_timeout", "api_timeout")
+	mqttFields.addAliases("max_ack_pending", "max_pending", "max_inflight")
+	mqttFields.addAliases("consumer_inactive_threshold", "consumer_auto_cleanup")
 }
 
 func decodeMaxInflight(d *decoder, m *MQTTOpts, f *field) {

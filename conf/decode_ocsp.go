@@ -11,7 +11,7 @@ const (
 
 // decodeBoolOrMap decodes an option whose value is a boolean or a map. It passes a boolean to setBool, and decodes a
 // map with the decoders in the fields argument.
-func decodeBoolOrMap[T any](d *decoder, f *field, to *T, setBool func(bool), fields block[T], unknown unknownKeyFormat) {
+func decodeBoolOrMap[T any](d *decoder, f *field, to *T, setBool func(bool), fields optionDecoders[T], unknown unknownKeyFormat) {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		setBool(v)
@@ -27,7 +27,7 @@ func decodeBoolOrMap[T any](d *decoder, f *field, to *T, setBool func(bool), fie
 func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
 	type P = OCSPPeer
 	p := &P{ClockSkew: DefaultOCSPClockSkew}
-	decodeBoolOrMap(d, f, p, func(on bool) { p.Verify = on }, block[P]{
+	decodeBoolOrMap(d, f, p, func(on bool) { p.Verify = on }, optionDecoders[P]{
 		"verify":                           boolOption(func(p *P) *bool { return &p.Verify }),
 		"ca_timeout":                       secondsOption(func(p *P) *float64 { return &p.Timeout }),
 		"allowed_clockskew":                secondsOption(func(p *P) *float64 { return &p.ClockSkew }),
@@ -63,7 +63,7 @@ func decodeOCSPCache(d *decoder, o *Options, f *field) {
 			c.Type = OCSPCacheNone
 		}
 	}
-	decodeBoolOrMap(d, f, c, set, block[C]{
+	decodeBoolOrMap(d, f, c, set, optionDecoders[C]{
 		"type": func(d *decoder, c *C, f *field) {
 			stringOption(func(c *C) *string { return &c.Type })(d, c, f)
 			if c.Type = strings.ToLower(c.Type); c.Type != OCSPCacheLocal && c.Type != OCSPCacheNone {
@@ -85,7 +85,7 @@ func decodeOCSP(d *decoder, o *Options, f *field) {
 			c.Mode = OCSPModeNever
 		}
 	}
-	decodeBoolOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders}, unknownOCSPKey)
+	decodeBoolOrMap(d, f, c, set, optionDecoders[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders}, unknownOCSPKey)
 	o.OCSPConfig = c
 }
 

@@ -29,7 +29,7 @@ func decodeOTLP(d *decoder, o *Options, f *field) {
 }
 
 // otlpFields holds the decoders for the options in the otlp block. [otel.md 3]
-var otlpFields = block[OTLP]{
+var otlpFields = optionDecoders[OTLP]{
 	"url":         stringOption(func(o *OTLP) *string { return &o.URL }),
 	"headers":     func(d *decoder, o *OTLP, f *field) { o.Headers = d.stringMap(f) },
 	"compression": stringOption(func(o *OTLP) *string { return &o.Compression }),
@@ -51,7 +51,7 @@ var otlpFields = block[OTLP]{
 	"collector":  boolOption(func(o *OTLP) *bool { return &o.Collector }),
 }
 
-var otlpTLSFields = block[OTLP]{
+var otlpTLSFields = optionDecoders[OTLP]{
 	"ca_file":   stringOption(func(o *OTLP) *string { return &o.CAFile }),
 	"cert_file": stringOption(func(o *OTLP) *string { return &o.CertFile }),
 	"key_file":  stringOption(func(o *OTLP) *string { return &o.KeyFile }),

@@ -7,22 +7,22 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-var permissionFields block[Permissions]
+var permissionFields optionDecoders[Permissions]
 
 func init() {
 	type P = Permissions
-	permissionFields = block[P]{
-		"publish":         func(d *decoder, p *P, f *field) { p.Publish = d.subjectPermission(f, false) },
-		"subscribe":       func(d *decoder, p *P, f *field) { p.Subscribe = d.subjectPermission(f, true) },
-		"allow_responses": func(d *decoder, p *P, f *field) { p.Response = d.responsePermission(f) },
+	permissionFields = optionDecoders[P]{
+		"publish":         func(d *decoder, p *P, f *field) { p.Publish = d.decodeSubjectPermission(f, false) },
+		"subscribe":       func(d *decoder, p *P, f *field) { p.Subscribe = d.decodeSubjectPermission(f, true) },
+		"allow_responses": func(d *decoder, p *P, f *field) { p.Response = d.decodeResponsePermission(f) },
 	}
-	permissionFields.alias("publish", "pub", "import")
-	permissionFields.alias("subscribe", "sub", "export")
-	permissionFields.alias("allow_responses", "publish_allow_responses")
+	permissionFields.addAliases("publish", "pub", "import")
+	permissionFields.addAliases("subscribe", "sub", "export")
+	permissionFields.addAliases("allow_responses", "publish_allow_responses")
 }
 
-// permissions decodes the permissions of a user.
-func (d *decoder) permissions(f *field) *Permissions {
+// decodePermissions decodes the permissions of a user.
+func (d *decoder) decodePermissions(f *field) *Permissions {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "Expected permissions to be a map/struct, got %v", f.Node.PlainValue())
@@ -33,15 +33,15 @@ func (d *decoder) permissions(f *field) *Permissions {
 	return p
 }
 
-// subjectPermission decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a map
-// with allow and deny lists. If allowQueues is true, a subject may be followed by a queue group name.
-func (d *decoder) subjectPermission(f *field, allowQueues bool) *SubjectPermission {
+// decodeSubjectPermission decodes a publish or subscribe permission. The value is a subject, a list of subjects, or a
+// map with allow and deny lists. If allowQueues is true, a subject may be followed by a queue group name.
+func (d *decoder) decodeSubjectPermission(f *field, allowQueues bool) *SubjectPermission {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
 		return &SubjectPermission{Allow: d.subjectList(f, allowQueues), AllowPos: Pos(f.Pos)}
 	}
 	p := new(SubjectPermission)
-	decodeBlock(d, block[SubjectPermission]{
+	decodeBlock(d, optionDecoders[SubjectPermission]{
 		"allow": func(d *decoder, p *SubjectPermission, f *field) {
 			p.Allow, p.AllowPos = d.subjectList(f, allowQueues), Pos(f.Pos)
 		},
@@ -75,8 +75,8 @@ func (d *decoder) subjectList(f *field, allowQueues bool) []string {
 	return list
 }
 
-// responsePermission decodes allow_responses.
-func (d *decoder) responsePermission(f *field) *ResponsePermission {
+// decodeResponsePermission decodes allow_responses.
+func (d *decoder) decodeResponsePermission(f *field) *ResponsePermission {
 	switch v := f.Node.Value.(type) {
 	case bool:
 		if !v {
@@ -93,14 +93,14 @@ func (d *decoder) responsePermission(f *field) *ResponsePermission {
 	}
 }
 
-var responsePermissionFields block[ResponsePermission]
+var responsePermissionFields optionDecoders[ResponsePermission]
 
 func init() {
 	type R = ResponsePermission
-	responsePermissionFields = block[R]{
+	responsePermissionFields = optionDecoders[R]{
 		"max":     intOption(func(r *R) *int { return &r.MaxMsgs }),
 		"expires": durationOption(func(r *R) *time.Duration { return &r.Expires }),
 	}
-	responsePermissionFields.alias("max", "max_msgs", "max_messages", "max_responses")
-	responsePermissionFields.alias("expires", "expiration", "ttl")
+	responsePermissionFields.addAliases("max", "max_msgs", "max_messages", "max_responses")
+	responsePermissionFields.addAliases("expires", "expiration", "ttl")
 }

@@ -9,8 +9,8 @@ func decodeProxies(d *decoder, o *Options, f *field) {
 	if !ok {
 		return
 	}
-	one := block[proxy]{"key": stringOption(func(p *proxy) *string { return &p.key })}
-	all := block[proxies]{"trusted": func(d *decoder, p *proxies, f *field) {
+	one := optionDecoders[proxy]{"key": stringOption(func(p *proxy) *string { return &p.key })}
+	all := optionDecoders[proxies]{"trusted": func(d *decoder, p *proxies, f *field) {
 		list, ok := f.Node.Value.([]*node)
 		if !ok {
 			d.fail(f.Pos, "Expected proxies' trusted field to be an array, got %v", f.Node.PlainValue())

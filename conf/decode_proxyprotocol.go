@@ -13,7 +13,7 @@ func decodeProxyProtocol(d *decoder, o *Options, f *field) {
 		if len(v.Fields) == 0 {
 			d.fail(f.Pos, `"proxy_protocol" has no "trusted": list the load balancers' networks, or write proxy_protocol: true to trust every address`)
 		}
-		decodeBlock(d, block[Options]{"trusted": decodeTrustedNetworks}, o, v, unknownField)
+		decodeBlock(d, optionDecoders[Options]{"trusted": decodeTrustedNetworks}, o, v, unknownField)
 	default:
 		d.fail(f.Pos, "Expected proxy_protocol to be a boolean or a map, got %s", typeName(v))
 	}

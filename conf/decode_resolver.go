@@ -20,11 +20,11 @@ var resolverURLPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)^url\(\s*"?([^")]+)"?\s*\)?$`)
 })
 
-var resolverFields block[Resolver]
+var resolverFields optionDecoders[Resolver]
 
 func init() {
 	type R = Resolver
-	resolverFields = block[R]{
+	resolverFields = optionDecoders[R]{
 		"type":         stringOption(func(r *R) *string { return &r.Type }),
 		"dir":          stringOption(func(r *R) *string { return &r.Dir }),
 		"allow_delete": boolOption(func(r *R) *bool { return &r.AllowDelete }),

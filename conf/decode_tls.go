@@ -29,15 +29,15 @@ type certFiles struct{ cert, key string }
 
 // The decoders for the options in a tls block. linkTLSFields is for routes and gateways, the only connections that
 // support verify_cert_and_check_known_urls.
-var tlsFields, linkTLSFields block[tlsEntry]
+var tlsFields, linkTLSFields optionDecoders[tlsEntry]
 
 func init() {
 	type T = tlsEntry
-	tlsFields = block[T]{
+	tlsFields = optionDecoders[T]{
 		"cert_file": stringOption(func(t *T) *string { return &t.CertFile }),
 		"key_file":  stringOption(func(t *T) *string { return &t.KeyFile }),
 		"ca_file":   stringOption(func(t *T) *string { return &t.CaFile }),
-		"certs":     func(d *decoder, t *T, f *field) { t.certs = d.certificates(f) },
+		"certs":     func(d *decoder, t *T, f *field) { t.certs = d.decodeCertFiles(f) },
 		"verify":    boolOption(func(t *T) *bool { return &t.Verify }),
 		"verify_and_map": func(d *decoder, t *T, f *field) {
 			boolOption(func(t *T) *bool { return &t.Map })(d, t, f)
@@ -64,8 +64,8 @@ func init() {
 			d.fail(f.Pos, "verify_cert_and_check_known_urls not supported in this context")
 		},
 	}
-	tlsFields.alias("handshake_first", "first", "immediate")
-	tlsFields.alias("certs", "certificates")
+	tlsFields.addAliases("handshake_first", "first", "immediate")
+	tlsFields.addAliases("certs", "certificates")
 	linkTLSFields = maps.Clone(tlsFields)
 	linkTLSFields["verify_cert_and_check_known_urls"] = func(d *decoder, t *T, f *field) {
 		boolOption(func(t *T) *bool { return &t.KnownURLs })(d, t, f)
@@ -73,9 +73,9 @@ func init() {
 	}
 }
 
-// tlsBlock decodes a tls block and loads the certificate files that it names. On failure it reports the problem and
-// returns nil for both results.
-func (d *decoder) tlsBlock(f *field, fields block[tlsEntry]) (*TLS, *tls.Config) {
+// decodeTLSBlock decodes a tls block and loads the certificate files that it names. On failure it reports the problem
+// and returns nil for both results.
+func (d *decoder) decodeTLSBlock(f *field, fields optionDecoders[tlsEntry]) (*TLS, *tls.Config) {
 	m, ok := f.Node.Value.(*tree)
 	if !ok {
 		d.fail(f.Pos, "TLS options should be a map/struct, got %s", typeName(f.Node.Value))
@@ -149,11 +149,11 @@ func pinnedCertVerifier(keys []string) func(tls.ConnectionState) error {
 	}
 }
 
-func (d *decoder) certificates(f *field) []certFiles {
+func (d *decoder) decodeCertFiles(f *field) []certFiles {
 	var list []certFiles
 	for _, n := range d.mapList(f, "certs should", "certs entry") {
 		var c certFiles
-		decodeBlock(d, block[certFiles]{
+		decodeBlock(d, optionDecoders[certFiles]{
 			"cert_file": stringOption(func(c *certFiles) *string { return &c.cert }),
 			"key_file":  stringOption(func(c *certFiles) *string { return &c.key }),
 		}, &c, n.Value.(*tree), unknownTLSKey)
@@ -252,7 +252,7 @@ func decodePinnedCerts(d *decoder, t *tlsEntry, f *field) {
 
 // decodeClientTLS decodes the tls block of the client listener. [C-24]
 func decodeClientTLS(d *decoder, o *Options, f *field) {
-	t, cfg := d.tlsBlock(f, tlsFields)
+	t, cfg := d.decodeTLSBlock(f, tlsFields)
 	if t == nil {
 		return
 	}

@@ -13,17 +13,17 @@ const (
 )
 
 // topLevelFields holds the decoders for the top-level options of a configuration file.
-var topLevelFields block[Options]
+var topLevelFields optionDecoders[Options]
 
 func init() { //nolint:funlen // a table
 	type O = Options
-	topLevelFields = block[O]{
+	topLevelFields = optionDecoders[O]{
 		"listen":           func(d *decoder, o *O, f *field) { d.decodeAddress(f, &o.Host, &o.Port) },
 		"port":             portOption(func(o *O) *int { return &o.Port }),
 		"host":             stringOption(func(o *O) *string { return &o.Host }),
 		"client_advertise": stringOption(func(o *O) *string { return &o.ClientAdvertise }),
 		"server_name":      func(d *decoder, o *O, f *field) { d.decodeName(f, &o.ServerName, "server name") },
-		"server_tags":      func(d *decoder, o *O, f *field) { o.Tags = d.tags(f) },
+		"server_tags":      func(d *decoder, o *O, f *field) { o.Tags = d.decodeTags(f) },
 		"server_metadata":  func(d *decoder, o *O, f *field) { o.Metadata = d.stringMap(f) },
 		"feature_flags":    decodeFeatureFlags,
 
@@ -54,7 +54,7 @@ func init() { //nolint:funlen // a table
 
 		"authorization":     decodeAuthorization,
 		"accounts":          decodeAccounts,
-		"mappings":          func(d *decoder, o *O, f *field) { o.Mappings = d.mappings(f) },
+		"mappings":          func(d *decoder, o *O, f *field) { o.Mappings = d.decodeMappings(f) },
 		"no_auth_user":      stringOption(func(o *O) *string { return &o.NoAuthUser }),
 		"system_account":    stringOption(func(o *O) *string { return &o.SystemAccount }),
 		"no_system_account": boolOption(func(o *O) *bool { return &o.NoSystemAccount }),
@@ -64,7 +64,7 @@ func init() { //nolint:funlen // a table
 		"resolver":          decodeResolver,
 		"resolver_preload":  decodePreload,
 		"resolver_tls": func(d *decoder, o *O, f *field) {
-			if t, cfg := d.tlsBlock(f, tlsFields); t != nil {
+			if t, cfg := d.decodeTLSBlock(f, tlsFields); t != nil {
 				o.ResolverTLS = cfg
 				if t.VerifiesOCSP() {
 					d.fail(f.Pos, "ocsp_peer is not supported in resolver_tls: remove it; pinned_certs can restrict the resolver's certificate")
@@ -118,7 +118,7 @@ func init() { //nolint:funlen // a table
 		"max_subscriptions": {"max_subs"}, "max_sub_tokens": {"max_subscription_tokens"}, "disable_sublist_cache": {"no_sublist_cache"},
 		"store_dir": {"storedir"}, "leafnodes": {"leaf"}, "websocket": {"ws"},
 	} {
-		topLevelFields.alias(name, others...)
+		topLevelFields.addAliases(name, others...)
 	}
 }
 
@@ -156,8 +156,8 @@ func (d *decoder) decodeName(f *field, to *string, what string) {
 	}
 }
 
-// tags decodes a server's tags.
-func (d *decoder) tags(f *field) []string {
+// decodeTags decodes a server's tags.
+func (d *decoder) decodeTags(f *field) []string {
 	var tags []string
 	switch v := f.Node.Value.(type) {
 	case string:

@@ -21,14 +21,14 @@ func decodeTrace(d *decoder, o *Options, f *field) {
 }
 
 // traceFields holds the decoders for the options in the trace block.
-var traceFields = block[Options]{
+var traceFields = optionDecoders[Options]{
 	"otlp": decodeOTLP,
 	"domain": func(d *decoder, o *Options, f *field) {
 		o.MsgTrace.Domain, _ = typedValue[string](d, f)
 		d.failOnError(f.Pos, checkTraceDomain(o.MsgTrace.Domain))
 	},
 	"view": func(d *decoder, o *Options, f *field) {
-		o.MsgTrace.View, o.MsgTrace.ViewPos = d.traceView(f), Pos(f.Pos)
+		o.MsgTrace.View, o.MsgTrace.ViewPos = d.decodeTraceView(f), Pos(f.Pos)
 	},
 	"insiders": func(d *decoder, o *Options, f *field) {
 		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.checkedStrings(f, checkInsider), Pos(f.Pos)
@@ -51,8 +51,8 @@ var traceFields = block[Options]{
 	},
 }
 
-// traceView decodes the view of the server or of an account. [D-2]
-func (d *decoder) traceView(f *field) trace.View {
+// decodeTraceView decodes the view of the server or of an account. [D-2]
+func (d *decoder) decodeTraceView(f *field) trace.View {
 	name, isText := f.Node.Value.(string)
 	view, ok := trace.ParseView(strings.ToLower(name))
 	switch {
@@ -81,7 +81,7 @@ func decodeTraceSamples(d *decoder, o *Options, f *field) {
 	}
 }
 
-var traceSampleFields = block[TraceSample]{
+var traceSampleFields = optionDecoders[TraceSample]{
 	"account": stringOption(func(s *TraceSample) *string { return &s.Account }),
 	"subject": stringOption(func(s *TraceSample) *string { return &s.Subject }),
 	"client":  stringOption(func(s *TraceSample) *string { return &s.Client }),

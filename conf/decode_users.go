@@ -24,30 +24,30 @@ func entryPos(n *node, t *tree) position {
 	return t.Fields[len(t.Fields)-1].Pos
 }
 
-var userFields block[userEntry]
+var userFields optionDecoders[userEntry]
 
 func init() {
 	type U = userEntry
-	userFields = block[U]{
+	userFields = optionDecoders[U]{
 		"user":     stringOption(func(u *U) *string { return &u.user }),
 		"password": stringOption(func(u *U) *string { return &u.password }),
 		"nkey": func(d *decoder, u *U, f *field) {
 			u.nkeyPos = f.Pos
 			stringOption(func(u *U) *string { return &u.nkey })(d, u, f)
 		},
-		"permissions":              func(d *decoder, u *U, f *field) { u.permissions = d.permissions(f) },
-		"allowed_connection_types": func(d *decoder, u *U, f *field) { u.connectionTypes = d.connectionTypes(f) },
+		"permissions":              func(d *decoder, u *U, f *field) { u.permissions = d.decodePermissions(f) },
+		"allowed_connection_types": func(d *decoder, u *U, f *field) { u.connectionTypes = d.decodeConnectionTypes(f) },
 		"proxy_required":           boolOption(func(u *U) *bool { return &u.proxyRequired }),
 	}
-	userFields.alias("user", "username")
-	userFields.alias("password", "pass")
-	userFields.alias("permissions", "permission", "authorization")
-	userFields.alias("allowed_connection_types", "connection_types", "clients")
+	userFields.addAliases("user", "username")
+	userFields.addAliases("password", "pass")
+	userFields.addAliases("permissions", "permission", "authorization")
+	userFields.addAliases("allowed_connection_types", "connection_types", "clients")
 }
 
-// userList decodes a users list and returns the password users and the nkey users separately. acc is the account that
-// contains the list, or nil for the top-level authorization block.
-func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*NkeyUser) {
+// decodeUserList decodes a users list and returns the password users and the nkey users separately. acc is the account
+// that contains the list, or nil for the top-level authorization block.
+func (d *decoder) decodeUserList(f *field, acc *Account) (users []*User, nkeys []*NkeyUser) {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
 		d.fail(f.Pos, "Expected users field to be an array, got %v", redactedUserValue(f.Node))
@@ -84,7 +84,7 @@ func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*Nkey
 // connectionTypes are the values of allowed_connection_types.
 var connectionTypes = []string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS", "MQTT", "MQTT_WS", "IN_PROCESS"}
 
-func (d *decoder) connectionTypes(f *field) []string {
+func (d *decoder) decodeConnectionTypes(f *field) []string {
 	var types, unknown []string
 	for _, s := range d.stringList(f) {
 		if u := strings.ToUpper(s); slices.Contains(connectionTypes, u) {

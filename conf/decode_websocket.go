@@ -4,23 +4,23 @@ import (
 	"time"
 )
 
-var websocketFields block[WebsocketOpts]
+var websocketFields optionDecoders[WebsocketOpts]
 
 func init() {
 	type W = WebsocketOpts
-	websocketFields = block[W]{
+	websocketFields = optionDecoders[W]{
 		"listen":            func(d *decoder, w *W, f *field) { d.decodeAddress(f, &w.Host, &w.Port) },
 		"port":              portOption(func(w *W) *int { return &w.Port }),
 		"host":              stringOption(func(w *W) *string { return &w.Host }),
 		"advertise":         stringOption(func(w *W) *string { return &w.Advertise }),
 		"no_tls":            boolOption(func(w *W) *bool { return &w.NoTLS }),
-		"tls":               tlsOption(func(w *W) tlsTargets { return tlsTargets{&w.TLSConfig, &w.TLSTimeout, &w.TLSBlock} }, &tlsFields),
+		"tls":               tlsOption(func(w *W) tlsOptionFields { return tlsOptionFields{&w.TLSConfig, &w.TLSTimeout, &w.TLSBlock} }, &tlsFields),
 		"same_origin":       boolOption(func(w *W) *bool { return &w.SameOrigin }),
 		"allowed_origins":   stringListOption(func(w *W) *[]string { return &w.AllowedOrigins }),
 		"handshake_timeout": warnIfNegative(negativeHandshakeTimeout, quietDurationOption(func(w *W) *time.Duration { return &w.HandshakeTimeout })),
 		"compression":       boolOption(func(w *W) *bool { return &w.Compression }),
 		"authorization": func(d *decoder, w *W, f *field) {
-			if a := d.authorization(f, websocketMQTTAuthFields); a != nil {
+			if a := d.decodeAuthorization(f, websocketMQTTAuthFields); a != nil {
 				w.Username, w.Password, w.Token, w.AuthTimeout = a.user, a.password, a.token, a.timeout
 			}
 		},
@@ -35,6 +35,6 @@ func init() {
 	for name, others := range map[string][]string{
 		"host": {"net"}, "compression": {"compress"}, "allowed_origins": {"allow_origin", "allow_origins", "allowed_origin", "origin", "origins"},
 	} {
-		websocketFields.alias(name, others...)
+		websocketFields.addAliases(name, others...)
 	}
 }

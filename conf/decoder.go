@@ -36,19 +36,19 @@ type decoder struct {
 // decodeField decodes one field into an options struct.
 type decodeField[T any] func(d *decoder, to *T, f *field)
 
-// block maps the lower-case keys of a configuration block to the functions that decode their values.
-type block[T any] map[string]decodeField[T]
+// optionDecoders maps the lower-case keys of a configuration block to the functions that decode their values.
+type optionDecoders[T any] map[string]decodeField[T]
 
-// alias registers each of the aliases as an alternative key for the named option.
-func (b block[T]) alias(name string, aliases ...string) {
+// addAliases registers each of the aliases as an alternative key for the named option.
+func (b optionDecoders[T]) addAliases(name string, aliases ...string) {
 	for _, o := range aliases {
 		b[o] = b[name]
 	}
 }
 
-// only returns a copy of b that contains only the named options.
-func (b block[T]) only(names ...string) block[T] {
-	part := make(block[T], len(names))
+// withOnlyOptions returns a copy of b that contains only the named options.
+func (b optionDecoders[T]) withOnlyOptions(names ...string) optionDecoders[T] {
+	part := make(optionDecoders[T], len(names))
 	for _, name := range names {
 		part[name] = b[name]
 	}
@@ -73,7 +73,7 @@ const maxProblemsWithHints = 100
 
 // decodeBlock decodes the fields of the map t with the decoders in b. An unknown key is an error, unless the file
 // refers to it as a variable ($name).
-func decodeBlock[T any](d *decoder, b block[T], to *T, t *tree, unknown unknownKeyFormat) {
+func decodeBlock[T any](d *decoder, b optionDecoders[T], to *T, t *tree, unknown unknownKeyFormat) {
 	fields := t.EffectiveFields()
 	if len(fields) < len(t.Fields) {
 		d.checkReplacedTraceBlocks(t)
@@ -109,7 +109,7 @@ func (d *decoder) warn(at position, format string, v ...any) {
 func typedValue[V any](d *decoder, f *field) (v V, ok bool) {
 	v, ok = f.Node.Value.(V)
 	if !ok {
-		d.failWrongType(f.Pos, f.Key, f.Node, kindOf(any(v)))
+		d.failWrongType(f.Pos, f.Key, f.Node, valueKindName(any(v)))
 	}
 	return v, ok
 }
@@ -311,7 +311,7 @@ func (d *decoder) mapList(f *field, listPrefix, entryName string) []*node {
 
 // blockOption returns a decoder for a nested configuration block. The parameter b is a pointer because the table of
 // decoders may not have been initialized yet when this function is called.
-func blockOption[T, S any](b *block[S], target func(*T) *S, unknown unknownKeyFormat) decodeField[T] {
+func blockOption[T, S any](b *optionDecoders[S], target func(*T) *S, unknown unknownKeyFormat) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		t, ok := f.Node.Value.(*tree)
 		if !ok {

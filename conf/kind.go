@@ -18,8 +18,8 @@ const (
 	kindTime   = "a date"
 )
 
-// kindOf returns the name of v's kind, such as "a number", for use in error messages.
-func kindOf(v any) string {
+// valueKindName returns the name of v's kind, such as "a number", for use in error messages.
+func valueKindName(v any) string {
 	switch v.(type) {
 	case int64, float64:
 		return kindNumber
@@ -39,7 +39,7 @@ func kindOf(v any) string {
 // kindNumber. If adding or removing quotes would fix the value, the error says so.
 func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	text, isText := n.Value.(string)
-	switch have := kindOf(n.Value); {
+	switch have := valueKindName(n.Value); {
 	case isText && n.Quoted && kindWithoutQuotes(text) == want:
 		d.fail(at, "%s has to be %s, and quotes make it text: write %s: %s", key, want, key, text)
 	case want == kindText && (have == kindNumber || have == kindBool || have == kindTime):

@@ -72,7 +72,7 @@ type knownBlock struct {
 	required string
 }
 
-func keys[T any](b block[T]) []string { return slices.Sorted(maps.Keys(b)) }
+func keys[T any](b optionDecoders[T]) []string { return slices.Sorted(maps.Keys(b)) }
 
 // Every option of the specification is known under all its names. [C-9]
 func TestKnownKeys(t *testing.T) {

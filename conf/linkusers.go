@@ -50,7 +50,7 @@ func decodeLinkPassword(d *decoder, a *authBlock, f *field) {
 	}
 }
 
-var linkUserFields = block[LinkUser]{
+var linkUserFields = optionDecoders[LinkUser]{
 	"user":     stringOption(func(u *LinkUser) *string { return &u.Username }),
 	"username": stringOption(func(u *LinkUser) *string { return &u.Username }),
 	"password": stringOption(func(u *LinkUser) *string { return &u.Password }),

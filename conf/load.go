@@ -46,7 +46,7 @@ func decodeOnTopOf(o *Options, t *tree, name string) (*Options, *Report, error) 
 		d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(at), Text: "'}' closes nothing, and is ignored"})
 	}
 	decodeBlock(d, topLevelFields, d.o, t, unknownField)
-	d.finish()
+	d.runFinalChecks()
 	redactProblems(d.problems, d.report.Warnings, d.report.Notes)
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}

@@ -10,7 +10,7 @@ func redactedValue(n *node) any {
 	case string:
 		return redact.URL(v)
 	case *tree, []*node:
-		return kindOf(v)
+		return valueKindName(v)
 	}
 	return n.Value
 }

@@ -15,8 +15,8 @@ type accountState struct {
 	gatewayCache any // see Publisher.GatewayCache
 }
 
-// stateFor returns the publisher's state for acc, and marks that state as used in the current batch.
-func (p *Publisher) stateFor(acc *Account) *accountState {
+// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch.
+func (p *Publisher) accountStateFor(acc *Account) *accountState {
 	if l := p.currentAccount; l != nil && l.acc == acc {
 		return l
 	}
@@ -49,12 +49,12 @@ func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscri
 	if len(subject) > 0 && subject[0] == replyPrefix[0] {
 		subject = acc.responseLookupSubject(subject)
 	}
-	return p.stateFor(acc).cache.Match(acc.subs, subject)
+	return p.accountStateFor(acc).cache.Match(acc.subs, subject)
 }
 
 // GatewayCache returns a pointer to a cache that the [Gateways] implementation keeps for this publisher and acc. The
 // cache holds the other clusters' interest.
-func (p *Publisher) GatewayCache(acc *Account) *any { return &p.stateFor(acc).gatewayCache }
+func (p *Publisher) GatewayCache(acc *Account) *any { return &p.accountStateFor(acc).gatewayCache }
 
 // commitStats adds the statistics of the current batch to the server, account and connection totals.
 func (p *Publisher) commitStats() {

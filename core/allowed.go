@@ -47,7 +47,7 @@ func (c *Conn) useResponsePermission(subj []byte) bool {
 	if c.publisher.handlesTraceOnly() {
 		return c.replies.Permits(subj)
 	}
-	return c.replies.Use(subj)
+	return c.replies.ConsumePermission(subj)
 }
 
 // describeSubscription formats a refused subscription for the log.

@@ -82,5 +82,6 @@ func (k Kind) IsSpoke() bool { return k == KindLeafSpoke }
 // IsLeafnode reports whether k is a leafnode connection.
 func (k Kind) IsLeafnode() bool { return leafnodeKinds&(1<<k) != 0 }
 
-// mayReach reports whether a message may be delivered, given the kinds of its sender (from) and its receiver (to).
-func mayReach(from, to Kind) bool { return audience[from]&(1<<to) != 0 }
+// mayDeliverBetweenKinds reports whether a message may be delivered, given the kinds of its sender (from) and its
+// receiver (to).
+func mayDeliverBetweenKinds(from, to Kind) bool { return audience[from]&(1<<to) != 0 }

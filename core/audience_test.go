@@ -17,12 +17,12 @@ func TestAudienceRows(t *testing.T) {
 		KindLeafSpoke: {true, false, true, true, true},
 	} {
 		for _, to := range []Kind{KindClient, KindSystem, KindJetStream, KindAccount} {
-			if mayReach(from, to) != want.local {
+			if mayDeliverBetweenKinds(from, to) != want.local {
 				t.Errorf("%v to %v: %v", from, to, !want.local)
 			}
 		}
 		for to, w := range map[Kind]bool{KindRoute: want.route, KindLeafHub: want.hub, KindLeafSpoke: want.spoke} {
-			if mayReach(from, to) != w {
+			if mayDeliverBetweenKinds(from, to) != w {
 				t.Errorf("%v to %v (kind %d): %v, want %v", from, to, to, !w, w)
 			}
 		}

@@ -59,7 +59,7 @@ func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
 		return
 	}
 	b := &p.burst
-	b.prefix, b.subject, b.origin, b.account = linePrefix, m.Subject, m.Origin, p.stateFor(m.Account)
+	b.prefix, b.subject, b.origin, b.account = linePrefix, m.Subject, m.Origin, p.accountStateFor(m.Account)
 	b.hasHeaders, b.skipQueues = m.HdrLen > 0, m.QueuesOnly
 }
 
@@ -119,12 +119,12 @@ func (p *Publisher) endBurst() {
 	if b.repeatCount > 0 {
 		b.account.cache.CountRepeatedMatches(b.repeatCount)
 		if b.clientCount+len(p.links) == 0 {
-			p.dropBurst()
+			p.countBurstAsDropped()
 		}
 		if watches := b.account.acc.watches.Load(); watches != nil {
 			p.skipBurst(watches.list)
 		}
-		p.truncateLinks(0)
+		p.truncateLinkTargets(0)
 	}
 	*b = burst{}
 }

@@ -28,7 +28,7 @@ func (p *Publisher) deliverBurst() {
 		}
 	}
 	if len(p.exhaustedSubs) > 0 {
-		p.removeExhausted()
+		p.removeExhaustedSubs()
 	}
 	clear(b.buffered[:b.count])
 	burstBuffers.Put(b.buffered)
@@ -170,7 +170,7 @@ func (p *Publisher) deliverBurstOneByOne(to *Conn, send func(*Msg) string) {
 			m.HdrLen, _ = strconv.Atoi(string(m.HdrText))
 		}
 		if refused := send(m); refused != "" {
-			p.dropRefused(m, refused, to)
+			p.countRefusedDelivery(m, refused, to)
 		}
 		p.Pop()
 	}

@@ -54,7 +54,7 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 		o.discardLocked()
 		o.mu.Unlock()
 	}
-	c.countUnsent(reason)
+	c.countUnsentAsDropped(reason)
 }
 
 func (c *Conn) closeSocket(reason protocol.CloseReason) {
@@ -118,7 +118,7 @@ func (c *Conn) teardown() {
 	c.mu.Lock()
 	c.stopExpiryLocked()
 	c.mu.Unlock()
-	c.endSubscriptions()
+	c.removeAllSubscriptions()
 	c.peer.Closed(reason)
 	if g := c.grant.Load(); g != nil && g.Account != nil {
 		g.Account.removeConn(c)

@@ -44,7 +44,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 			delivered = true
 		}
 	}
-	if len(r.Queues) > 0 && p.publishQueues(r.Queues, m, first) {
+	if len(r.Queues) > 0 && p.publishToQueueGroups(r.Queues, m, first) {
 		delivered = true
 	}
 	p.addGatewayTargets(m, p.servedQueues[served:])
@@ -56,7 +56,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	}
 	p.servedQueues = p.servedQueues[:served]
 	if len(p.exhaustedSubs) > 0 {
-		p.removeExhausted()
+		p.removeExhaustedSubs()
 	}
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
@@ -81,18 +81,18 @@ func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool
 		}
 		return false
 	}
-	if !mayReach(m.From, c.Kind()) {
+	if !mayDeliverBetweenKinds(m.From, c.Kind()) {
 		return false
 	}
-	refused := p.tryClient(sub, m)
+	refused := p.tryDeliverToClient(sub, m)
 	if refused != "" {
-		p.dropRefused(m, refused, sub.conn)
+		p.countRefusedDelivery(m, refused, sub.conn)
 	}
 	return refused == ""
 }
 
-// tryClient delivers m to a client's subscription. It returns "", or a trace.NotDelivered reason.
-func (p *Publisher) tryClient(sub *Subscription, m *Msg) string {
+// tryDeliverToClient delivers m to a client's subscription. It returns "", or a trace.NotDelivered reason.
+func (p *Publisher) tryDeliverToClient(sub *Subscription, m *Msg) string {
 	if m.Trace != nil {
 		return p.deliverTraced(sub, m)
 	}
@@ -133,14 +133,14 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		return trace.NotDeliveredNoEcho
 	}
 	counted := sub.countingSubscription()
-	if counted.exhaustedLocked() {
+	if counted.reachedMaxMsgsLocked() {
 		o.mu.Unlock()
 		return trace.NotDeliveredAutoUnsubscribe
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
 		reason := p.stallLocked(c)
 		// Another publisher may have exhausted the subscription while the lock was released.
-		if reason == "" && counted.exhaustedLocked() {
+		if reason == "" && counted.reachedMaxMsgsLocked() {
 			reason = trace.NotDeliveredAutoUnsubscribe
 		}
 		if reason != "" {
@@ -165,7 +165,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if t := p.broker.protocolLog.Load(); t != nil {
 		c.logDelivery(t, subject, sub.sid, m)
 	}
-	st := &p.stateFor(m.Account).stats
+	st := &p.accountStateFor(m.Account).stats
 	st.out.add(size)
 	st.client.add(size)
 	if !listed {
@@ -209,8 +209,8 @@ func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) 
 	return size
 }
 
-// removeExhausted removes the subscriptions that have reached their auto-unsubscribe maximum.
-func (p *Publisher) removeExhausted() {
+// removeExhaustedSubs removes the subscriptions that have reached their auto-unsubscribe maximum.
+func (p *Publisher) removeExhaustedSubs() {
 	for i, sub := range p.exhaustedSubs {
 		p.exhaustedSubs[i] = nil
 		sub.conn.Unsubscribe(sub)

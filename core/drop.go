@@ -66,7 +66,7 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 // DropTooLarge counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
 // because only the control line of such a message is read.
 func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
-	m := p.pushUnread(acc, subject)
+	m := p.pushPlaceholderMsg(acc, subject)
 	if acc != nil && acc.MayBeWatched(m.Subject) {
 		p.conn.MatchWatches(m)
 	}
@@ -77,11 +77,11 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 	p.Pop()
 }
 
-// pushUnread pushes an empty Msg in place of a message whose content was not read.
-func (p *Publisher) pushUnread(acc *Account, subject []byte) *Msg {
+// pushPlaceholderMsg pushes an empty Msg in place of a message whose content was not read.
+func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
 	m := p.Push()
 	m.Account, m.Subject = acc, subject
-	m.setWire(nil, nil)
+	m.copyHeaderAndPayload(nil, nil)
 	return m
 }
 
@@ -105,8 +105,9 @@ func (c *Conn) describeForDrop() *drops.Party {
 	return party
 }
 
-// dropRefused counts a message that was not delivered to a connection. The why argument is a trace.NotDelivered reason.
-func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
+// countRefusedDelivery counts a message that was not delivered to a connection. The why argument is a
+// trace.NotDelivered reason.
+func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 	r := drops.ReasonFromTrace(why)
 	if r == drops.ClientClosed && to.Kind().IsLink() {
 		r = drops.LinkDown
@@ -125,15 +126,15 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	}
 	m.recordDrop(drops.NoInterest, nil)
 	p.dropCount++
-	st := &p.stateFor(m.Account).stats
+	st := &p.accountStateFor(m.Account).stats
 	if st.noInterest++; st.noInterest == 1 {
 		p.keepDropExample(m.Account.dropLedger(), m.Subject, drops.NoInterest, nil)
 	}
 }
 
-// countUnsent counts a drop for each message that was still queued when the connection closed. If a block was only
-// partly written, all its messages count as dropped.
-func (c *Conn) countUnsent(reason protocol.CloseReason) {
+// countUnsentAsDropped counts a drop for each message that was still queued when the connection closed. If a block was
+// only partly written, all its messages count as dropped.
+func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	o := &c.outbound
 	o.mu.Lock()
 	lost := o.sent.Msgs - o.writtenMsgs

@@ -51,9 +51,9 @@ func (b *Broker) defaultTracing() *Tracing {
 	return nil
 }
 
-// admitExport decides whether this server exports spans for an incoming message. It returns the state for exporting
-// them, or nil if no spans are exported. [O-1] [O-6]
-func (c *Conn) admitExport(acc *Account, reply []byte, h *trace.Headers, d *domainTrace) *trace.Export {
+// decideSpanExport decides whether this server exports spans for an incoming message. It returns the state for
+// exporting them, or nil if no spans are exported. [O-1] [O-6]
+func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d *domainTrace) *trace.Export {
 	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
 	if x == nil || link && isFromStream(reply) {
 		return nil
@@ -93,10 +93,10 @@ func isFromStream(reply []byte) bool {
 	return bytes.HasPrefix(PlainReply(reply), []byte(ackPrefix))
 }
 
-// pushHop pushes a copy of the traced message m for sending over one link. The copy has a header with the hop number
-// and, if this server exports a span for the message, a header that identifies that span. pushHop returns nil if the
-// publisher's message stack is full. [T-28] [O-15]
-func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
+// pushTracedCopyForLink pushes a copy of the traced message m for sending over one link. The copy has a header with the
+// hop number and, if this server exports a span for the message, a header that identifies that span.
+// pushTracedCopyForLink returns nil if the publisher's message stack is full. [T-28] [O-15]
+func (p *Publisher) pushTracedCopyForLink(m *Msg, hop string) *Msg {
 	e := m.Trace.Export()
 	if e == nil || m.Trace.View() != trace.ViewFull { // [D-9]
 		return p.pushWithHeader(m, trace.HopHeader, hop)

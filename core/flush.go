@@ -151,7 +151,7 @@ func (c *Conn) tryWriteLocked() bool {
 			o.putBackLocked(b)
 			return false
 		}
-		o.releaseLocked(b)
+		o.releaseBlockLocked(b)
 	}
 }
 
@@ -193,7 +193,7 @@ func (c *Conn) writeAllLocked() error {
 			o.flags |= outClosed
 			return err
 		}
-		o.releaseLocked(b)
+		o.releaseBlockLocked(b)
 	}
 }
 

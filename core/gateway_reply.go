@@ -73,7 +73,7 @@ func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 		a.byPlainSubject = make(map[string]gatewayReplyEntry)
 	}
 	a.byPlainSubject[full[gatewayReplyPrefixBytes:]] = gatewayReplyEntry{full, now.Add(GatewayReplyLifetime)}
-	a.sweepLocked(now)
+	a.removeExpiredLocked(now)
 	a.nonEmpty.Store(true)
 	return plain
 }
@@ -84,7 +84,7 @@ func (a *gatewayReplies) Find(subject []byte) string {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.sweepLocked(now)
+	a.removeExpiredLocked(now)
 	r, ok := a.byPlainSubject[string(subject)]
 	if !ok || now.After(r.expires) {
 		return ""
@@ -92,8 +92,8 @@ func (a *gatewayReplies) Find(subject []byte) string {
 	return r.subject
 }
 
-// sweepLocked removes expired entries, at most once per GatewayReplyLifetime.
-func (a *gatewayReplies) sweepLocked(now time.Time) {
+// removeExpiredLocked removes expired entries, at most once per GatewayReplyLifetime.
+func (a *gatewayReplies) removeExpiredLocked(now time.Time) {
 	if now.Sub(a.lastSweep) < GatewayReplyLifetime {
 		return
 	}

@@ -26,21 +26,21 @@ func (b *Broker) LogPanic(what, subject string, value any) {
 // Guard calls f, which may publish on p. If f panics, Guard logs the panic with LogPanic, discards the messages that f
 // was publishing, and returns ErrInternal.
 func (p *Publisher) Guard(what, subject string, f func()) (err error) {
-	defer p.recoverTo(p.checkpoint(), what, subject, &err)
+	defer p.recoverToCheckpoint(p.checkpoint(), what, subject, &err)
 	f()
 	return nil
 }
 
-// guardHandler wraps the handler h so that a panic is recovered and the message is reported as not delivered. It also
-// keeps trace-only messages from h, unless opts has WithTraceOnly. Hot path.
-func guardHandler(h MsgHandler, opts []HandlerOption) MsgHandler {
+// withPanicRecovery wraps the handler h so that a panic is recovered and the message is reported as not delivered. It
+// also keeps trace-only messages from h, unless opts has WithTraceOnly. Hot path.
+func withPanicRecovery(h MsgHandler, opts []HandlerOption) MsgHandler {
 	wantsTraceOnly := slices.Contains(opts, WithTraceOnly)
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
 		if m.IsTraceOnly() && !wantsTraceOnly {
 			return true
 		}
 		var err error
-		defer p.recoverTo(p.checkpoint(), "the handler of", s.subject, &err)
+		defer p.recoverToCheckpoint(p.checkpoint(), "the handler of", s.subject, &err)
 		if w := m.watchState(); w != nil {
 			return p.handleWatched(h, s, m, w)
 		}
@@ -59,9 +59,9 @@ func (p *Publisher) checkpoint() publisherCheckpoint {
 	return publisherCheckpoint{p.depth, len(p.links), len(p.servedQueues)}
 }
 
-// recoverTo recovers from a panic, logs it, and sets *err to ErrInternal. It also discards the delivery state that the
-// publisher has built up since the checkpoint at was taken. It calls recover, so it must be deferred directly.
-func (p *Publisher) recoverTo(at publisherCheckpoint, what, subject string, err *error) {
+// recoverToCheckpoint recovers from a panic, logs it, and sets *err to ErrInternal. It also discards the delivery state
+// that the publisher has built up since the checkpoint at was taken. It calls recover, so it must be deferred directly.
+func (p *Publisher) recoverToCheckpoint(at publisherCheckpoint, what, subject string, err *error) {
 	value := recover()
 	if value == nil {
 		return
@@ -70,7 +70,7 @@ func (p *Publisher) recoverTo(at publisherCheckpoint, what, subject string, err 
 	p.broker.LogPanic(what, subject, value)
 	p.depth = at.frames
 	if p.publishState != nil {
-		p.truncateLinks(at.links)
+		p.truncateLinkTargets(at.links)
 		p.servedQueues = p.servedQueues[:at.queues]
 	}
 }

@@ -93,7 +93,7 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 // messages, and is announced to other servers, in the same way as a client's.
 func (a *Account) Handle(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
-	s.handler = guardHandler(h, opts)
+	s.handler = withPanicRecovery(h, opts)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (a *Account) Handle(subject, queue string, h MsgHandler, opts ...HandlerOpt
 // HandlePrivate is like Handle, but the subscription is announced only to leafnodes.
 func (a *Account) HandlePrivate(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
-	s.handler, s.private = guardHandler(h, opts), true
+	s.handler, s.private = withPanicRecovery(h, opts), true
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (a *Account) AddLoopProbe(subject string) error {
 func (a *Account) RemoveHandler(s *Subscription) {
 	s.closed.Store(true)
 	a.removeSubscription(s)
-	a.removeHandlerShadows(s)
+	a.removeHandlerShadowSubs(s)
 }
 
 // Subscribe adds a subscription for the connection. If sid is already in use, the existing subscription is kept and
@@ -160,7 +160,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 		c.subs = make(map[string]*Subscription, 1)
 	}
 	c.subs[s.sid] = s
-	c.addShadowsLocked(s)
+	c.addShadowSubsLocked(s)
 	return nil
 }
 
@@ -182,14 +182,14 @@ func (c *Conn) unsubscribeLocked(s *Subscription) {
 // remove marks s as closed and removes it from its account. It also removes the copies of s that stream imports have
 // added to other accounts. Call it only once.
 func (s *Subscription) remove() {
-	s.removeShadows()
+	s.removeShadowSubs()
 	s.closed.Store(true)
 	s.acc.removeSubscription(s)
 }
 
-// endSubscriptions removes the subscriptions of a closed connection from their accounts. They stay in c.subs, so that
-// monitoring can show which subscriptions the connection had. [M-4]
-func (c *Conn) endSubscriptions() {
+// removeAllSubscriptions removes the subscriptions of a closed connection from their accounts. They stay in c.subs, so
+// that monitoring can show which subscriptions the connection had. [M-4]
+func (c *Conn) removeAllSubscriptions() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subs {

@@ -44,9 +44,9 @@ type Measurement struct {
 	hadReplyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
-// measure starts a latency measurement for a request, or returns nil if the request is not sampled. The argument m is
-// the original request, and n is its copy in the exporting account.
-func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
+// startLatencyMeasurement starts a latency measurement for a request, or returns nil if the request is not sampled. The
+// argument m is the original request, and n is its copy in the exporting account.
+func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *Measurement {
 	l := im.Export.Latency
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
 		return nil

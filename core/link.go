@@ -60,7 +60,7 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 	}
 	c.subs[s.sid] = s
 	if c.grant.Load() != nil {
-		c.addShadowsLocked(s)
+		c.addShadowSubsLocked(s)
 	}
 	return nil
 }

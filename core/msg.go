@@ -82,7 +82,7 @@ const crlf = "\r\n"
 
 // ReplaceHeader replaces the message's header block with hdr. Header and payload are copied to a buffer that m owns,
 // because the read buffer has no space for a different header block.
-func (m *Msg) ReplaceHeader(hdr []byte) { m.setWire(hdr, m.Payload()) }
+func (m *Msg) ReplaceHeader(hdr []byte) { m.copyHeaderAndPayload(hdr, m.Payload()) }
 
 // SetRequestInfo sets the value of the request info header, which describes the requester.
 func (m *Msg) SetRequestInfo(value string) {
@@ -93,8 +93,8 @@ func (m *Msg) SetRequestInfo(value string) {
 	m.appendPayload(payload)
 }
 
-// setWire copies hdr and payload to a buffer that m owns, and makes them the message's content.
-func (m *Msg) setWire(hdr, payload []byte) {
+// copyHeaderAndPayload copies hdr and payload to a buffer that m owns, and makes them the message's content.
+func (m *Msg) copyHeaderAndPayload(hdr, payload []byte) {
 	m.wire = append(m.wire[:0], hdr...)
 	m.appendPayload(payload)
 }

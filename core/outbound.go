@@ -33,7 +33,7 @@ type Outbound struct {
 
 	// The queue consists of the full blocks, in order, followed by tail, which is still being filled. All buffers
 	// come from bufpool.
-	blocks queue.Deque[block]
+	blocks queue.Deque[outboundBlock]
 	tail   []byte // the last buffer of the queue, to which data is appended
 	// lastTailLen is the length that tail had when it was last taken for writing. A new tail starts with that capacity.
 	lastTailLen int
@@ -52,8 +52,8 @@ type Outbound struct {
 	flushEnded             chan struct{} // closed when the current flush ends; nil when nobody waits
 }
 
-// block is a full buffer in a connection's outbound queue.
-type block struct {
+// outboundBlock is a full buffer in a connection's outbound queue.
+type outboundBlock struct {
 	bytes []byte
 	msgs  int64 // running count of the connection's messages, up to the end of this block
 }
@@ -89,7 +89,7 @@ func (o *Outbound) growLocked(need int) []byte {
 		bufpool.Put(o.tail)
 		o.tail = bigger
 	case len(o.tail) > 0:
-		o.blocks.Push(block{o.tail, o.sent.Msgs})
+		o.blocks.Push(outboundBlock{o.tail, o.sent.Msgs})
 		o.tail = bufpool.Get(blockBytes)[:0]
 	}
 	return o.tail
@@ -105,7 +105,7 @@ func (o *Outbound) commitLocked(b []byte, oldLen int, wire []byte) {
 		n := cap(b) - len(b)
 		b = append(b, wire[:n]...)
 		wire = wire[n:]
-		o.blocks.Push(block{b, o.sent.Msgs})
+		o.blocks.Push(outboundBlock{b, o.sent.Msgs})
 		b = bufpool.Get(blockBytes)[:0]
 	}
 	o.tail = append(b, wire...)
@@ -134,10 +134,10 @@ func (o *Outbound) popBlockLocked() []byte {
 }
 
 // putBackLocked returns the unwritten remainder of a block to the front of the queue.
-func (o *Outbound) putBackLocked(rest []byte) { o.blocks.PushFront(block{rest, o.takenMsgs}) }
+func (o *Outbound) putBackLocked(rest []byte) { o.blocks.PushFront(outboundBlock{rest, o.takenMsgs}) }
 
-// releaseLocked frees b, the block that popBlockLocked returned last. Call it when all of b has been written.
-func (o *Outbound) releaseLocked(b []byte) {
+// releaseBlockLocked frees b, the block that popBlockLocked returned last. Call it when all of b has been written.
+func (o *Outbound) releaseBlockLocked(b []byte) {
 	o.writtenMsgs = o.takenMsgs
 	bufpool.Put(b)
 }

@@ -71,16 +71,16 @@ func (p *pinger) stop() {
 	defer p.mu.Unlock()
 	p.stopped = true
 	for len(p.pongWaiters) > 0 {
-		p.endOldestLocked()
+		p.finishOldestPingLocked()
 	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
 }
 
-// endOldestLocked removes the oldest PING from p.pongWaiters and wakes the goroutine that is waiting for its PONG, if
-// any.
-func (p *pinger) endOldestLocked() {
+// finishOldestPingLocked removes the oldest PING from p.pongWaiters and wakes the goroutine that is waiting for its
+// PONG, if any.
+func (p *pinger) finishOldestPingLocked() {
 	if done := p.pongWaiters[0]; done != nil {
 		close(done)
 	}
@@ -152,7 +152,7 @@ func (c *Conn) Probe() <-chan struct{} {
 	done := make(chan struct{})
 	c.ping.mu.Lock()
 	if c.ping.pongWaiters = append(c.ping.pongWaiters, done); c.ping.stopped {
-		c.ping.endOldestLocked()
+		c.ping.finishOldestPingLocked()
 	}
 	c.ping.mu.Unlock()
 	c.Send([]byte(protocol.PingLine))
@@ -173,7 +173,7 @@ func (c *Conn) HandlePong() {
 	// Do not measure the round-trip time if this PONG responds to Probe, because p.sentAt is the time of another PING.
 	probed := len(p.pongWaiters) > 0 && p.pongWaiters[0] != nil
 	if len(p.pongWaiters) > 0 {
-		p.endOldestLocked()
+		p.finishOldestPingLocked()
 	}
 	now := time.Now()
 	if !p.sentAt.IsZero() && !probed {

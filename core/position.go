@@ -72,12 +72,12 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 		return false
 	}
 	m.Account, m.Subject, m.intent = acc, subject, intent
-	m.setWire(header, payload)
+	m.copyHeaderAndPayload(header, payload)
 	if at != (Position{}) {
 		m.role, m.position = positionWritten, at
 		p.RecordWrittenPosition(m)
 	}
-	p.logInternal(m)
+	p.logInternalMsg(m)
 	delivered := p.Publish(m)
 	p.Pop()
 	return delivered

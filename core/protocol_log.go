@@ -33,8 +33,8 @@ func (c *Conn) logDelivery(t *ProtocolLog, subject []byte, sid string, m *Msg) {
 	t.LogPayload(c.broker.log, c, "->>", m.Wire[:m.Size()], m.HdrLen)
 }
 
-// logInternal logs a message that the server itself publishes, if ProtocolLog.Internal is set.
-func (p *Publisher) logInternal(m *Msg) {
+// logInternalMsg logs a message that the server itself publishes, if ProtocolLog.Internal is set.
+func (p *Publisher) logInternalMsg(m *Msg) {
 	t := p.broker.protocolLog.Load()
 	if t == nil || !t.Internal {
 		return

@@ -41,14 +41,14 @@ type Publisher struct {
 type publishState struct {
 	frames [maxFrames]Msg // a stack: the published message, then a modified copy for each import it passes
 
-	links          []linkTarget     // links over which the messages now being published will be sent
-	line           protocol.LinkMsg // the control line of the message that is being sent over a link
-	servedQueues   []string         // queue groups that already have the messages now being published
-	refusal        refusal          // why a member of the current queue group last refused the message
-	exhaustedSubs  []*Subscription  // subscriptions that reached their auto-unsubscribe maximum
-	burst          burst            // consecutive messages to one subject, to be delivered together
-	random         rand.PCG         // chooses queue group members and the requests whose latency is measured
-	batchTime      time.Time        // cached result of Publisher.now; zero until its first call in a batch
+	links          []linkTarget       // links over which the messages now being published will be sent
+	line           protocol.LinkMsg   // the control line of the message that is being sent over a link
+	servedQueues   []string           // queue groups that already have the messages now being published
+	refusal        queueMemberRefusal // why a member of the current queue group last refused the message
+	exhaustedSubs  []*Subscription    // subscriptions that reached their auto-unsubscribe maximum
+	burst          burst              // consecutive messages to one subject, to be delivered together
+	random         rand.PCG           // chooses queue group members and the requests whose latency is measured
+	batchTime      time.Time          // cached result of Publisher.now; zero until its first call in a batch
 	requestInfo    requestInfoCache
 	subjectScratch []byte   // reusable buffer for the subject of an imported message
 	traceScratch   []byte   // reusable buffer for a trace message

@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// publishQueues offers m to one member of each queue group, and reports whether any member on this server accepted
-// it. If the chosen member is on another server, its link is added to p.links[first:], and sendToLinks sends the
-// message later. Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
-func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
+// publishToQueueGroups offers m to one member of each queue group, and reports whether any member on this server
+// accepted it. If the chosen member is on another server, its link is added to p.links[first:], and sendToLinks sends
+// the message later. Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
+func (p *Publisher) publishToQueueGroups(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
 	remote := m.Account.remoteQueueMembers.Load() > 0
 	for i := range groups {
 		g := &groups[i]
@@ -27,9 +27,9 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 		}
 		if p.refusal.reason != "" {
 			if !served {
-				p.dropRefused(m, p.refusal.reason, p.refusal.conn)
+				p.countRefusedDelivery(m, p.refusal.reason, p.refusal.conn)
 			}
-			p.refusal = refusal{}
+			p.refusal = queueMemberRefusal{}
 		}
 		delivered = delivered || here
 		if served && p.broker.gateways != nil {
@@ -39,9 +39,9 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 	return delivered
 }
 
-// refusal records why a queue group member did not accept a message. The message is counted as dropped only if no
-// other member accepts it.
-type refusal struct {
+// queueMemberRefusal records why a queue group member did not accept a message. The message is counted as dropped only
+// if no other member accepts it.
+type queueMemberRefusal struct {
 	reason string // a trace.NotDelivered reason
 	conn   *Conn  // the member's connection
 }
@@ -79,9 +79,9 @@ func (p *Publisher) tryQueueMember(sub *Subscription, m *Msg) bool {
 	if m.crossedAccount && sub.viaImport != nil {
 		return false
 	}
-	refused := p.tryClient(sub, m)
+	refused := p.tryDeliverToClient(sub, m)
 	if refused != "" {
-		p.refusal = refusal{refused, sub.conn}
+		p.refusal = queueMemberRefusal{refused, sub.conn}
 	}
 	return refused == ""
 }
@@ -98,7 +98,7 @@ func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, 
 		}
 	}
 	if total > 0 {
-		if served, here = p.offerStartingAt(g, m, first, p.randomBelow(total), false); served {
+		if served, here = p.tryQueueMembersFrom(g, m, first, p.randomBelow(total), false); served {
 			return served, here
 		}
 	}
@@ -109,7 +109,7 @@ func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, 
 		}
 	}
 	if leafs > 0 {
-		return p.offerStartingAt(g, m, first, p.randomBelow(leafs), true)
+		return p.tryQueueMembersFrom(g, m, first, p.randomBelow(leafs), true)
 	}
 	return total == 0 && p.conn != nil && p.redirectQueueMessage(g, m, first), false
 }
@@ -151,11 +151,11 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
-// offerStartingAt offers m to the eligible members of g in turn until one accepts it. The draw argument, a random
+// tryQueueMembersFrom offers m to the eligible members of g in turn until one accepts it. The draw argument, a random
 // number below the members' total weight, selects the member to start at. If leafs is set, only members behind
 // leafnodes are considered; otherwise only the other members are. It reports whether a member was found, and whether
 // that member is on this server.
-func (p *Publisher) offerStartingAt(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
+func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {
 		if !p.isEligibleMember(sub, m) || sub.behindLeafnode() != leafs {
@@ -188,7 +188,7 @@ func (p *Publisher) isEligibleMember(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
 		return !(m.crossedAccount && sub.viaImport != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.localSubject(sub.viaImport, m.Subject), sub.queue) == ""
 	}
-	return sub.conn == nil || mayReach(m.From, sub.conn.Kind())
+	return sub.conn == nil || mayDeliverBetweenKinds(m.From, sub.conn.Kind())
 }
 
 // ContainsQueue reports whether queues contains name.

@@ -289,11 +289,11 @@ func (m *Msg) MarkRemoteEvent() {
 // be sent to. That leafnode may be connected to this server, or to a server that forwarded m.
 func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
-// mustWithhold reports whether m must not be sent over the link c even though c has a matching subscription. JetStream
-// API responses are withheld from a leafnode that does not forward API requests to this server. Its subscription does
-// not show that the response is meant for it: every leafnode of the system account learns a server's reply prefix, and
-// could subscribe to it.
-func (c *Conn) mustWithhold(m *Msg) bool {
+// mustWithholdFromLink reports whether m must not be sent over the link c even though c has a matching subscription.
+// JetStream API responses are withheld from a leafnode that does not forward API requests to this server. Its
+// subscription does not show that the response is meant for it: every leafnode of the system account learns a server's
+// reply prefix, and could subscribe to it.
+func (c *Conn) mustWithholdFromLink(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.forwardsAPI.Load()
 }
 

@@ -119,7 +119,7 @@ func (a *Account) ServiceImports() []*ServiceImport {
 // Only the server that first received a request applies the import. A request from a route or gateway has been
 // through the import already, unless it was sent to a gateway reply subject of this server; see isGatewayAck.
 func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
-	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.hasPassedThrough(im) {
+	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.hasPassedThroughImport(im) {
 		return false
 	}
 	n := p.Push()
@@ -164,7 +164,7 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 // sendRequest publishes n, the copy of the request m in the exporting account, and adds the response table entries
 // that route its responses and traces back.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
-	measurement := im.measure(p, n, m)
+	measurement := im.startLatencyMeasurement(p, n, m)
 	response := im.setReply(p, n, m, measurement)
 	traced, returns := im.setHeader(p, n, m)
 	events := 0
@@ -199,9 +199,9 @@ func (p *Publisher) popImport(n *Msg) {
 	p.Pop()
 }
 
-// hasPassedThrough reports whether the current message has already passed through im or an equivalent import. That can
-// happen because imports may briefly form a cycle while they are being updated.
-func (p *Publisher) hasPassedThrough(im *ServiceImport) bool {
+// hasPassedThroughImport reports whether the current message has already passed through im or an equivalent import.
+// That can happen because imports may briefly form a cycle while they are being updated.
+func (p *Publisher) hasPassedThroughImport(im *ServiceImport) bool {
 	for i := range p.depth {
 		if via := p.frames[i].importedBy; via != nil && (via == im || via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
 			return true
@@ -282,7 +282,7 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}
 	}
-	n.setWire(hdr, m.Payload())
+	n.copyHeaderAndPayload(hdr, m.Payload())
 	return id, returns
 }
 

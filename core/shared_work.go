@@ -51,13 +51,13 @@ func (w *sharedWork[T]) Do(item T) {
 		w.maxHelpers = min(2*w.maxHelpers+1, others)
 		w.limitRaisedAt = time.Now()
 	}
-	if w.maxHelpers == 0 || !w.offer(item) {
+	if w.maxHelpers == 0 || !w.tryEnqueue(item) {
 		w.do(item)
 	}
 }
 
-// offer queues an item for the helpers, and reports whether their queue had space for it.
-func (w *sharedWork[T]) offer(item T) bool {
+// tryEnqueue queues an item for the helpers, and reports whether their queue had space for it.
+func (w *sharedWork[T]) tryEnqueue(item T) bool {
 	w.mu.Lock()
 	if len(w.queued) >= w.maxHelpers*maxQueuedPerHelper {
 		w.mu.Unlock()

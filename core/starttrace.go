@@ -74,7 +74,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 // watched, the new Recorder takes over m's reference to the watch's.
 func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 	d := c.enterDomain(m.Account, &h, m.Queues)
-	export := c.admitExport(m.Account, m.Reply, &h, d)
+	export := c.decideSpanExport(m.Account, m.Reply, &h, d)
 	// A domain that hides its inside passes the header on unchanged, and does not trust it. [D-9]
 	if export == nil && !d.hides() {
 		c.removeParentHeader(m)
@@ -101,7 +101,7 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 // TraceTooLarge traces a message that exceeds its sender's max_payload, and of which p has read only the beginning.
 // [T-23]
 func (c *Conn) TraceTooLarge(h trace.Headers, acc *Account, p *protocol.Parser) {
-	m := c.publisher.pushUnread(acc, p.Subject)
+	m := c.publisher.pushPlaceholderMsg(acc, p.Subject)
 	m.Reply = p.Reply
 	if c.attachTrace(m, h, p.Size); m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)

@@ -78,4 +78,4 @@ func (l *accountState) commitStats(p *Publisher) {
 }
 
 // CountReceived adds a received message to the statistics of the publisher's connection and of acc.
-func (p *Publisher) CountReceived(acc *Account, size int) { p.stateFor(acc).stats.in.add(size) }
+func (p *Publisher) CountReceived(acc *Account, size int) { p.accountStateFor(acc).stats.in.add(size) }

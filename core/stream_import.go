@@ -58,8 +58,8 @@ func (a *Account) SetStreamImports(list []*StreamImport) {
 	a.handlersMu.Lock()
 	defer a.handlersMu.Unlock()
 	for s := range a.importingHandlers {
-		s.removeShadows()
-		a.addHandlerShadows(s)
+		s.removeShadowSubs()
+		a.addHandlerShadowSubs(s)
 	}
 }
 
@@ -75,21 +75,21 @@ func (a *Account) HandleWithImports(subject, queue string, h MsgHandler, opts ..
 		a.importingHandlers = make(map[*Subscription]struct{})
 	}
 	a.importingHandlers[s] = struct{}{}
-	a.addHandlerShadows(s)
+	a.addHandlerShadowSubs(s)
 	return s, nil
 }
 
-// removeHandlerShadows removes the copies (shadows) of the internal subscription s from the exporting accounts.
-func (a *Account) removeHandlerShadows(s *Subscription) {
+// removeHandlerShadowSubs removes the copies (shadows) of the internal subscription s from the exporting accounts.
+func (a *Account) removeHandlerShadowSubs(s *Subscription) {
 	a.handlersMu.Lock()
 	defer a.handlersMu.Unlock()
 	delete(a.importingHandlers, s)
-	s.removeShadows()
+	s.removeShadowSubs()
 }
 
-// addHandlerShadows adds a copy (a shadow) of the internal subscription s to the exporting account of each stream
+// addHandlerShadowSubs adds a copy (a shadow) of the internal subscription s to the exporting account of each stream
 // import whose subject overlaps that of s.
-func (a *Account) addHandlerShadows(s *Subscription) {
+func (a *Account) addHandlerShadowSubs(s *Subscription) {
 	for _, im := range a.StreamImports() {
 		remote, ok := im.remoteSubject(s.subject)
 		if !ok {
@@ -143,9 +143,9 @@ func (a *Account) StreamImports() []*StreamImport {
 	return nil
 }
 
-// addShadowsLocked adds a copy (a shadow) of the subscription s to the exporting account of each stream import whose
+// addShadowSubsLocked adds a copy (a shadow) of the subscription s to the exporting account of each stream import whose
 // subject overlaps that of s. The caller must hold c.mu, and must not hold any account's lock.
-func (c *Conn) addShadowsLocked(s *Subscription) {
+func (c *Conn) addShadowSubsLocked(s *Subscription) {
 	for _, im := range s.acc.StreamImports() {
 		remote, ok := im.remoteSubject(s.subject)
 		if !ok {
@@ -162,8 +162,8 @@ func (c *Conn) addShadowsLocked(s *Subscription) {
 	}
 }
 
-// removeShadows removes the copies of s (its shadows) that stream imports have added to the exporting accounts.
-func (s *Subscription) removeShadows() {
+// removeShadowSubs removes the copies of s (its shadows) that stream imports have added to the exporting accounts.
+func (s *Subscription) removeShadowSubs() {
 	for _, shadow := range s.shadows {
 		shadow.closed.Store(true)
 		shadow.acc.removeSubscription(shadow)
@@ -177,7 +177,7 @@ func (c *Conn) rebuildShadowSubs() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subs {
-		s.removeShadows()
-		c.addShadowsLocked(s)
+		s.removeShadowSubs()
+		c.addShadowSubsLocked(s)
 	}
 }

@@ -48,9 +48,9 @@ func indexDeliverSeparator(reply []byte) int {
 	return -1
 }
 
-// replyWithDeliver returns reply + "@" + deliver, the form in which the reply subject of a JetStream delivery is sent
-// over a link. SetReply splits it again.
-func (p *Publisher) replyWithDeliver(reply, deliver []byte) []byte {
+// joinReplyAndDeliverSubject returns reply + "@" + deliver, the form in which the reply subject of a JetStream delivery
+// is sent over a link. SetReply splits it again.
+func (p *Publisher) joinReplyAndDeliverSubject(reply, deliver []byte) []byte {
 	if len(reply) == 0 {
 		return nil
 	}

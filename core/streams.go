@@ -75,9 +75,9 @@ func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 	return true
 }
 
-// dropBurst counts the messages of the current burst (consecutive messages to one subject) as dropped, because nobody
-// receives them. It leaves out the first message, which was published individually.
-func (p *Publisher) dropBurst() {
+// countBurstAsDropped counts the messages of the current burst (consecutive messages to one subject) as dropped,
+// because nobody receives them. It leaves out the first message, which was published individually.
+func (p *Publisher) countBurstAsDropped() {
 	b := &p.burst
 	if p.findLeaderlessStream(p.kind, b.account.acc, b.subject) != "" {
 		b.account.acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))

@@ -116,9 +116,9 @@ func (s *Subscription) setMax(max uint64) (reached bool) {
 	return false
 }
 
-// exhaustedLocked reports whether the subscription has reached its auto-unsubscribe maximum. The caller must hold the
-// connection's Outbound.mu.
-func (s *Subscription) exhaustedLocked() bool { return s.max != 0 && s.delivered >= s.max }
+// reachedMaxMsgsLocked reports whether the subscription has reached its auto-unsubscribe maximum. The caller must hold
+// the connection's Outbound.mu.
+func (s *Subscription) reachedMaxMsgsLocked() bool { return s.max != 0 && s.delivered >= s.max }
 
 // countingSubscription returns the subscription in which deliveries to s are counted. If s is a copy that a stream
 // import made, that is the original subscription; otherwise it is s itself.

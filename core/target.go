@@ -39,7 +39,7 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.returnsToHub(sub, m) {
 		return false
 	}
-	return mayReach(m.From, c.Kind()) || alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
+	return mayDeliverBetweenKinds(m.From, c.Kind()) || alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
 // returnsToHub reports whether an import on this server would send m back to the hub that it came from, through the
@@ -128,16 +128,16 @@ func (t *linkTarget) addQueue(name string) {
 // sameLocalSubject reports whether the imports a and b translate the given subject to the same local subject. A nil
 // import leaves the subject unchanged.
 func (p *Publisher) sameLocalSubject(a, b *StreamImport, subject []byte) bool {
-	both := a.appendLocal(p.subjectScratch[:0], subject)
+	both := a.appendLocalSubject(p.subjectScratch[:0], subject)
 	n := len(both)
-	both = b.appendLocal(both, subject)
+	both = b.appendLocalSubject(both, subject)
 	p.subjectScratch = both
 	return bytes.Equal(both[:n], both[n:])
 }
 
-// appendLocal appends subject to dst, translated to the importing account. If im is nil, the subject is appended
+// appendLocalSubject appends subject to dst, translated to the importing account. If im is nil, the subject is appended
 // unchanged.
-func (im *StreamImport) appendLocal(dst, subject []byte) []byte {
+func (im *StreamImport) appendLocalSubject(dst, subject []byte) []byte {
 	if im == nil {
 		return append(dst, subject...)
 	}
@@ -149,7 +149,7 @@ func (im *StreamImport) appendLocal(dst, subject []byte) []byte {
 func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 	for i := first; i < len(p.links); i++ {
 		t := &p.links[i]
-		if t.conn.mustWithhold(m) {
+		if t.conn.mustWithholdFromLink(m) {
 			continue
 		}
 		var refused string
@@ -163,15 +163,15 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 		// messages.
 		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.DeliverSubject) > 0
 		if refused != "" {
-			p.dropRefused(m, refused, t.conn)
+			p.countRefusedDelivery(m, refused, t.conn)
 		}
 	}
-	p.truncateLinks(first)
+	p.truncateLinkTargets(first)
 	return delivered
 }
 
-// truncateLinks removes the targets p.links[first:], but keeps the memory of their queue lists for reuse.
-func (p *Publisher) truncateLinks(first int) {
+// truncateLinkTargets removes the targets p.links[first:], but keeps the memory of their queue lists for reuse.
+func (p *Publisher) truncateLinkTargets(first int) {
 	for i := first; i < len(p.links); i++ {
 		p.links[i] = linkTarget{queues: p.links[i].queues}
 	}
@@ -255,7 +255,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		reply = t.reply
 	}
 	if len(m.DeliverSubject) > 0 {
-		reply = p.replyWithDeliver(reply, m.DeliverSubject)
+		reply = p.joinReplyAndDeliverSubject(reply, m.DeliverSubject)
 	}
 	if m.linkMetadata != (linkMetadata{}) && c.peerSupportsIntents.Load() {
 		t.encodeIntent(m)
@@ -272,7 +272,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	}
 	if cut {
 		// Count a drop for the queue groups that did not fit into the control line.
-		p.dropRefused(m, trace.NotDeliveredControlLine, c)
+		p.countRefusedDelivery(m, trace.NotDeliveredControlLine, c)
 	}
 	return p.queueForLink(c, line, m)
 }
@@ -318,7 +318,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	listed := o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
-	st := &p.stateFor(m.Account).stats
+	st := &p.accountStateFor(m.Account).stats
 	st.out.add(size)
 	st.links[c.Kind().linkGroup()].add(size)
 	if !listed {

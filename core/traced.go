@@ -33,7 +33,7 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	r.Egress(e)
 	if failed == "" && r.Only() {
 		// nats-server's statistics count a trace-only delivery as a delivery. [T-54]
-		p.stateFor(m.Account).stats.out.add(m.Size())
+		p.accountStateFor(m.Account).stats.out.add(m.Size())
 	}
 	return failed
 }
@@ -169,8 +169,8 @@ func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subj
 	}
 	m.From, m.Account, m.Subject, m.Reply, m.DeliverSubject = from, acc, subject, reply, deliver
 	m.intent = intent
-	m.setWire(header, payload)
-	p.logInternal(m)
+	m.copyHeaderAndPayload(header, payload)
+	p.logInternalMsg(m)
 	delivered := p.Publish(m)
 	p.Pop()
 	return delivered

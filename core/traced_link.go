@@ -54,12 +54,12 @@ func (p *Publisher) sendWithHop(t *linkTarget, m *Msg) (e trace.Egress, failed s
 // sendHopCopy sends a copy of m with the hop id of e. If only the added trace headers make the copy too large, it is
 // sent untraced and e gets a warning: tracing must not lose a message. [T-58]
 func (p *Publisher) sendHopCopy(t *linkTarget, m *Msg, e *trace.Egress) string {
-	n := p.pushHop(m, e.Hop)
+	n := p.pushTracedCopyForLink(m, e.Hop)
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
 	if !m.Trace.Only() && !t.conn.acceptsPayload(n.Size()) && t.conn.acceptsPayload(m.Size()) {
-		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
+		n.copyHeaderAndPayload(withoutTraceHeaders(m.Header()), m.Payload())
 		e.Error = trace.DeliveredUntraced
 	}
 	failed := p.sendToTarget(t, n)
@@ -87,8 +87,8 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
-	if n.setWire(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
-		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
+	if n.copyHeaderAndPayload(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
+		n.copyHeaderAndPayload(withoutTraceHeaders(m.Header()), m.Payload())
 	}
 	failed := p.sendToTarget(t, n)
 	p.Pop()

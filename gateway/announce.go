@@ -22,7 +22,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 		return
 	}
 	acc, i := s.Account(), link.InterestOf(s)
-	all := m.tallies.Of(acc)
+	all := m.tallies.ForAccount(acc)
 	before, now := all.Add(i, by)
 	if !link.ChangedFromOrToZero(before, now) {
 		return
@@ -35,7 +35,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 // EachSentInterest calls fn for each interest that this server has announced to other clusters for acc.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) {
 	acc.WithInterestLock(func() {
-		for i := range m.tallies.Of(acc) {
+		for i := range m.tallies.ForAccount(acc) {
 			fn(i)
 		}
 	})
@@ -43,7 +43,7 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest)) 
 
 // sendInterestChange tells the other server that the interest i has begun or ended. If nothing has been sent to that
 // server for the account yet, it sends the account's complete interest instead. [G-15]
-func (c *Conn) sendInterestChange(acc *core.Account, all link.Tally, i link.Interest, begins bool) {
+func (c *Conn) sendInterestChange(acc *core.Account, all link.InterestCounts, i link.Interest, begins bool) {
 	already, absent := c.sentAccounts.add(acc.Name())
 	if !already {
 		var lines []byte
@@ -62,7 +62,7 @@ func (c *Conn) sendAllInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		acc.WithInterestLock(func() {
 			if already, _ := c.sentAccounts.add(acc.Name()); !already {
-				c.conn.Send(c.appendAccountInterest(nil, acc, c.manager.tallies.Of(acc)))
+				c.conn.Send(c.appendAccountInterest(nil, acc, c.manager.tallies.ForAccount(acc)))
 			}
 		})
 	}
@@ -70,7 +70,7 @@ func (c *Conn) sendAllInterest() {
 
 // appendAccountInterest appends an account's complete interest to dst: its queue groups, the command cmdInterestStart,
 // its plain subscriptions, and the command cmdInterestDone.
-func (c *Conn) appendAccountInterest(dst []byte, acc *core.Account, all link.Tally) []byte {
+func (c *Conn) appendAccountInterest(dst []byte, acc *core.Account, all link.InterestCounts) []byte {
 	for i := range all {
 		if i.Queue != "" {
 			dst = c.appendInterest(dst, acc, i, true)

@@ -17,7 +17,7 @@ type Conn struct {
 	// Immutable after construction.
 	conn    *core.Conn
 	manager *Manager
-	remote  *remote // the cluster that was dialed; nil for an accepted connection
+	remote  *remoteCluster // the cluster that was dialed; nil for an accepted connection
 
 	// Owned by the read loop.
 	core.Operations
@@ -36,7 +36,7 @@ type Conn struct {
 	sentAccounts sentAccounts   // accounts whose interest has been sent, on an accepted connection
 }
 
-func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
+func (m *Manager) newConn(nc net.Conn, r *remoteCluster) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, remote: r}
 	c.interest.onChange = m.deps.InterestChanged

@@ -20,7 +20,7 @@ func (c *Conn) startFailover(serverID string) {
 
 // probeServerID connects to address and returns the server ID from the INFO that it receives, or "" on failure. It
 // sends no credentials. link.Failover calls it to find a server that responds.
-func (r *remote) probeServerID(address string) (serverID string) {
+func (r *remoteCluster) probeServerID(address string) (serverID string) {
 	host, port, err := netx.SplitHostPort(address, defaultPort)
 	if err != nil {
 		return ""

@@ -21,7 +21,7 @@ func (m *Manager) gossipLines(recipient string) []byte {
 }
 
 // gossipLine returns an INFO with the addresses of a cluster.
-func gossipLine(id, name string, r *remote) []byte {
+func gossipLine(id, name string, r *remoteCluster) []byte {
 	i := protocol.Info{ServerID: id, ServerName: name, Gateway: r.name, GatewayURLs: r.addressesLocked(), GatewayCmd: cmdGossip}
 	return i.Marshal()
 }
@@ -63,7 +63,7 @@ func (m *Manager) DiscoverCluster(name string, urls []string) {
 		if m.settings().RejectUnknown {
 			return
 		}
-		r = &remote{manager: m, name: name, hash: Hash(name), learnedAddresses: make(map[string]bool)}
+		r = &remoteCluster{manager: m, name: name, hash: Hash(name), learnedAddresses: make(map[string]bool)}
 		m.remotes[name] = r
 	}
 	r.learnAddressesLocked(urls)
@@ -72,7 +72,7 @@ func (m *Manager) DiscoverCluster(name string, urls []string) {
 
 // learnURLs records the addresses of a remote cluster and announces them to the other servers of this cluster. If
 // replace is true, urls replaces the addresses learned earlier. [G-11]
-func (m *Manager) learnURLs(r *remote, urls []string, replace bool) {
+func (m *Manager) learnURLs(r *remoteCluster, urls []string, replace bool) {
 	info := m.deps.Info()
 	m.mu.Lock()
 	if replace {
@@ -115,7 +115,7 @@ func (c *Conn) handleInterestCommand(info *protocol.Info) error {
 		word, to = "complete", modeInterestOnly
 	}
 	if account == "" {
-		return link.Refuse(protocol.ProtocolViolation, "Account absent from receive-all-subscriptions-%s command", word)
+		return link.RefusalError(protocol.ProtocolViolation, "Account absent from receive-all-subscriptions-%s command", word)
 	}
 	c.interest.setMode(account, to)
 	c.manager.deps.AccountChanged(account)

@@ -27,14 +27,14 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	}
 	c.Parser.ConnectFirst = true // the peer must begin with CONNECT [G-2]
 	c.urls = m.clusterURLs()
-	c.conn.Send(c.traceDomains.Handshake(m.info()))
+	c.conn.Send(c.traceDomains.RecordHandshakeInfo(m.info()))
 	c.authTimer.Store(time.AfterFunc(limit, func() { c.conn.Fail(protocol.ErrAuthTimeout) })) // [G-6]
 	c.conn.Serve()
 }
 
 // serveDialed serves a connection that this server has dialed, and returns when the connection has ended. The other
 // server sends its INFO first.
-func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
+func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string) *Conn {
 	c := m.newConn(nc, r)
 	if cfg, limit := r.clientTLS(host); cfg != nil && !c.handshakeTLS(tls.Client(nc, cfg), limit) {
 		return c
@@ -76,7 +76,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	case connect.Gateway == "":
 		return protocol.ErrWrongPortGateway
 	case m.settings().RejectUnknown && !m.isConfigured(connect.Gateway):
-		return link.Refuse(protocol.WrongGateway, "Connection to gateway %q rejected", m.settings().Name)
+		return link.RefusalError(protocol.WrongGateway, "Connection to gateway %q rejected", m.settings().Name)
 	}
 	c.Parser.ConnectFirst = false
 	return nil
@@ -132,9 +132,9 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	m, want := c.manager, c.remote.name
 	switch {
 	case info.Gateway == "":
-		return link.Refuse(protocol.WrongGateway, "Attempt to connect to gateway %q using wrong port", want)
+		return link.RefusalError(protocol.WrongGateway, "Attempt to connect to gateway %q using wrong port", want)
 	case info.Gateway != want:
-		return link.Refuse(protocol.WrongGateway, "Connection from %q rejected, wanted to connect to %q, this is %q", m.settings().Name, want, info.Gateway)
+		return link.RefusalError(protocol.WrongGateway, "Connection from %q rejected, wanted to connect to %q, this is %q", m.settings().Name, want, info.Gateway)
 	case m.deps.InCluster(info.ServerName):
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
@@ -143,7 +143,7 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
 		return link.CloseSilently(protocol.TLSHandshakeFailure)
 	}
-	c.conn.Send(c.traceDomains.Handshake(m.info()))
+	c.conn.Send(c.traceDomains.RecordHandshakeInfo(m.info()))
 	if !m.registerOutbound(c) {
 		return link.CloseSilently(protocol.WrongGateway)
 	}

@@ -59,19 +59,19 @@ type Manager struct {
 
 	outbound atomic.Pointer[[]*Conn] // registered outbound connections, nearest first
 
-	tallies link.Tallies // counts the subscriptions behind the interest announced to other clusters
+	tallies link.InterestCountsByAccount // counts the subscriptions behind the interest announced to other clusters
 
-	mu      sync.Mutex         // guards the fields below
-	remotes map[string]*remote // by gateway name
-	inbound map[*Conn]struct{} // registered inbound connections
-	urls    []string           // this cluster's URLs, as last announced to other clusters
+	mu      sync.Mutex                // guards the fields below
+	remotes map[string]*remoteCluster // by gateway name
+	inbound map[*Conn]struct{}        // registered inbound connections
+	urls    []string                  // this cluster's URLs, as last announced to other clusters
 }
 
 // New returns a Manager. It does not listen or dial until Listen and Start are called.
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		deps: deps, Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port),
-		remotes: make(map[string]*remote), inbound: make(map[*Conn]struct{}),
+		remotes: make(map[string]*remoteCluster), inbound: make(map[*Conn]struct{}),
 		clusterHash: Hash(s.Name), serverHash: Hash(deps.Info().ServerID),
 	}
 	m.replyPrefix = protocol.GatewayReplyPrefix + m.clusterHash + "." + m.serverHash + "."
@@ -79,7 +79,7 @@ func New(deps Deps, s *Settings) *Manager {
 	m.outbound.Store(new([]*Conn))
 	for i := range s.Remotes {
 		if r := &s.Remotes[i]; r.Name != s.Name {
-			m.remotes[r.Name] = &remote{manager: m, name: r.Name, hash: Hash(r.Name), config: r, learnedAddresses: make(map[string]bool)}
+			m.remotes[r.Name] = &remoteCluster{manager: m, name: r.Name, hash: Hash(r.Name), config: r, learnedAddresses: make(map[string]bool)}
 		}
 	}
 	return m

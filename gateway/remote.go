@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
-// remote is another cluster, which is either configured or was announced by another server.
-type remote struct {
+// remoteCluster is another cluster, which is either configured or was announced by another server.
+type remoteCluster struct {
 	// Immutable after construction.
 	manager *Manager
 	name    string
@@ -33,7 +33,7 @@ type remote struct {
 // maxLearnedAddresses is the maximum number of announced addresses that are remembered for one cluster.
 const maxLearnedAddresses = 1000
 
-func (r *remote) learnAddressesLocked(urls []string) {
+func (r *remoteCluster) learnAddressesLocked(urls []string) {
 	for _, u := range urls {
 		if len(r.learnedAddresses) < maxLearnedAddresses {
 			r.learnedAddresses[u] = true
@@ -42,7 +42,7 @@ func (r *remote) learnAddressesLocked(urls []string) {
 }
 
 // addressesLocked returns the cluster's configured and announced addresses. The caller must hold Manager.mu.
-func (r *remote) addressesLocked() []string {
+func (r *remoteCluster) addressesLocked() []string {
 	list := slices.Collect(maps.Keys(r.learnedAddresses))
 	if r.config != nil {
 		for _, u := range r.config.URLs {
@@ -54,7 +54,7 @@ func (r *remote) addressesLocked() []string {
 }
 
 // listAddresses returns the cluster's configured and announced addresses. It acquires Manager.mu.
-func (r *remote) listAddresses() []string {
+func (r *remoteCluster) listAddresses() []string {
 	r.manager.mu.Lock()
 	defer r.manager.mu.Unlock()
 	return r.addressesLocked()
@@ -62,7 +62,7 @@ func (r *remote) listAddresses() []string {
 
 // clientTLS returns the TLS configuration and handshake timeout for dialing host. It sets the TLS server name if the
 // configuration has none.
-func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
+func (r *remoteCluster) clientTLS(host string) (*tls.Config, time.Duration) {
 	cfg, limit := r.tls(r.manager.settings())
 	if cfg != nil && cfg.ServerName == "" {
 		cfg = cfg.Clone()
@@ -73,7 +73,7 @@ func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
 
 // tls returns the TLS configuration and handshake timeout for connecting to the cluster. The configuration is nil if
 // TLS is not used.
-func (r *remote) tls(s *Settings) (*tls.Config, time.Duration) {
+func (r *remoteCluster) tls(s *Settings) (*tls.Config, time.Duration) {
 	for i := range s.Remotes {
 		if c := &s.Remotes[i]; c.Name == r.name && c.TLS != nil {
 			return c.TLS, cmp.Or(c.TLSTimeout, s.TLSTimeout)
@@ -84,7 +84,7 @@ func (r *remote) tls(s *Settings) (*tls.Config, time.Duration) {
 
 // credentials returns the credentials to send to the remote cluster. They come from one of its configured URLs or, if
 // no URL has any, from this cluster's own gateway settings.
-func (r *remote) credentials(s *Settings) link.Credentials {
+func (r *remoteCluster) credentials(s *Settings) link.Credentials {
 	for i := range s.Remotes {
 		for _, u := range s.Remotes[i].URLs {
 			if s.Remotes[i].Name == r.name && u.User != nil {
@@ -106,7 +106,7 @@ const (
 
 // startDialingLocked starts a goroutine that dials a cluster until it is connected, and dials again whenever the
 // connection is lost. It does nothing if that goroutine is already running.
-func (m *Manager) startDialingLocked(r *remote) {
+func (m *Manager) startDialingLocked(r *remoteCluster) {
 	if m.Stopped() || r.dialing {
 		return
 	}
@@ -116,8 +116,8 @@ func (m *Manager) startDialingLocked(r *remote) {
 
 // Connect dials the cluster's addresses in turn until a connection is established, and then serves that connection
 // until it ends.
-func (r *remote) Connect() error {
-	if r.manager.dialRound(r) {
+func (r *remoteCluster) Connect() error {
+	if r.manager.dialEachAddress(r) {
 		return nil
 	}
 	return errNotReached
@@ -128,7 +128,7 @@ func (r *remote) Connect() error {
 var errNotReached = errors.New("no address leads to the gateway")
 
 // ReportFailure logs that a cluster could not be reached, unless this server is about to give up on the cluster.
-func (r *remote) ReportFailure(failures int, _ error) {
+func (r *remoteCluster) ReportFailure(failures int, _ error) {
 	m := r.manager
 	if failures <= m.settings().ConnectRetries || m.isNeeded(r) {
 		m.deps.Broker.Log().Errorf("Error trying to connect to gateway %q (attempt %d)", r.name, failures)
@@ -136,7 +136,7 @@ func (r *remote) ReportFailure(failures int, _ error) {
 }
 
 // NextAttempt returns the pause before the next attempt to dial the cluster, and whether to make another attempt.
-func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
+func (r *remoteCluster) NextAttempt(failures int) (pause time.Duration, again bool) {
 	if failures > r.manager.settings().ConnectRetries && r.manager.removeIfUnneeded(r) {
 		return 0, false
 	}
@@ -155,9 +155,9 @@ func (m *Manager) redialDelay(failures int) time.Duration {
 	return min(dialPause<<min(max(failures-1, 0), 5), maxDialPause)
 }
 
-// dialRound tries each address of a cluster once, and reports whether it established a connection. If it did, it
+// dialEachAddress tries each address of a cluster once, and reports whether it established a connection. If it did, it
 // returns only after that connection has ended.
-func (m *Manager) dialRound(r *remote) bool {
+func (m *Manager) dialEachAddress(r *remoteCluster) bool {
 	addresses := r.listAddresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
 	if first := r.preferredAddress.Swap(nil); first != nil {
@@ -189,7 +189,7 @@ func (m *Manager) dialRound(r *remote) bool {
 
 // removeIfUnneeded removes a remote cluster unless it is configured or has an inbound connection to this server. It reports
 // whether it removed the cluster.
-func (m *Manager) removeIfUnneeded(r *remote) bool {
+func (m *Manager) removeIfUnneeded(r *remoteCluster) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.isNeededLocked(r) {
@@ -199,7 +199,7 @@ func (m *Manager) removeIfUnneeded(r *remote) bool {
 	return true
 }
 
-func (m *Manager) isNeeded(r *remote) bool {
+func (m *Manager) isNeeded(r *remoteCluster) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.isNeededLocked(r)
@@ -207,7 +207,7 @@ func (m *Manager) isNeeded(r *remote) bool {
 
 // isNeededLocked reports whether this server must keep dialing a cluster: that is, whether the cluster is configured or
 // has an inbound connection to this server.
-func (m *Manager) isNeededLocked(r *remote) bool {
+func (m *Manager) isNeededLocked(r *remoteCluster) bool {
 	if r.config != nil {
 		return true
 	}

@@ -138,7 +138,7 @@ func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func
 	if l.Bytes(c.Storage) < 0 {
 		return nil
 	}
-	stored := (acc.storedBytes.InTier(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
+	stored := (acc.storedBytes.BytesInTier(tier).ForStorage(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
 	if stored+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
 	}
@@ -188,11 +188,11 @@ func (acc *account) stopStreams() {
 
 // localUsage returns the account's usage of the given tier on this server. Tier 0 means all tiers together.
 func (acc *account) localUsage(tier int) api.Usage {
-	stored, coming := acc.storedBytes.InTier(tier), acc.pendingReplicaBytes.InTier(tier)
+	stored, coming := acc.storedBytes.BytesInTier(tier), acc.pendingReplicaBytes.BytesInTier(tier)
 	for i := range stored {
 		stored[i] += coming[i]
 	}
-	u := api.Usage{Memory: uint64(max(stored.Of(api.MemoryStorage), 0)), Storage: uint64(max(stored.Of(api.FileStorage), 0))}
+	u := api.Usage{Memory: uint64(max(stored.ForStorage(api.MemoryStorage), 0)), Storage: uint64(max(stored.ForStorage(api.FileStorage), 0))}
 	for _, s := range acc.sortedStreams() {
 		if u.AddStream(s.Config(), tier) {
 			u.Consumers += s.NumVisibleConsumers()

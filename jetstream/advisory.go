@@ -14,8 +14,8 @@ func (e *Engine) publishAdvisory(p *core.Publisher, ca *core.Account, subj, typ 
 	}
 }
 
-// audit publishes the API audit advisory for the request, in the client's account.
-func (r *request) audit(response []byte) {
+// publishAuditAdvisory publishes the API audit advisory for the request, in the client's account.
+func (r *request) publishAuditAdvisory(response []byte) {
 	r.engine.publishAdvisory(r.publisher, r.clientAccount, events.AdvisoryPrefix+"API", "advisory.v1.api_audit", func(ev events.Advisory) any {
 		client := r.clientInfo
 		if len(client) == 0 {

@@ -82,7 +82,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 		return resumeSourcingConsumer(s, feeding, cfg)
 	}
 	if old := s.Consumer(q.Name); old != nil {
-		return changeConsumer(s, old, q)
+		return updateExistingConsumer(s, old, q)
 	}
 	if why := s.OfflineReason(q.Name); why != "" {
 		return nil, api.ErrConsumerOfflineReason.With(why)
@@ -93,7 +93,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	if r := acc.engine.reserve; s.Dir != "" && r.isFull() && !r.claimSpace(newConsumerBytes) {
 		return nil, api.ErrInsufficientResources
 	}
-	if err := acc.admitConsumer(s, q.Name, cfg); err != nil {
+	if err := acc.checkCanAddConsumer(s, q.Name, cfg); err != nil {
 		return nil, err
 	}
 	if q.Ephemeral {
@@ -107,7 +107,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 		return nil, api.ErrConsumerStoreFailed.With(err)
 	}
 	acc.publishConsumerElected(s, c)
-	c.Advise("CREATED", "create")
+	c.PublishActionAdvisory("CREATED", "create")
 	return c.Info(), nil
 }
 
@@ -130,8 +130,8 @@ func (acc *account) MaxAckPending(c *api.StreamConfig) int {
 	return server
 }
 
-// changeConsumer handles a create request for a consumer that already exists. [jetstream-consumers.md 4]
-func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
+// updateExistingConsumer handles a create request for a consumer that already exists. [jetstream-consumers.md 4]
+func updateExistingConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	next := q.Config
 	next.PauseUntil = c.Config().PauseUntil
 	next.Stamp()
@@ -147,17 +147,17 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 	return c.Info(), nil
 }
 
-// admitConsumer returns an error if the new consumer cannot be added to the stream. [J-50]
-func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
-	if !acc.admitsAnotherConsumer(s, cfg, s.NumVisibleConsumers()) {
+// checkCanAddConsumer returns an error if the new consumer cannot be added to the stream. [J-50]
+func (acc *account) checkCanAddConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
+	if !acc.canAddConsumer(s, cfg, s.NumVisibleConsumers()) {
 		return api.ErrMaximumConsumersLimit
 	}
 	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
 }
 
-// admitsAnotherConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a stream.
+// canAddConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a stream.
 // numExisting is the number of consumers that the stream already has.
-func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerConfig, numExisting int) bool {
+func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, numExisting int) bool {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
 		account, _ := acc.limitsOf(s.Config().Replicas)
@@ -166,7 +166,7 @@ func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerCon
 	if limit <= 0 {
 		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
-	return consumer.FeedsStream(cfg) || limit <= 0 || numExisting < limit
+	return consumer.IsForMirrorOrSource(cfg) || limit <= 0 || numExisting < limit
 }
 
 // checkWorkQueue returns an error if the stream is a work queue and the new consumer would violate the rules for work
@@ -177,7 +177,7 @@ func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	}
 	var others []*api.ConsumerConfig
 	for _, c := range s.SortedConsumers() {
-		if !consumer.FeedsStream(c.Config()) {
+		if !consumer.IsForMirrorOrSource(c.Config()) {
 			others = append(others, c.Config())
 		}
 	}
@@ -340,7 +340,7 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 		}
 	}
 	err := r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
-		if consumer.FeedsStream(c.Config()) {
+		if consumer.IsForMirrorOrSource(c.Config()) {
 			if err := r.checkStreamID(s); err != nil {
 				return err
 			}

@@ -53,8 +53,8 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 		// Allow the backup of a replicated stream to be restored on a standalone server.
 		q.Config.Replicas = min(q.Config.Replicas, 1)
 	}
-	rs := &restore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.clientInfo, start: time.Now().UTC()}
-	if err := rs.admitConfig(rs.config); err != nil {
+	rs := &streamRestore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.clientInfo, start: time.Now().UTC()}
+	if err := rs.validateConfig(rs.config); err != nil {
 		return err
 	}
 	if rs.config.Sealed {
@@ -78,8 +78,8 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	return nil
 }
 
-// restore creates a stream from an archive that a client sends.
-type restore struct {
+// streamRestore creates a stream from an archive that a client sends.
+type streamRestore struct {
 	engine   *Engine
 	account  *account
 	config   *api.StreamConfig
@@ -91,11 +91,11 @@ type restore struct {
 }
 
 // run reads the archive and responds to the last chunk with the result.
-func (rs *restore) run() {
+func (rs *streamRestore) run() {
 	p := rs.engine.broker.NewPublisher(core.KindJetStream)
 	rs.receiver.Publisher = p
 	resp := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
-	err := rs.recoverPanic(func() error { return rs.build(&resp.StreamInfo) })
+	err := rs.runWithPanicRecovery(func() error { return rs.createStreamFromArchive(&resp.StreamInfo) })
 	rs.account.numRestores.Add(-1)
 	rs.receiver.Close(err != nil)
 	if errors.Is(err, api.ErrClusterNotAvail) {
@@ -118,18 +118,18 @@ func (rs *restore) run() {
 	rs.receiver.RejectRemainingChunks(body)
 }
 
-// recoverPanic runs one part of the restore. If that part panics, the panic is returned as an error.
-func (rs *restore) recoverPanic(part func() error) (err error) {
+// runWithPanicRecovery runs one part of the restore. If that part panics, the panic is returned as an error.
+func (rs *streamRestore) runWithPanicRecovery(part func() error) (err error) {
 	if failed := rs.receiver.Publisher.Guard("the restore of", rs.config.Name, func() { err = part() }); failed != nil {
 		return failed
 	}
 	return err
 }
 
-// build creates the stream from the archive and fills in info. If it fails, it leaves nothing behind. The client
-// controls how long the upload takes, so build does not keep the account locked. Other streams can be created and
-// changed meanwhile.
-func (rs *restore) build(info *api.StreamInfo) error {
+// createStreamFromArchive creates the stream from the archive and fills in info. If it fails, it leaves nothing behind.
+// The client controls how long the upload takes, so createStreamFromArchive does not keep the account locked. Other
+// streams can be created and changed meanwhile.
+func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) error {
 	acc, name := rs.account, rs.config.Name
 	rs.config.Stamp()
 	s, err := rs.reserveStream()
@@ -146,11 +146,11 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	}
 	limits := &restoreLimits{account: acc, stream: s}
 	defer limits.release()
-	if err = rs.recoverPanic(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
+	if err = rs.runWithPanicRecovery(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
 		err = limits.checkFinalSize()
 	}
 	if err != nil {
-		return errors.Join(err, rs.undo(s))
+		return errors.Join(err, rs.removePartialStream(s))
 	}
 	if err := rs.commit(s, info); err != nil {
 		return err
@@ -160,17 +160,17 @@ func (rs *restore) build(info *api.StreamInfo) error {
 }
 
 // commit adds the complete stream to the account, if the account still has space for it.
-func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
+func (rs *streamRestore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	acc := rs.account
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
 	select {
 	case <-acc.quit:
-		return errors.Join(backup.ErrStopped, rs.undo(s))
+		return errors.Join(backup.ErrStopped, rs.removePartialStream(s))
 	default:
 	}
 	// Check a copy, because the check fills in defaults and the stream's configuration must not change.
-	err := rs.admitConfig(new(*rs.config))
+	err := rs.validateConfig(new(*rs.config))
 	if err == nil && acc.stream(s.Name) != nil { // the reconciler opened a stream of this name during the upload
 		err = api.ErrStreamNameExist
 	}
@@ -181,9 +181,9 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 		err = api.ErrStreamNameExistRestoreFailed
 	}
 	if err != nil {
-		return errors.Join(err, rs.undo(s))
+		return errors.Join(err, rs.removePartialStream(s))
 	}
-	if err := rs.serve(s); err != nil {
+	if err := rs.saveAndStartStream(s); err != nil {
 		return err
 	}
 	if err := s.Describe(info, nil, nil); err != nil {
@@ -193,10 +193,10 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	return nil
 }
 
-// admitConfig validates the configuration in the same way as STREAM.CREATE. It is called both before and after the upload,
-// because streams may be created and limits may change during the upload.
-func (rs *restore) admitConfig(c *api.StreamConfig) *api.Error {
-	if err := rs.account.admitNewStream(c, false); err != nil {
+// validateConfig validates the configuration in the same way as STREAM.CREATE. It is called both before and after the
+// upload, because streams may be created and limits may change during the upload.
+func (rs *streamRestore) validateConfig(c *api.StreamConfig) *api.Error {
+	if err := rs.account.checkCanAddStream(c, false); err != nil {
 		return err
 	}
 	if rs.account.overlapsOtherStream(c) {
@@ -207,7 +207,7 @@ func (rs *restore) admitConfig(c *api.StreamConfig) *api.Error {
 
 // awaitReplicas waits briefly for the other servers to get their replicas of the restored stream. This ensures that the
 // replicas count against the account's limits before its next restore starts.
-func (rs *restore) awaitReplicas() {
+func (rs *streamRestore) awaitReplicas() {
 	acc := rs.account
 	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
 		return
@@ -221,7 +221,7 @@ func (rs *restore) awaitReplicas() {
 
 // reserveStream returns the new stream, whose store is not open yet, and reserves its name and directory in
 // account.restoring.
-func (rs *restore) reserveStream() (*stream.Stream, error) {
+func (rs *streamRestore) reserveStream() (*stream.Stream, error) {
 	acc, name := rs.account, rs.config.Name
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
@@ -252,8 +252,8 @@ func (acc *account) isRestoringInto(dir string) bool {
 	return false
 }
 
-// undo removes a partly restored stream.
-func (rs *restore) undo(s *stream.Stream) error {
+// removePartialStream removes a partly restored stream.
+func (rs *streamRestore) removePartialStream(s *stream.Stream) error {
 	s.ReleaseUsage()
 	for _, c := range s.SortedConsumers() {
 		s.RemoveConsumer(c, false)
@@ -265,18 +265,18 @@ func (rs *restore) undo(s *stream.Stream) error {
 }
 
 // markIncomplete marks the stream as incomplete on disk, so that it is removed after a crash.
-func (rs *restore) markIncomplete(s *stream.Stream) error {
+func (rs *streamRestore) markIncomplete(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
 	}
 	return metafile.Write(rs.engine.opts.FS, s.Dir, layout.RestoringFile, nil)
 }
 
-// serve saves and starts a stream whose messages have all been restored. The caller holds changeMu.
-func (rs *restore) serve(s *stream.Stream) error {
+// saveAndStartStream saves and starts a stream whose messages have all been restored. The caller holds changeMu.
+func (rs *streamRestore) saveAndStartStream(s *stream.Stream) error {
 	acc := rs.account
 	if err := s.Save(rs.config); err != nil {
-		return errors.Join(err, rs.undo(s))
+		return errors.Join(err, rs.removePartialStream(s))
 	}
 	if s.Dir != "" {
 		if err := metafile.Remove(rs.engine.opts.FS, s.Dir, layout.RestoringFile); err != nil {

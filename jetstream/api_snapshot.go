@@ -26,8 +26,8 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	sn := &snapshot{
-		engine: r.engine, account: r.account, stream: s, sender: backup.NewSender(s.Name, &q, s.Quit()),
+	sn := &streamBackup{
+		engine: r.engine, account: r.account, stream: s, sender: backup.NewSender(s.Name, &q, s.Stopping()),
 		verify: q.CheckMsgs, start: time.Now().UTC(), client: r.clientInfo,
 	}
 	failed := s.Call(func() {
@@ -58,8 +58,8 @@ func archiveConsumer(c *consumer.Consumer) backup.Consumer {
 	return backup.Consumer{Name: m.Name, Created: m.Created, StartSeq: m.Start, ResumeSeq: m.Resume, Config: m.Config, State: &st}
 }
 
-// snapshot is a stream's archive that is being sent to a client.
-type snapshot struct {
+// streamBackup is a stream's archive that is being sent to a client.
+type streamBackup struct {
 	engine   *Engine
 	account  *account
 	stream   *stream.Stream
@@ -71,7 +71,7 @@ type snapshot struct {
 }
 
 // write writes the archive to the client.
-func (sn *snapshot) write() error {
+func (sn *streamBackup) write() error {
 	if sn.verify {
 		if err := sn.contents.Verify(); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (sn *snapshot) write() error {
 }
 
 // run sends the archive and publishes the completion advisory.
-func (sn *snapshot) run() {
+func (sn *streamBackup) run() {
 	s, ca := sn.stream, sn.stream.Env.Account
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)
 	err := sn.sender.Send(p, ca, func() (err error) {

@@ -91,7 +91,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		if acc.restoring[q.Name] != nil {
 			return nil, false, api.ErrStreamNameExist
 		}
-		err = acc.admitNewStream(&q.StreamConfig, q.Pedantic)
+		err = acc.checkCanAddStream(&q.StreamConfig, q.Pedantic)
 	} else {
 		err = q.Prepare(acc.streamConfigEnv(q.Replicas), q.Pedantic)
 	}
@@ -115,9 +115,9 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 	return s, false, nil
 }
 
-// admitNewStream fills in the configuration defaults for a stream that is being created or restored. It returns an error if
-// the configuration is invalid, or if the stream would exceed a limit of the account or the server.
-func (acc *account) admitNewStream(c *api.StreamConfig, pedantic bool) *api.Error {
+// checkCanAddStream fills in the configuration defaults for a stream that is being created or restored. It returns an
+// error if the configuration is invalid, or if the stream would exceed a limit of the account or the server.
+func (acc *account) checkCanAddStream(c *api.StreamConfig, pedantic bool) *api.Error {
 	if err := cmp.Or(acc.checkAccountLimits(c), acc.checkServerReservation(c, &api.StreamConfig{})); err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (acc *account) checkReservation(c, old *api.StreamConfig) *api.Error {
 // replica. [JC-60] [JC-65]
 func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
-	by := acc.accounting()
+	by := acc.accountingRules()
 	more := by.Reserved(c) - by.Reserved(old)
 	l, streams, err := acc.tierLimits(c.Replicas)
 	// A stream that moves to another tier counts as a new stream in that tier.
@@ -186,7 +186,7 @@ func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error
 	if limit < 0 {
 		return nil
 	}
-	acc.eachConfig(func(other *api.StreamConfig) bool {
+	acc.eachStreamConfig(func(other *api.StreamConfig) bool {
 		if other.Storage == kind && by.Together(c, other) {
 			more = saturatingAdd(more, by.Reserved(other))
 		}
@@ -231,7 +231,7 @@ func errNoSpace(kind api.Storage) *api.Error {
 
 // overlapsOtherStream reports whether another stream's subjects overlap those of c.
 func (acc *account) overlapsOtherStream(c *api.StreamConfig) (yes bool) {
-	acc.eachConfig(func(other *api.StreamConfig) bool {
+	acc.eachStreamConfig(func(other *api.StreamConfig) bool {
 		yes = other.Name != c.Name && other.Overlap(c)
 		return !yes
 	})
@@ -281,7 +281,7 @@ func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, serve
 	}
 	here := &meta.Assignment{Record: &meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
 	here.Precondition = pre
-	from := &meta.Origin{Members: here.Members, Placement: c.Placement}
+	from := &meta.PreviousPlacement{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
 		servers, from = here.Members, nil
 	}
@@ -317,11 +317,11 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// The update itself may close the stream, to move it from memory to disk (see retryOnDisk). A request is normally
-	// retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because nothing else
-	// can close the stream while changeMu is held.
+	// The update itself may close the stream, to move it from memory to disk (see runWithDiskFallback). A request is
+	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
+	// nothing else can close the stream while changeMu is held.
 	r.target = nil
-	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
+	if err := acc.runWithDiskFallback(&s, func() *api.Error { return acc.replaceStreamConfig(s, &q.StreamConfig) }); err != nil {
 		return err
 	}
 	// Lowering a limit removes messages, so the client's later direct gets must see the effect of this update.
@@ -336,8 +336,8 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return err
 }
 
-// changeStream replaces the configuration of a stream.
-func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
+// replaceStreamConfig replaces the configuration of a stream.
+func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	old := s.Config()
 	if next.Replicas > 1 && !acc.engine.clustered() {
 		return api.ErrStreamReplicasNotSupported
@@ -375,7 +375,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		return api.ErrStreamUpdate.With(err)
 	}
 	if failed != nil {
-		if err := acc.assign(s, old); err != nil {
+		if err := acc.assignStream(s, old); err != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its assignment: %v", acc.name, s.Name, err)
 		}
 		if acc.replica(s) == nil {
@@ -416,7 +416,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if err := acc.unassign(s, r.reply); err != nil {
+	if err := acc.unassignStream(s, r.reply); err != nil {
 		return err
 	}
 	if err := acc.removeStream(s); err != nil {

@@ -13,7 +13,7 @@ func (r *request) findStreamNames() (names []string, offset int, err *api.Error)
 	if err := r.decodeOptional(&q); err != nil {
 		return nil, 0, err
 	}
-	r.account.eachConfig(func(c *api.StreamConfig) bool {
+	r.account.eachStreamConfig(func(c *api.StreamConfig) bool {
 		if c.Captures(q.Subject) {
 			names = append(names, c.Name)
 		}

@@ -35,21 +35,21 @@ type clusterEngine struct {
 	reconciler  reconcile.Loop
 	replicas    replica.Registry
 	placer      cluster.Placer
-	registrar   *cluster.Registrar // sends changes of assignments to the meta leader
-	regrouper   *migrate.Regrouper // reassembles the streams that were migrated from a nats-server cluster
+	registrar   *cluster.Registrar       // sends changes of assignments to the meta leader
+	regrouper   *migrate.ClusterMigrator // reassembles the streams that were migrated from a nats-server cluster
 	orphans     orphanCache
-	dedupe      rpc.Dedupe // keeps a repeated request from being executed twice
+	dedupe      rpc.RequestDeduplicator // keeps a repeated request from being executed twice
 
 	interruptedCreates interruptedCreates
 	restartCatchUp     restartCatchUp // progress of catching up with the meta group after a restart
 
-	heldReads heldReads
-	repeater  *rpc.Repeater // republishes requests that have received no response
+	heldReads heldDirectGets
+	repeater  *rpc.RequestRetrier // republishes requests that have received no response
 	// handleRequest is request.handle. Calling that method directly would create an initialization cycle with the
 	// endpoints variable.
 	handleRequest func(r *request)
-	// serveForwarded is Engine.serveForwarded. Calling that method directly would create an initialization cycle with
-	// the endpoints variable.
+	// serveForwarded is Engine.serveForwardedRequest. Calling that method directly would create an initialization cycle
+	// with the endpoints variable.
 	serveForwarded func(p *core.Publisher, f *forwardedRequest)
 
 	// startedWithoutMeta is set if the server started without the meta group's files and was not a standby before. Only
@@ -59,7 +59,7 @@ type clusterEngine struct {
 	workers group.Group
 	stop    chan struct{}
 
-	obstacles atomic.Pointer[[]cluster.Obstacle] // why this server lacks replicas assigned to it; sent to other servers
+	obstacles atomic.Pointer[[]cluster.MissingReplicaReason] // why this server lacks replicas assigned to it; sent to other servers
 
 	remoteUsage       rpc.RemoteUsage
 	recoveryPostponed atomic.Bool  // the streams on disk must stay closed for now; see isRecoveryPostponed
@@ -74,7 +74,7 @@ type clusterEngine struct {
 // The method names of RPC requests between servers.
 const (
 	serveMethod    = "serve"    // handles a forwarded API request; the body is a forwardedRequest
-	describeMethod = "describe" // returns stream infos; the body is a describeRequest
+	describeMethod = "describe" // returns stream infos; the body is a describeStreamsRequest
 )
 
 // clustered reports whether this server has joined a JetStream cluster. Start joins the cluster if one is configured.
@@ -93,14 +93,14 @@ func (e *Engine) startCluster() error {
 		return nil
 	}
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
-	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwarded
+	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwardedRequest
 	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
 	ce.subjects.NewThrottle = ce.newThrottle
 	ce.rpc = rpc.NewEndpoint(rpc.Options{
 		Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC,
-		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaApplied() }},
+		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaAppliedIndex() }},
 	})
-	ce.regrouper, ce.repeater = ce.newRegrouper(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: ce.stop}
+	ce.regrouper, ce.repeater = ce.newRegrouper(), &rpc.RequestRetrier{Broker: e.broker, System: e.system, Stop: ce.stop}
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.describeForPlacement,
@@ -116,7 +116,7 @@ func (e *Engine) startCluster() error {
 			ce.indexSubjects(k)
 			ce.allAssigned.Store(false)
 			if !rec.Deleted.IsZero() {
-				ce.placer.Forget(k)
+				ce.placer.ForgetPlacement(k)
 			}
 			ce.reconciler.Add(k)
 		},
@@ -124,7 +124,7 @@ func (e *Engine) startCluster() error {
 	if err != nil {
 		return err
 	}
-	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStream, CheckLimits: e.admitOnMetaLeader}
+	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.admitOnMetaLeader}
 	ce.placer.LoadPlacementInfo(ce.node)
 	ce.startedWithoutMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
 	e.cluster.Store(ce)
@@ -170,7 +170,7 @@ func (ce *clusterEngine) describeForPlacement() cluster.PlacementInfo {
 		p.Streams += len(acc.unsortedStreams())
 	}
 	p.TooManyGroups = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
-	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLed(), ce.regrouper.CountWaiting()
+	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLedStreams(), ce.regrouper.CountWaitingReplicas()
 	if list := ce.obstacles.Load(); list != nil {
 		p.Obstacles = *list
 	}
@@ -182,13 +182,13 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 	switch c.Method {
 	case serveMethod:
 		return decodeAndHandle(c, func(f *forwardedRequest) (any, *api.Error) {
-			ce.engine.serveForwarded(p, f)
+			ce.engine.serveForwardedRequest(p, f)
 			return nil, nil
 		})
 	case cluster.AssignMethod, cluster.UnassignMethod, cluster.EndFormingMethod:
 		return nil, ce.registrar.Serve(c)
 	case describeMethod:
-		return decodeAndHandle(c, func(q *describeRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
+		return decodeAndHandle(c, func(q *describeStreamsRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
 	case rpc.UsageMethod:
 		return decodeAndHandle(c, func(account *string) (any, *api.Error) { return ce.usage(*account), nil })
 	case orphansMethod:
@@ -200,8 +200,8 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 	case creationTimeMethod:
 		return decodeAndHandle(c, ce.reportCreationTime)
 	case readMethod:
-		return decodeAndHandle(c, func(f *forwardedRead) (any, *api.Error) {
-			ce.serveForwardedRead(p, f)
+		return decodeAndHandle(c, func(f *forwardedDirectGet) (any, *api.Error) {
+			ce.serveForwardedDirectGet(p, f)
 			return nil, nil
 		})
 	case migrate.RegroupMethod:
@@ -221,15 +221,15 @@ func decodeAndHandle[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)
 	return handle(q)
 }
 
-// assign records in the meta group that stream s, with configuration c, is on this server. It fails if another stream
-// has the same name or an overlapping subject. On a standalone server it does nothing.
-func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
+// assignStream records in the meta group that stream s, with configuration c, is on this server. It fails if another
+// stream has the same name or an overlapping subject. On a standalone server it does nothing.
+func (acc *account) assignStream(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		return nil
 	}
 	entry, offered := meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}, true
-	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
+	if a := ce.assignments.GetLive(acc.name, s.Name); a != nil && a.ID == entry.ID {
 		entry, offered = *a.Record, false
 	} else if rep := acc.replica(s); rep != nil { // the meta group was recreated, and has no assignment for this replica
 		entry.Group, entry.StoreIdentity = rep.Group(), s.FileStore().Identity()
@@ -243,18 +243,18 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	return ce.registrar.Assign(acc.name, &entry, c, offered)
 }
 
-// unassign records in the meta group that a stream is deleted. The reply argument is the reply subject of the delete
-// request. On a standalone server unassign does nothing.
-func (acc *account) unassign(s *stream.Stream, reply string) *api.Error {
+// unassignStream records in the meta group that a stream is deleted. The reply argument is the reply subject of the
+// delete request. On a standalone server unassign does nothing.
+func (acc *account) unassignStream(s *stream.Stream, reply string) *api.Error {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.registrar.Unassign(acc.name, s.Name, streamID(s), reply)
 	}
 	return nil
 }
 
-// unassignAll records in the meta group that all streams of an account are deleted, and returns how many
+// unassignAllStreams records in the meta group that all streams of an account are deleted, and returns how many
 // there were. The server must be clustered.
-func (e *Engine) unassignAll(account string) (int, *api.Error) {
+func (e *Engine) unassignAllStreams(account string) (int, *api.Error) {
 	return e.cluster.Load().registrar.DeleteAll(account)
 }
 
@@ -287,12 +287,12 @@ func (ce *clusterEngine) maintain() {
 	group.Every(maintenanceInterval, ce.stop, func() {
 		stored := make(map[string]rpc.StoredBytes)
 		for _, acc := range ce.engine.accountList() {
-			acc.storedBytes.Report(stored, acc.name, acc.accounting().Tiers)
+			acc.storedBytes.AddToReport(stored, acc.name, acc.accountingRules().Tiers)
 		}
 		ce.remoteUsage.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
-		ce.obstacles.Store(new(ce.listObstacles()))
-		// metaProblems is called only for its side effect of updating metaLeaderSeenAt.
-		ce.engine.metaProblems()
+		ce.obstacles.Store(new(ce.listMissingReplicaReasons()))
+		// metaHealthProblems is called only for its side effect of updating metaLeaderSeenAt.
+		ce.engine.metaHealthProblems()
 		for _, rep := range ce.replicas.All() {
 			ce.maintainReplica(rep)
 		}
@@ -342,7 +342,7 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	ce.allAssigned.Store(false)
 	// Normally only the stream's leader asks for the assignment. A replica without a leader also asks, because the
 	// other replicas may have lost their disks. [JC-95]
-	if !acc.leads(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
+	if !acc.isStreamLeader(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
 		return
 	}
 	acc.changeMu.Lock()
@@ -350,13 +350,13 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	if acc.stream(s.Name) != s {
 		return
 	}
-	err := acc.assign(s, s.Config())
+	err := acc.assignStream(s, s.Config())
 	// The meta leader may report the name or a subject as taken although there is no conflict: this stream may have an
 	// assignment that has not arrived here yet. So check for the conflict locally too.
 	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
 		return // the stream is now assigned, or the assignment will be requested again later
 	}
-	acc.takeOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
+	acc.markStreamOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
 
 // recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. Without
@@ -390,9 +390,9 @@ func (acc *account) findConflict(s *stream.Stream) error {
 	if ce == nil || ce.supersedesAssigned(acc.name, s) {
 		return nil
 	}
-	if a := ce.assignments.Live(acc.name, s.Name); a != nil && (a.ID != streamID(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
+	if a := ce.assignments.GetLive(acc.name, s.Name); a != nil && (a.ID != streamID(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
 		return errStreamConflict
-	} else if a == nil && ce.assignments.Overlaps(acc.name, s.Config()) {
+	} else if a == nil && ce.assignments.HasSubjectOverlap(acc.name, s.Config()) {
 		return errStreamConflict
 	}
 	return nil
@@ -417,7 +417,7 @@ func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	if _, known := ce.registrar.Leader(); !known {
 		return nil // requestMissingAssignments will assign the stream later
 	}
-	if err := acc.assign(s, s.Config()); err != nil && err.IsTaken() {
+	if err := acc.assignStream(s, s.Config()); err != nil && err.IsTaken() {
 		return errStreamConflict
 	}
 	return nil
@@ -436,7 +436,7 @@ func (e *Engine) isRecoveryPostponed() bool {
 // leader argument names that server.
 func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	e := ce.engine
-	if !ce.node.AwaitMeta(leader, ce.stop) {
+	if !ce.node.AwaitMetaLeader(leader, ce.stop) {
 		return
 	}
 	e.standby.ClearRecord()

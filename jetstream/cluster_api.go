@@ -46,7 +46,7 @@ func (r *request) claimResponse() (bool, *api.Error) {
 		return false, nil
 	}
 	if r.needsRepeater && (r.isReadOnly() || api.IsRepeatable(r.endpoint.typ)) {
-		ce.repeater.RepeatUntilResponse(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
+		ce.repeater.RetryUntilResponse(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
 	r.needsRepeater = false
 	scope := r.streamName()
@@ -116,7 +116,7 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 	if r.HeldForStreamID == "" || r.account == nil {
 		return false
 	}
-	s, a := r.account.stream(r.StreamName), ce.assignments.Live(r.account.name, r.StreamName)
+	s, a := r.account.stream(r.StreamName), ce.assignments.GetLive(r.account.name, r.StreamName)
 	return s != nil && streamID(s) != r.HeldForStreamID || a != nil && a.ID != r.HeldForStreamID
 }
 
@@ -140,7 +140,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	} else {
 		var err *api.Error
 		near := cmp.Or(api.ReadCaller(r.clientInfo).Cluster, r.engine.opts.ClusterName)
-		if r.Servers, err = ce.placer.Choose(ce.node.State(), meta.Key{Account: r.account.name, Stream: c.Name}, c, near); err != nil {
+		if r.Servers, err = ce.placer.ChooseServers(ce.node.State(), meta.Key{Account: r.account.name, Stream: c.Name}, c, near); err != nil {
 			return true, err
 		}
 	}
@@ -170,7 +170,7 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	if a := ce.assignments.Get(k.Account, k.Stream); !a.IsLive() {
 		ce.assignments.AwaitChanged(k, a)
 	}
-	switch a := ce.assignments.Live(k.Account, k.Stream); {
+	switch a := ce.assignments.GetLive(k.Account, k.Stream); {
 	case a == nil || ce.isAbandonedCreate(k, a):
 		return api.ErrClusterNotAvail
 	case !a.StreamConfig.Equal(c):
@@ -225,7 +225,7 @@ func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 	if ce == nil || r.account.stream(name) != nil {
 		return false, nil
 	}
-	a := ce.assignments.Live(r.account.name, name)
+	a := ce.assignments.GetLive(r.account.name, name)
 	if a == nil {
 		return false, nil
 	}
@@ -236,15 +236,15 @@ func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 	return true, err
 }
 
-// describeRequest asks a server for the STREAM.LIST entries of some streams of an account.
-type describeRequest struct {
+// describeStreamsRequest asks a server for the STREAM.LIST entries of some streams of an account.
+type describeStreamsRequest struct {
 	Account string   `json:"account"`
 	Streams []string `json:"streams"`
 }
 
 // describeStreams returns the STREAM.LIST entries of the requested streams. It omits a stream unless this server is the
 // one that responds to requests about it.
-func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.StreamInfo) {
+func (ce *clusterEngine) describeStreams(q *describeStreamsRequest) (list []*api.StreamInfo) {
 	acc := ce.engine.account(q.Account)
 	if acc == nil {
 		return nil
@@ -290,7 +290,7 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 		}
 		return list, nil
 	}
-	q := &describeRequest{acc.name, names}
+	q := &describeStreamsRequest{acc.name, names}
 	list = ce.describeStreams(q)
 	var mu sync.Mutex
 	ce.rpc.CallAll(ce.node.State().OtherServers(ce.engine.opts.ServerName), func(server string) error {
@@ -304,7 +304,7 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 	for _, name := range names {
 		if !slices.ContainsFunc(list, func(i *api.StreamInfo) bool { return i.Config.Name == name }) {
 			missing = append(missing, name)
-			if info := ce.placer.DescribeOffline(ce.node.State(), ce.assignments.Live(acc.name, name)); info != nil {
+			if info := ce.placer.DescribeOfflineStream(ce.node.State(), ce.assignments.GetLive(acc.name, name)); info != nil {
 				list = append(list, info)
 			}
 		}
@@ -317,7 +317,7 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
 	if acc := ce.engine.account(account); acc != nil {
 		u.Usage = acc.localUsage(0)
-		for tier := 1; tier <= api.MaxReplicas && acc.accounting().Tiers; tier++ {
+		for tier := 1; tier <= api.MaxReplicas && acc.accountingRules().Tiers; tier++ {
 			u.Tiers = append(u.Tiers, acc.localUsage(tier))
 		}
 	}
@@ -335,7 +335,7 @@ func (acc *account) fetchRemoteUsage() (sums rpc.UsageByTier) {
 // remoteStoredBytes returns the account's bytes in a tier as the other servers last reported them.
 func (acc *account) remoteStoredBytes(tier int, kind api.Storage) int64 {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.remoteUsage.OfAccount(acc.name, tier).Of(kind)
+		return ce.remoteUsage.AccountBytes(acc.name, tier).ForStorage(kind)
 	}
 	return 0
 }

@@ -71,7 +71,7 @@ func TestHalfDeletedStreamOfAPurgedAccount(t *testing.T) {
 		must(t, disk.MkdirAll(dir+"S"))
 		must(t, disk.MkdirAll(dir+"OTHER"))
 		must(t, metafile.Write(disk, dir+"S", layout.DeletedFile, []byte("{}")))
-		if _, err := b.engine.unassignAll("GONE"); err != nil {
+		if _, err := b.engine.unassignAllStreams("GONE"); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

@@ -25,7 +25,7 @@ const routeTimeout = time.Second
 
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.
 func (ce *clusterEngine) indexSubjects(k meta.Key) {
-	if a := ce.assignments.Live(k.Account, k.Stream); a != nil {
+	if a := ce.assignments.GetLive(k.Account, k.Stream); a != nil {
 		ce.subjects.Set(k.Account, k.Stream, a.StreamConfig.Subjects, func() bool { return ce.lacksLeader(k.Account, k.Stream) })
 	} else {
 		ce.subjects.Remove(k.Account, k.Stream)
@@ -36,11 +36,11 @@ func (ce *clusterEngine) indexSubjects(k meta.Key) {
 // decides. Otherwise the stream counts as leaderless unless a majority of its servers is online. lacksLeader runs on
 // the goroutines of publishers.
 func (ce *clusterEngine) lacksLeader(account, name string) bool {
-	a := ce.assignments.Live(account, name)
+	a := ce.assignments.GetLive(account, name)
 	if a == nil {
 		return false
 	}
-	if rep := ce.replicas.OfGroup(a.Group); rep != nil {
+	if rep := ce.replicas.FindByGroup(a.Group); rep != nil {
 		return rep.Leadership().Leader == ""
 	}
 	online, st := 0, ce.node.State()
@@ -67,7 +67,7 @@ func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
 // findBacklog gets a stream's backlog from the stream's leader. The leader argument names the server to ask. If it is
 // "", all of the stream's servers are asked.
 func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog, error) {
-	a := ce.assignments.Live(k.Account, k.Stream)
+	a := ce.assignments.GetLive(k.Account, k.Stream)
 	if a == nil || ce.hasLeftCluster() {
 		return stream.Backlog{}, stream.ErrNoBacklog
 	}

@@ -74,7 +74,7 @@ func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consume
 
 // publishMetaElected publishes the advisory that this server is the meta leader. [JC-72]
 func (e *Engine) publishMetaElected(st *cluster.State) {
-	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	p, g := e.broker.NewPublisher(core.KindJetStream), st.DescribeMetaGroup(e.opts.ServerName, e.opts.ClusterName)
 	e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
 		all := append(g.Replicas, &api.Replica{Name: g.Leader, Current: true, Peer: g.Peer})
 		return &events.MetaLeaderAdvisory{Advisory: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
@@ -108,7 +108,7 @@ func (acc *account) publishQuorumLost(rep *replica.Replica) {
 // warnQuorumLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of quorum.
 func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
-	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
+	a, st := ce.assignments.GetLive(acc.name, name), ce.node.State()
 	if a == nil || !rep.IsNewlyLeaderless() {
 		return
 	}
@@ -131,7 +131,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 		ways += "follow the log of one that has the data"
 	case len(missing) == 0:
 		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"
-	case hasMetaLeader && assigned && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != "":
+	case hasMetaLeader && assigned && a.StreamConfig.Replicas <= 2 && rep.LostOtherReplica() != "":
 		ways += "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
 	default:
 		ways += "continue without them (midge js rescue " + name + " --account " + acc.name + ")"

@@ -66,8 +66,8 @@ func (r *request) forward(server string, h forwardingInfo) *api.Error {
 	return nil
 }
 
-// serveForwarded handles a request that another server has forwarded.
-func (e *Engine) serveForwarded(p *core.Publisher, f *forwardedRequest) {
+// serveForwardedRequest handles a request that another server has forwarded.
+func (e *Engine) serveForwardedRequest(p *core.Publisher, f *forwardedRequest) {
 	r := &request{
 		engine: e, accountName: f.Account, subject: f.Subject, tokens: strings.Split(strings.TrimPrefix(f.Subject, api.Prefix), "."),
 		reply: f.Reply, header: f.Header, payload: f.Payload, clientInfo: f.Info, publisher: p, forwardingInfo: f.forwardingInfo,
@@ -75,8 +75,8 @@ func (e *Engine) serveForwarded(p *core.Publisher, f *forwardedRequest) {
 	r.handle()
 }
 
-// eachConfig calls f with the configuration of each stream of the account, on any server, until f returns false.
-func (acc *account) eachConfig(f func(c *api.StreamConfig) bool) {
+// eachStreamConfig calls f with the configuration of each stream of the account, on any server, until f returns false.
+func (acc *account) eachStreamConfig(f func(c *api.StreamConfig) bool) {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		ce.assignments.Each(acc.name, func(_ string, a *meta.Assignment) bool { return f(a.StreamConfig) })
 		return

@@ -28,15 +28,15 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 			// move or scaling would never happen.
 			return api.ErrClusterNotAvail
 		}
-		return acc.assign(s, next)
+		return acc.assignStream(s, next)
 	}
 	servers, err := acc.placeUpdatedStream(s, a, next)
 	if err != nil {
 		return err
 	}
-	var from *meta.Origin
+	var from *meta.PreviousPlacement
 	if !slices.Equal(servers, a.Members) {
-		from = &meta.Origin{Members: a.Members, Placement: s.Config().Placement}
+		from = &meta.PreviousPlacement{Members: a.Members, Placement: s.Config().Placement}
 	} else if acc.isMoving(s, a) {
 		from = a.PlacementBeforeMove // keep the previous placement, so that the move can still be canceled after this update
 	}
@@ -44,24 +44,25 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 		return err
 	}
 	// A stream of two replicas has no leader once one replica is lost. If the update scales it down to one, let the
-	// surviving replica lead on its own; see shrinksToSurvivor.
+	// surviving replica lead on its own; see scalesDownToRemainingReplica.
 	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads {
-		if rep.ContinueAlone() != nil || !rep.AwaitLeading(rpc.Timeout) {
+		if rep.BecomeOnlyMember() != nil || !rep.AwaitLeadership(rpc.Timeout) {
 			return api.ErrClusterNotAvail
 		}
 	}
 	return nil
 }
 
-// shrinksToSurvivor reports whether the request scales a stream from two replicas down to one after the other replica
-// was lost. Such an update needs no leader, because in a group of two, each replica has every acknowledged message.
-func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bool {
+// scalesDownToRemainingReplica reports whether the request scales a stream from two replicas down to one after the
+// other replica was lost. Such an update needs no leader, because in a group of two, each replica has every
+// acknowledged message.
+func (r *request) scalesDownToRemainingReplica(rep *replica.Replica, a *meta.Assignment) bool {
 	var q api.StreamRequest
-	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != ""
+	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostOtherReplica() != ""
 }
 
 // assignToServers records in the meta group which servers should have a stream.
-func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
+func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.PreviousPlacement) *api.Error {
 	entry := *a.Record
 	entry.Members, entry.PlacementBeforeMove = servers, from
 	if entry.Group == "" && !slices.Equal(servers, a.Members) {
@@ -154,16 +155,16 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	servers, err := ce.placer.PlaceWithout(ce.node.State(), a, cluster.MatchServer(q))
 	if err == nil {
-		err = acc.moveTo(&s, a, servers)
+		err = acc.moveStreamTo(&s, a, servers)
 	}
 	resp.Success = err == nil
 	return err
 }
 
-// moveTo moves a stream to other servers without changing its configuration. The caller holds changeMu.
-func (acc *account) moveTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
-	from := &meta.Origin{Members: a.Members, Placement: a.StreamConfig.Placement}
-	return acc.retryOnDisk(s, func() *api.Error { return acc.assignToServers(*s, a, (*s).Config(), servers, from) })
+// moveStreamTo moves a stream to other servers without changing its configuration. The caller holds changeMu.
+func (acc *account) moveStreamTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
+	from := &meta.PreviousPlacement{Members: a.Members, Placement: a.StreamConfig.Placement}
+	return acc.runWithDiskFallback(s, func() *api.Error { return acc.assignToServers(*s, a, (*s).Config(), servers, from) })
 }
 
 // moveStream handles ACCOUNT.STREAM.MOVE. [JC-39]
@@ -176,7 +177,7 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
 	s, err := r.findStream(4)
-	a := ce.assignments.Live(acc.name, r.tokens[4])
+	a := ce.assignments.GetLive(acc.name, r.tokens[4])
 	switch {
 	case err != nil || a == nil:
 		return cmp.Or(err, api.ErrClusterNotAvail)
@@ -188,7 +189,7 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	q.Server = cmp.Or(q.Server, r.engine.opts.ServerName)
 	servers, err := ce.placer.ChooseForMove(ce.node.State(), a, &q)
 	if err == nil {
-		err = acc.moveTo(&s, a, servers)
+		err = acc.moveStreamTo(&s, a, servers)
 	}
 	if err != nil {
 		return err
@@ -270,8 +271,8 @@ func removeServer(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// admitServer handles SERVER.ADMIT, which undoes the removal of a server. [JC-37]
-func admitServer(r *request, resp *api.SuccessResponse) *api.Error {
+// readmitServer handles SERVER.ADMIT, which undoes the removal of a server. [JC-37]
+func readmitServer(r *request, resp *api.SuccessResponse) *api.Error {
 	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
 		return err

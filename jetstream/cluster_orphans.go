@@ -39,14 +39,14 @@ type orphanRequest struct {
 }
 
 type orphanReport struct {
-	Orphans map[string]*orphan `json:"orphans,omitempty"` // by stream
+	Orphans map[string]*orphanReplica `json:"orphans,omitempty"` // by stream
 	// NonOrphans lists the requested streams that the server has, but not as orphans. Their data may be newer than any
 	// orphan's. The value is the stream's creation time if the stream is open, and zero otherwise.
 	NonOrphans map[string]time.Time `json:"others,omitempty"`
 }
 
-// orphan describes a replica that has lost its assignment and its Raft log, and how up to date the replica is.
-type orphan struct {
+// orphanReplica describes a replica that has lost its assignment and its Raft log, and how up to date the replica is.
+type orphanReplica struct {
 	Server  string    `json:"server"`
 	Created time.Time `json:"created"`
 	LastSeq uint64    `json:"last_seq"`
@@ -60,7 +60,7 @@ type orphan struct {
 
 // canBeAssigned reports whether the orphan can still be given an assignment. The argument is the current assignment for
 // the stream's name, or nil.
-func (o *orphan) canBeAssigned(a *meta.Assignment) bool {
+func (o *orphanReplica) canBeAssigned(a *meta.Assignment) bool {
 	return a == nil || a.IsSupersededBy(o.Created)
 }
 
@@ -68,14 +68,16 @@ func (o *orphan) canBeAssigned(a *meta.Assignment) bool {
 // opened for every request.
 type orphanCache struct {
 	mu       sync.Mutex // guards the field below
-	byStream map[meta.Key]*orphan
+	byStream map[meta.Key]*orphanReplica
 }
 
 // recoverOrphans assigns each stream for which this server has the most advanced orphan. It blocks on requests to
 // other servers.
 func (ce *clusterEngine) recoverOrphans() {
 	ce.orphans.mu.Lock()
-	maps.DeleteFunc(ce.orphans.byStream, func(k meta.Key, o *orphan) bool { return !o.canBeAssigned(ce.assignments.Get(k.Account, k.Stream)) })
+	maps.DeleteFunc(ce.orphans.byStream, func(k meta.Key, o *orphanReplica) bool {
+		return !o.canBeAssigned(ce.assignments.Get(k.Account, k.Stream))
+	})
 	ce.orphans.mu.Unlock()
 	st := ce.node.State()
 	if !ce.isMetaCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
@@ -134,7 +136,7 @@ func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanRep
 	if own == nil {
 		return nil
 	}
-	var found []*orphan
+	var found []*orphanReplica
 	for _, r := range reports {
 		if created, ok := r.NonOrphans[name]; ok && (created.IsZero() || !created.Before(own.Created)) {
 			return nil
@@ -144,14 +146,14 @@ func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanRep
 		}
 	}
 	// Sort by creation time first: among streams with the same name, all but the newest have been deleted.
-	slices.SortFunc(found, func(a, b *orphan) int {
+	slices.SortFunc(found, func(a, b *orphanReplica) int {
 		return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(b.LastSeq, a.LastSeq), cmp.Compare(b.Applied, a.Applied), cmp.Compare(a.Server, b.Server))
 	})
 	if found[0] != own {
 		return nil
 	}
 	replicas := max(own.config.Replicas, 1)
-	same := slices.DeleteFunc(slices.Clone(found), func(o *orphan) bool { return !o.Created.Equal(own.Created) })
+	same := slices.DeleteFunc(slices.Clone(found), func(o *orphanReplica) bool { return !o.Created.Equal(own.Created) })
 	if len(same) < replicas && len(reports) < st.ExpectedServers() {
 		return nil
 	}
@@ -176,7 +178,7 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	}
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
-	r := &orphanReport{Orphans: make(map[string]*orphan), NonOrphans: make(map[string]time.Time)}
+	r := &orphanReport{Orphans: make(map[string]*orphanReplica), NonOrphans: make(map[string]time.Time)}
 	for _, name := range q.Streams {
 		why := acc.offlineError(name)
 		if s := acc.stream(name); s != nil {
@@ -188,7 +190,7 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 		if errors.Is(why, errNotAssigned) {
 			o, err := acc.describeOrphan(name)
 			if err != nil {
-				acc.takeOffline(name, err)
+				acc.markStreamOffline(name, err)
 			} else if o.canBeAssigned(acc.assignment(name)) && !slices.Contains(logs, o.group) {
 				r.Orphans[name] = o
 				continue
@@ -201,7 +203,7 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 
 // describeOrphan describes the offline replica of the named stream, reading it from disk unless it is cached. The caller
 // holds changeMu.
-func (acc *account) describeOrphan(name string) (*orphan, error) {
+func (acc *account) describeOrphan(name string) (*orphanReplica, error) {
 	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -222,7 +224,7 @@ func (acc *account) describeOrphan(name string) (*orphan, error) {
 		return nil, err
 	}
 	state := s.Messages.State()
-	o := &orphan{
+	o := &orphanReplica{
 		Server: acc.engine.opts.ServerName, Created: m.Created, LastSeq: state.LastSeq, Applied: state.Applied,
 		config: m.Config, group: m.Group, identity: s.FileStore().Identity(),
 	}
@@ -230,7 +232,7 @@ func (acc *account) describeOrphan(name string) (*orphan, error) {
 		return nil, err
 	}
 	if cache.byStream == nil {
-		cache.byStream = make(map[meta.Key]*orphan)
+		cache.byStream = make(map[meta.Key]*orphanReplica)
 	}
 	cache.byStream[k] = o
 	return o, nil
@@ -238,7 +240,7 @@ func (acc *account) describeOrphan(name string) (*orphan, error) {
 
 // assignOrphan assigns an orphaned stream to the given servers, with this server as the bootstrap server. The
 // reconciler then opens the stream and bootstraps its group. If the assignment fails, recoverOrphans tries again later.
-func (acc *account) assignOrphan(o *orphan, servers []string) {
+func (acc *account) assignOrphan(o *orphanReplica, servers []string) {
 	name, e := o.config.Name, acc.engine
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
@@ -261,7 +263,7 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	case err == nil:
 		e.log.Warnf("JetStream stream '%s > %s' had lost its assignment, and continues from this server's replica, which is the most advanced: its last sequence is %d", acc.name, name, o.LastSeq)
 	case err.IsTaken():
-		acc.takeOffline(name, errStreamConflict)
+		acc.markStreamOffline(name, errStreamConflict)
 	default:
 		e.log.Debugf("JetStream stream '%s > %s': assign it again: %v", acc.name, name, err)
 	}

@@ -22,7 +22,7 @@ import (
 const (
 	positionReachedMethod = "reached" // asks whether a server has reached a position; the body is a positionRequest
 	creationTimeMethod    = "created" // asks the meta leader when a stream was created; the body is a meta.Key
-	readMethod            = "read"    // forwards a direct get; the body is a forwardedRead
+	readMethod            = "read"    // forwards a direct get; the body is a forwardedDirectGet
 )
 
 const (
@@ -41,17 +41,17 @@ const (
 	interestTimeout = 500 * time.Millisecond
 )
 
-// heldReads contains the direct gets that are waiting for an up-to-date replica. Each queue has one goroutine, which
-// searches for a replica on behalf of all gets in the queue.
-type heldReads struct {
+// heldDirectGets contains the direct gets that are waiting for an up-to-date replica. Each queue has one goroutine,
+// which searches for a replica on behalf of all gets in the queue.
+type heldDirectGets struct {
 	mu     sync.Mutex // guards the fields below
-	queues map[readQueueKey][]*stream.DirectGet
+	queues map[directGetQueueKey][]*stream.DirectGet
 	count  int // number of held gets, including those that are popped but not finished
 }
 
-// readQueueKey identifies a queue in heldReads. Gets that require a request to the meta leader have a queue of their
-// own, so that the other gets for the stream do not wait for that request.
-type readQueueKey struct {
+// directGetQueueKey identifies a queue in heldDirectGets. Gets that require a request to the meta leader have a queue
+// of their own, so that the other gets for the stream do not wait for that request.
+type directGetQueueKey struct {
 	meta.Key
 	// needsMetaLeader is set if the get's position and the local replica have different creation times for the stream.
 	// That means the stream was recreated. The meta leader must be asked which creation time is current.
@@ -60,14 +60,14 @@ type readQueueKey struct {
 
 // push adds g to a queue. It returns ok = false if there is no space for g. It returns first = true if the queue is
 // new, in which case the caller must start a goroutine for the queue.
-func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
+func (h *heldDirectGets) push(k directGetQueueKey, g *stream.DirectGet) (ok, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.count >= maxHeldReads {
 		return false, false
 	}
 	if h.queues == nil {
-		h.queues = make(map[readQueueKey][]*stream.DirectGet)
+		h.queues = make(map[directGetQueueKey][]*stream.DirectGet)
 	}
 	waiting, running := h.queues[k]
 	h.queues[k] = append(waiting, g)
@@ -78,7 +78,7 @@ func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 // popAll removes and returns all direct gets in a queue. It deletes a queue that was already empty. The done argument
 // is the number of gets that the caller has finished since its last call. Those gets stop counting against
 // maxHeldReads.
-func (h *heldReads) popAll(k readQueueKey, done int) []*stream.DirectGet {
+func (h *heldDirectGets) popAll(k directGetQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.count -= done
@@ -89,22 +89,22 @@ func (h *heldReads) popAll(k readQueueKey, done int) []*stream.DirectGet {
 	return gets
 }
 
-// holdRead holds a direct get that the local replica cannot serve yet, and reports whether it held the get. A get is
-// held at most once.
-func (e *Engine) holdRead(g *stream.DirectGet) bool {
+// holdDirectGet holds a direct get that the local replica cannot serve yet, and reports whether it held the get. A get
+// is held at most once.
+func (e *Engine) holdDirectGet(g *stream.DirectGet) bool {
 	ce := e.cluster.Load()
 	if ce == nil || g.HasWaited {
 		return false
 	}
 	g.HasWaited = true
 	s := g.Stream
-	k := readQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.MinPosition.Created != s.Created.UnixNano()}
+	k := directGetQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.MinPosition.Created != s.Created.UnixNano()}
 	ok, first := ce.heldReads.push(k, g)
 	if first {
 		ce.engine.workers.Go("jetstream held reads", func() {
 			p := ce.engine.broker.NewPublisher(core.KindJetStream)
 			for gets := ce.heldReads.popAll(k, 0); len(gets) > 0; gets = ce.heldReads.popAll(k, len(gets)) {
-				ce.dispatchHeldReads(p, k, gets)
+				ce.dispatchHeldDirectGets(p, k, gets)
 				p.EndBatch()
 			}
 		})
@@ -112,9 +112,9 @@ func (e *Engine) holdRead(g *stream.DirectGet) bool {
 	return ok
 }
 
-// dispatchHeldReads passes each held get to a replica that has reached the get's position, or refuses the get if there is
-// no such replica.
-func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, gets []*stream.DirectGet) {
+// dispatchHeldDirectGets passes each held get to a replica that has reached the get's position, or refuses the get if
+// there is no such replica.
+func (ce *clusterEngine) dispatchHeldDirectGets(p *core.Publisher, k directGetQueueKey, gets []*stream.DirectGet) {
 	needs := gets[0].MinPosition
 	for _, g := range gets {
 		if needs.Before(g.MinPosition) {
@@ -129,12 +129,12 @@ func (ce *clusterEngine) dispatchHeldReads(p *core.Publisher, k readQueueKey, ge
 		if found != nil && (k.needsMetaLeader || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
-		if s := ce.replicaAt(k.Key, g.MinPosition); s != nil {
-			if g.Stream = s; ce.engine.enqueueRead(g) {
+		if s := ce.replicaIfReached(k.Key, g.MinPosition); s != nil {
+			if g.Stream = s; ce.engine.enqueueDirectGet(g) {
 				continue
 			}
 		} else if found != nil && found.Server != ce.engine.opts.ServerName {
-			if ce.rpc.Notify(found.Server, readMethod, &forwardedRead{k.Key, g.DirectRequest}) == nil {
+			if ce.rpc.Notify(found.Server, readMethod, &forwardedDirectGet{k.Key, g.DirectRequest}) == nil {
 				continue
 			}
 		}
@@ -150,8 +150,9 @@ func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 	return nil
 }
 
-// replicaAt returns this server's replica of a stream if the replica has reached the given position, and nil otherwise.
-func (ce *clusterEngine) replicaAt(k meta.Key, at core.Position) *stream.Stream {
+// replicaIfReached returns this server's replica of a stream if the replica has reached the given position, and nil
+// otherwise.
+func (ce *clusterEngine) replicaIfReached(k meta.Key, at core.Position) *stream.Stream {
 	if s := ce.localReplica(k); s != nil && s.HasReached(at) {
 		return s
 	}
@@ -173,7 +174,7 @@ type reachedPosition struct {
 
 // findReplica searches for a replica that has reached the position given by the needs argument. It returns the first
 // such server, possibly this one, and its position. It returns nil if the stream is deleted or the search times out.
-func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reachedPosition {
+func (ce *clusterEngine) findReplica(k directGetQueueKey, needs core.Position) *reachedPosition {
 	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
 	defer cancel()
 	canceled := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
@@ -221,7 +222,7 @@ func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
 		servers[server] = unassignedServerDelay
 	}
 	servers[own] = 0
-	if a := ce.assignments.Live(k.Account, k.Stream); a != nil {
+	if a := ce.assignments.GetLive(k.Account, k.Stream); a != nil {
 		for _, server := range a.Members {
 			servers[server] = 0
 		}
@@ -270,7 +271,7 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 		return nil, api.ErrStreamNotFound
 	}
 	if at.Before(q.MinPosition) {
-		if rep := ce.replicas.OfStream(s); rep != nil && !rep.Leadership().Leads || s.Read(func() {}) != nil {
+		if rep := ce.replicas.FindByStream(s); rep != nil && !rep.Leadership().Leads || s.Read(func() {}) != nil {
 			return nil, api.ErrClusterNotAvail
 		}
 		at = s.Position()
@@ -320,20 +321,20 @@ func (ce *clusterEngine) reportCreationTime(k *meta.Key) (int64, *api.Error) {
 }
 
 func (ce *clusterEngine) assignedCreationTime(k meta.Key) (int64, *api.Error) {
-	if a := ce.assignments.Live(k.Account, k.Stream); a != nil {
+	if a := ce.assignments.GetLive(k.Account, k.Stream); a != nil {
 		return a.Created.UnixNano(), nil
 	}
 	return 0, api.ErrStreamNotFound
 }
 
-// forwardedRead is a direct get that is forwarded to another server.
-type forwardedRead struct {
+// forwardedDirectGet is a direct get that is forwarded to another server.
+type forwardedDirectGet struct {
 	Key meta.Key `json:"key"`
 	stream.DirectRequest
 }
 
-// serveForwardedRead queues a direct get that another server has held and then forwarded to this server.
-func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead) {
+// serveForwardedDirectGet queues a direct get that another server has held and then forwarded to this server.
+func (ce *clusterEngine) serveForwardedDirectGet(p *core.Publisher, f *forwardedDirectGet) {
 	s := ce.localReplica(f.Key)
 	if s == nil {
 		// The replica has just been closed. The get is lost, like any message whose subscriber has just unsubscribed.
@@ -341,7 +342,7 @@ func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead)
 	}
 	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), HasWaited: true}
 	serve := func(p *core.Publisher) {
-		if !ce.engine.enqueueRead(g) {
+		if !ce.engine.enqueueDirectGet(g) {
 			g.Refuse(p)
 		}
 	}

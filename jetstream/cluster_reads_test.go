@@ -31,8 +31,8 @@ func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 // get in a queue tells the caller to start a goroutine.
 func TestHeldReadsAreBounded(t *testing.T) {
 	t.Parallel()
-	var h heldReads
-	var k readQueueKey
+	var h heldDirectGets
+	var k directGetQueueKey
 	push := func(wantOK, wantFirst bool) {
 		t.Helper()
 		if ok, first := h.push(k, new(stream.DirectGet)); ok != wantOK || first != wantFirst {

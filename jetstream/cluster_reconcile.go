@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// This file observes the local state of a stream, and executes the steps that reconcile.Next chooses to make that
+// This file observes the local state of a stream, and executes the steps that reconcile.NextStep chooses to make that
 // state match the stream's assignment.
 
 // streamsPerLock is how many streams are reconciled each time the account's changeMu is acquired. With one stream at a
@@ -67,15 +67,15 @@ func (p *reconcilePass) reconcileLocked(results []reconcile.Result, streams []st
 	return results
 }
 
-// reconcileStream runs the actions that reconcile.Next chooses until the stream matches its assignment. It stops early
-// if Next says to wait, or chooses the same action a second time.
+// reconcileStream runs the actions that reconcile.NextStep chooses until the stream matches its assignment. It stops
+// early if Next says to wait, or chooses the same action a second time.
 func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 	k := meta.Key{Account: p.accountName, Stream: name}
 	var taken []reconcile.Action
 	for p.engine.isStarted() {
 		want := p.assignments.Get(p.accountName, name)
 		have := p.readLocalState(k, want)
-		step := reconcile.Next(want, have)
+		step := reconcile.NextStep(want, have)
 		r := reconcile.Result{State: reconcile.Waiting, Reason: step.Reason, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
 		switch {
 		case step.Action == reconcile.Done:
@@ -105,7 +105,7 @@ func (ce *clusterEngine) isMetaCurrent() bool {
 	return st.Usable && st.Leader != "" && st.CaughtUp
 }
 
-// readLocalState returns the local state of a stream, as input for reconcile.Next.
+// readLocalState returns the local state of a stream, as input for reconcile.NextStep.
 func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *reconcile.LocalState {
 	acc := p.account
 	have := &reconcile.LocalState{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), AccountLoaded: acc != nil, HasLeftoverFiles: p.hasLeftoverFiles(k, want)}
@@ -151,7 +151,7 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 	have.Replica.BootstrapServerLost = p.isBootstrapServerLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
-		have.Replica.AloneFor, have.Replica.MembershipDiff = rep.AloneFor(others), p.describeMembershipMismatch(k, want, others)
+		have.Replica.AloneFor, have.Replica.MembershipDiff = rep.TimeAsOnlyMember(others), p.describeMembershipMismatch(k, want, others)
 	}
 	return have
 }
@@ -176,7 +176,7 @@ func (p *reconcilePass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) 
 	return nil
 }
 
-// runAction executes one action that reconcile.Next has chosen.
+// runAction executes one action that reconcile.NextStep has chosen.
 func (p *reconcilePass) runAction(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
 	switch action {
 	case reconcile.LoadAccount:
@@ -218,7 +218,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		return acc.deleteHalfCreatedStream(k, want)
 	case reconcile.ContinueAlone:
 		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
-		return rep.ContinueAlone()
+		return rep.BecomeOnlyMember()
 	case reconcile.Create:
 		return acc.createEmptyReplica(want, false)
 	case reconcile.Recreate:
@@ -230,7 +230,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.ReplaceReplica:
 		return acc.replaceReplica(s, rep, want)
 	case reconcile.QuarantineIfDropped:
-		if acc.engine.cluster.Load().isSettledElsewhere(k, want) {
+		if acc.engine.cluster.Load().isStableOnAssignedServers(k, want) {
 			return acc.replaceReplica(s, rep, want)
 		}
 	case reconcile.QuarantineOffline:
@@ -257,7 +257,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 // recoverOfflineStream tries again to open a stream that is offline. The caller holds changeMu.
 func (acc *account) recoverOfflineStream(name string) {
 	if err := acc.reopenStream(path.Join(acc.directory(), name)); err != nil {
-		acc.takeOffline(name, err)
+		acc.markStreamOffline(name, err)
 	} else {
 		acc.clearOffline(name)
 	}
@@ -270,7 +270,7 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 		// If the old replica is still in its directory, mark it offline, so that a retry does not create a second
 		// replica beside it.
 		if layout.ClassifyDir(acc.engine.opts.FS, s.Dir) == layout.HoldsStream {
-			acc.reopenLater(s, err)
+			acc.scheduleReplicaReopen(s, err)
 		}
 		return err
 	}
@@ -280,12 +280,12 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 	return acc.createEmptyReplica(want, rep.HasDiverged())
 }
 
-// isSettledElsewhere asks the servers in a stream's assignment whether the stream has a leader, and has finished changing
-// its replicas.
-func (ce *clusterEngine) isSettledElsewhere(k meta.Key, want *meta.Assignment) bool {
+// isStableOnAssignedServers asks the servers in a stream's assignment whether the stream has a leader, and has finished
+// changing its replicas.
+func (ce *clusterEngine) isStableOnAssignedServers(k meta.Key, want *meta.Assignment) bool {
 	return slices.ContainsFunc(want.Members, func(server string) bool {
 		var infos []*api.StreamInfo
-		if !ce.node.State().IsPresent(server) || ce.rpc.Call(server, describeMethod, &describeRequest{k.Account, []string{k.Stream}}, &infos, nil) != nil {
+		if !ce.node.State().IsPresent(server) || ce.rpc.Call(server, describeMethod, &describeStreamsRequest{k.Account, []string{k.Stream}}, &infos, nil) != nil {
 			return false
 		}
 		return len(infos) == 1 && infos[0].Cluster != nil && infos[0].Cluster.Leader == server && infos[0].Cluster.Desired == nil
@@ -295,7 +295,7 @@ func (ce *clusterEngine) isSettledElsewhere(k meta.Key, want *meta.Assignment) b
 // isOtherReplicaRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
 // removed from the cluster.
 func (ce *clusterEngine) isOtherReplicaRemoved(rep *replica.Replica) bool {
-	partner := rep.LostPartner()
+	partner := rep.LostOtherReplica()
 	return partner != "" && ce.node.State().Memberships[partner].Removed
 }
 

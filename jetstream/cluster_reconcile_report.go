@@ -14,12 +14,12 @@ import (
 
 // This file reports the streams that do not match their assignments, both to operators and to other servers.
 
-// reconcileProblems returns a health problem for each stream on this server that does not match its assignment. A
-// non-empty account or stream argument restricts the result to that account or stream.
+// assignmentHealthProblems returns a health problem for each stream on this server that does not match its assignment.
+// A non-empty account or stream argument restricts the result to that account or stream.
 //
 // Only a step that keeps failing on this server makes the server unhealthy. A stream that is waiting for a deleted
 // account or for another server yields only a notice, because restarting this server would not help.
-func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthProblem) {
+func (e *Engine) assignmentHealthProblems(account, stream string) (list []api.HealthProblem) {
 	ce := e.cluster.Load()
 	if ce == nil {
 		return nil
@@ -44,10 +44,10 @@ const (
 	maxObstacleBytes = 256
 )
 
-// listObstacles returns the reasons why replicas that are assigned to this server are not open here.
-func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
+// listMissingReplicaReasons returns the reasons why replicas that are assigned to this server are not open here.
+func (ce *clusterEngine) listMissingReplicaReasons() (list []cluster.MissingReplicaReason) {
 	for _, s := range ce.reconciler.OutOfSync() {
-		o := cluster.Obstacle{Account: s.Account, Stream: s.Stream, Why: s.Reason[:min(len(s.Reason), maxObstacleBytes)]}
+		o := cluster.MissingReplicaReason{Account: s.Account, Stream: s.Stream, Why: s.Reason[:min(len(s.Reason), maxObstacleBytes)]}
 		if s.NoAccount {
 			o.Stream = ""
 		}
@@ -66,5 +66,5 @@ func (ce *clusterEngine) describeMembershipMismatch(k meta.Key, want *meta.Assig
 		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].IsLearner()})
 	}
 	st := ce.node.State()
-	return reconcile.DescribeMembershipDiff(want.Members, members, func(server string) string { return st.Obstacle(server, k) })
+	return reconcile.DescribeMembershipDiff(want.Members, members, func(server string) string { return st.MissingReplicaReason(server, k) })
 }

@@ -14,9 +14,9 @@ import (
 )
 
 // newRegrouper creates this server's Regrouper, which reassembles the streams of a nats-server cluster.
-func (ce *clusterEngine) newRegrouper() *migrate.Regrouper {
+func (ce *clusterEngine) newRegrouper() *migrate.ClusterMigrator {
 	e := ce.engine
-	return migrate.NewRegrouper(migrate.RegroupOptions{
+	return migrate.NewClusterMigrator(migrate.ClusterMigratorOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
 		Bootstrap: ce.startMigratedStream, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.recoveryPostponed.Load() },
 		Reconcile: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
@@ -31,7 +31,7 @@ func (ce *clusterEngine) newRegrouper() *migrate.Regrouper {
 // for now. Such a replica stays closed until the servers have chosen which replica the stream continues from.
 func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bool {
 	ce := acc.engine.cluster.Load()
-	return ce != nil && ce.regrouper.HoldBack(acc.name, dir, m)
+	return ce != nil && ce.regrouper.WithholdIfWaiting(acc.name, dir, m)
 }
 
 // startMigratedStream starts a stream that was migrated from a nats-server cluster. This server's replica was chosen as
@@ -59,9 +59,9 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapRequest) error 
 		if err := s.Save(m.Config); err != nil {
 			return err
 		}
-		ce.regrouper.RemoveWaiting(c)
+		ce.regrouper.RemoveWaitingReplica(c)
 		if err := acc.recoverStream(c.Dir); err != nil {
-			acc.takeOffline(c.Stream, err)
+			acc.markStreamOffline(c.Stream, err)
 		}
 		return nil
 	}
@@ -77,7 +77,7 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapRequest) error 
 		s.ReleaseUsage()
 		return errors.Join(err, s.Messages.Close())
 	}
-	ce.regrouper.RemoveWaiting(c)
+	ce.regrouper.RemoveWaitingReplica(c)
 	_, _, err = acc.bootstrapGroup(s, entry)
 	return err
 }

@@ -71,8 +71,8 @@ func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (
 		}
 	}
 	for _, s := range p.findLeftoverDirs(k, want) {
-		if live := p.assignments.Live(p.accountName, s.Name); s.ID != "" && (live == nil || live.ID != s.ID) {
-			p.forgetGroupsOf(s.ID)
+		if live := p.assignments.GetLive(p.accountName, s.Name); s.ID != "" && (live == nil || live.ID != s.ID) {
+			p.removeGroupLogsOf(s.ID)
 		}
 		err = errors.Join(err, e.discardLeftoverDir(p.account, s.Dir))
 	}
@@ -83,14 +83,14 @@ func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (
 	return err
 }
 
-// forgetGroupsOf removes from the journal every Raft group that the deleted stream with the given ID has had.
-func (ce *clusterEngine) forgetGroupsOf(id string) {
+// removeGroupLogsOf removes from the journal every Raft group that the deleted stream with the given ID has had.
+func (ce *clusterEngine) removeGroupLogsOf(id string) {
 	// The error is ignored: Call fails only during shutdown.
 	_ = ce.node.Call(func() {
 		h := ce.node.Host()
 		for _, group := range h.SavedGroups() {
 			if h.Group(group) == nil && (group == "S-"+id || strings.HasPrefix(group, "S-"+id+"-")) {
-				h.Forget(group)
+				h.RemoveGroupLog(group)
 			}
 		}
 	})
@@ -151,10 +151,10 @@ func (acc *account) dropReplica(s *stream.Stream) error {
 	return acc.discardStream(s)
 }
 
-// forgetGroup removes the Raft group of a deleted stream from the journal. The group must not be open.
-func (e *Engine) forgetGroup(group string) {
+// removeGroupLog removes the Raft group of a deleted stream from the journal. The group must not be open.
+func (e *Engine) removeGroupLog(group string) {
 	if ce := e.cluster.Load(); ce != nil && group != "" {
 		// The error is ignored: Call fails only during shutdown.
-		_ = ce.node.Call(func() { ce.node.Host().Forget(group) })
+		_ = ce.node.Call(func() { ce.node.Host().RemoveGroupLog(group) })
 	}
 }

@@ -24,7 +24,7 @@ import (
 // replica returns this server's replica of a stream, or nil if the stream is unreplicated.
 func (acc *account) replica(s *stream.Stream) *replica.Replica {
 	if ce := acc.engine.cluster.Load(); ce != nil && s != nil {
-		return ce.replicas.OfStream(s)
+		return ce.replicas.FindByStream(s)
 	}
 	return nil
 }
@@ -38,7 +38,7 @@ func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig
 	}
 	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), StoreIdentity: s.FileStore().Identity()}
 	entry.Precondition = pre
-	entry.Forming = ce.node.State().SupportsForming(servers)
+	entry.Forming = ce.node.State().SupportsProvisionalAssignment(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
 		acc.recordAbandonedCreate(s, err)
 		// Remove the files, or the stream would be served after a restart.
@@ -50,7 +50,7 @@ func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig
 	if err := acc.startGroup(s, entry); errors.Is(err, errNoResponse) {
 		return api.ErrClusterNotAvail
 	} else if err != nil {
-		acc.reopenLater(s, err)
+		acc.scheduleReplicaReopen(s, err)
 		return api.ErrStreamCreate.With(err)
 	}
 	return nil
@@ -64,7 +64,7 @@ const createTimeout = 15 * time.Second
 // problem with creating a replica. After an error, the client may create the stream again.
 func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
-	for began := time.Now(); !rep.AwaitLeading(raft.TickInterval); {
+	for began := time.Now(); !rep.AwaitLeadership(raft.TickInterval); {
 		a, st := ce.assignments.Get(k.Account, k.Stream), ce.node.State()
 		switch id := streamID(rep.Stream); {
 		case a != nil && a.RecordsDeletionOf(id):
@@ -78,7 +78,7 @@ func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 		case !a.IsLive() || time.Since(began) > createTimeout:
 			return api.ErrClusterNotAvail
 		}
-		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.Obstacle(server, k) != "" })
+		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.MissingReplicaReason(server, k) != "" })
 		if 2*len(able) <= len(a.Members) {
 			ce.withdrawIfNoMajority(k, rep, a)
 			return api.ErrClusterNotAvail
@@ -112,7 +112,7 @@ func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *r
 	}
 	s.Start()
 	acc.registerStream(s)
-	existed, err = rep.Restart()
+	existed, err = rep.RestartGroup()
 	if err == nil && !existed {
 		err = rep.Bootstrap()
 	}
@@ -135,7 +135,7 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 	rep, err := replica.New(s, replica.Options{
 		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, ConfirmCreated: confirm,
 		SendRequest: replica.NewPeerRequester(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
-		CanCompare:  func() bool { return ce.node.State().CanCompare() },
+		CanCompare:  func() bool { return ce.node.State().SupportsReplicaComparison() },
 		OnLead:      func() { acc.publishStreamElected(s, rep) },
 		OnRemoved:   func() { ce.reconciler.Add(k) },
 		HasSpace:    acc.engine.reserve.claimSpace,
@@ -162,7 +162,7 @@ func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
 	if rep == nil {
 		return
 	}
-	if err := rep.Leave(forget); err != nil {
+	if err := rep.LeaveGroup(forget); err != nil {
 		acc.engine.log.Debugf("JetStream stream '%s > %s': %v", acc.name, s.Name, err)
 	}
 	acc.engine.cluster.Load().replicas.Remove(rep)
@@ -192,7 +192,7 @@ func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) er
 	var lost error
 	failed := s.Call(func() {
 		for _, c := range s.VisibleConsumers() {
-			lost = errors.Join(lost, c.StoreState())
+			lost = errors.Join(lost, c.MoveStateToStore())
 		}
 	})
 	if lost = errors.Join(lost, failed); lost != nil {
@@ -200,7 +200,7 @@ func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) er
 	}
 	if err := acc.closeStream(s); err != nil {
 		// Mark the stream offline, or the reconciler would consider it missing.
-		acc.reopenLater(s, err)
+		acc.scheduleReplicaReopen(s, err)
 		return err
 	}
 	next := stream.New(acc.streamEnv, a.StreamConfig, s.Created, s.Dir)
@@ -209,7 +209,7 @@ func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) er
 	if err == nil {
 		err = acc.startGroup(next, a.Record)
 	}
-	acc.reopenLater(next, err)
+	acc.scheduleReplicaReopen(next, err)
 	return err
 }
 
@@ -232,11 +232,11 @@ func (acc *account) dissolveGroup(rep *replica.Replica, a *meta.Assignment) erro
 	err := errors.Join(s.SaveGroup(""), acc.closeStream(s))
 	// The store now has all data on disk, so the group can be removed from the journal.
 	if err == nil {
-		_ = rep.Leave(true)
+		_ = rep.LeaveGroup(true)
 		err = acc.reopenStream(s.Dir)
 	}
 	if err != nil {
-		acc.takeOffline(s.Name, err)
+		acc.markStreamOffline(s.Name, err)
 	}
 	return err
 }
@@ -274,7 +274,7 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 	s.Start()
 	acc.registerStream(s)
 	if isMember {
-		_, err = rep.Restart()
+		_, err = rep.RestartGroup()
 	}
 	rep.SetDesiredServers(a.Members)
 	return err
@@ -296,13 +296,13 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		return errNotClustered
 	case a == nil || a.IsSupersededBy(s.Created):
 		return errNotAssigned
-	case a.ID == streamID(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
+	case a.ID == streamID(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.IsFormerName(a.Members[0]):
 		// The stream was being scaled down to one replica, and is assigned to a former name of this server. Keep it
 		// offline until it is assigned to the current name.
 		return errStreamConflict
 	// The stream was deleted, or its group was dissolved, while this replica was closed.
 	case a.RecordsDeletionOf(streamID(s)) || a.ID == streamID(s) && a.IsReplicaObsolete(s.Group, acc.engine.opts.ServerName):
-		acc.engine.forgetGroup(s.Group)
+		acc.engine.removeGroupLog(s.Group)
 		return acc.discardStream(s)
 	case a.ID != streamID(s):
 		return errStreamConflict
@@ -334,7 +334,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	}
 	s.Start()
 	acc.registerStream(s)
-	if _, err = rep.Restart(); err != nil {
+	if _, err = rep.RestartGroup(); err != nil {
 		return errors.Join(err, acc.closeStream(s))
 	}
 	acc.engine.cluster.Load().reconciler.Add(meta.Key{Account: acc.name, Stream: s.Name})
@@ -358,16 +358,16 @@ const reopenInterval = 10 * time.Second
 func (acc *account) reopenReplica(s *stream.Stream) {
 	// The error is ignored: a failed replica does not close cleanly.
 	_ = acc.closeStream(s)
-	acc.reopenLater(s, acc.reopenStream(s.Dir))
+	acc.scheduleReplicaReopen(s, acc.reopenStream(s.Dir))
 }
 
-// reopenLater marks a replica that could not be opened as offline, and tries to open it again after reopenInterval.
-// It does nothing if the error is nil or errNoResponse.
-func (acc *account) reopenLater(s *stream.Stream, why error) {
+// scheduleReplicaReopen marks a replica that could not be opened as offline, and tries to open it again after
+// reopenInterval. It does nothing if the error is nil or errNoResponse.
+func (acc *account) scheduleReplicaReopen(s *stream.Stream, why error) {
 	if why == nil || errors.Is(why, errNoResponse) {
 		return
 	}
-	acc.takeOffline(s.Name, why)
+	acc.markStreamOffline(s.Name, why)
 	time.AfterFunc(reopenInterval, func() {
 		acc.changeMu.Lock()
 		defer acc.changeMu.Unlock()
@@ -378,7 +378,7 @@ func (acc *account) reopenLater(s *stream.Stream, why error) {
 		if err == nil {
 			acc.clearOffline(s.Name)
 		}
-		acc.reopenLater(s, err)
+		acc.scheduleReplicaReopen(s, err)
 	})
 }
 

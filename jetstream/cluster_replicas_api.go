@@ -11,11 +11,11 @@ import (
 
 // isResponderFor reports whether this server responds to requests about a stream that is open here.
 func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
-	rep := ce.replicas.OfStream(s)
+	rep := ce.replicas.FindByStream(s)
 	if rep == nil || rep.Leadership().Leads {
 		return true
 	}
-	a := ce.assignments.Live(acc.name, s.Name)
+	a := ce.assignments.GetLive(acc.name, s.Name)
 	return rep.Leadership().Leader == "" && a != nil &&
 		ce.node.State().RespondsForLeaderless(ce.engine.opts.ServerName, a.Members) && !rep.IsPlaceholder()
 }
@@ -25,7 +25,7 @@ func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
 // returns false if this server is the leader.
 func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
-	if rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name)); rep != nil && rep.Leadership().Leads {
+	if rep := ce.replicas.FindByStream(r.account.stream(a.StreamConfig.Name)); rep != nil && rep.Leadership().Leads {
 		return false, nil
 	}
 	there := false
@@ -60,7 +60,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 		return &api.ClusterInfo{Leader: e.opts.ServerName}
 	}
 	c := &api.ClusterInfo{Name: e.opts.ClusterName, Leader: e.opts.ServerName}
-	rep, a := ce.replicas.OfStream(s), ce.assignments.Live(acc.name, s.Name)
+	rep, a := ce.replicas.FindByStream(s), ce.assignments.GetLive(acc.name, s.Name)
 	if rep == nil {
 		if a.IsReplicated() {
 			c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "meta", "expanding assignment with desired peers")
@@ -85,9 +85,9 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	return c
 }
 
-// leads reports whether this server serves a stream: either the stream is unreplicated, or the local replica is its
-// leader.
-func (acc *account) leads(s *stream.Stream) bool {
+// isStreamLeader reports whether this server serves a stream: either the stream is unreplicated, or the local replica
+// is its leader.
+func (acc *account) isStreamLeader(s *stream.Stream) bool {
 	rep := acc.replica(s)
 	return rep == nil || rep.Leadership().Leads
 }
@@ -96,7 +96,7 @@ func (acc *account) leads(s *stream.Stream) bool {
 func (e *Engine) countLedStreams() (n int) {
 	for _, acc := range e.accountList() {
 		for _, s := range acc.sortedStreams() {
-			if acc.leads(s) {
+			if acc.isStreamLeader(s) {
 				n++
 			}
 		}
@@ -107,7 +107,7 @@ func (e *Engine) countLedStreams() (n int) {
 // describeReplicas describes the replicas of a stream on other servers. If includeLocal is true, it also describes
 // the replica on this server.
 func (acc *account) describeReplicas(rep *replica.Replica, includeLocal bool) []*api.Replica {
-	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, includeLocal)
+	return acc.engine.cluster.Load().node.State().DescribeReplicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, includeLocal)
 }
 
 // addClusterInfo adds the cluster information to a consumer's info. A consumer has the same leader as its stream, and

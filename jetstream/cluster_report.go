@@ -23,13 +23,13 @@ func (e *Engine) Node() *cluster.Node {
 	return nil
 }
 
-// metaGroup describes the meta group, or returns nil on a standalone server. [JC-100]
-func (e *Engine) metaGroup() *api.MetaGroup {
+// describeMetaGroup describes the meta group, or returns nil on a standalone server. [JC-100]
+func (e *Engine) describeMetaGroup() *api.MetaGroup {
 	ce := e.cluster.Load()
 	if ce == nil {
 		return nil
 	}
-	g := ce.node.State().MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	g := ce.node.State().DescribeMetaGroup(e.opts.ServerName, e.opts.ClusterName)
 	g.Pending = e.requests.Len()
 	g.Infos = min(int(e.numInfoRequests.Load()), g.Pending)
 	g.Requests = g.Pending - g.Infos
@@ -44,9 +44,9 @@ func (e *Engine) countGroups() int {
 	return 0
 }
 
-// metaProblems returns the health problems of the meta group. Just after startup, it also reports a problem until the
-// assigned replicas are open. A replica cannot report its own problems before it is open. [JC-96] [JC-102]
-func (e *Engine) metaProblems() []api.HealthProblem {
+// metaHealthProblems returns the health problems of the meta group. Just after startup, it also reports a problem until
+// the assigned replicas are open. A replica cannot report its own problems before it is open. [JC-96] [JC-102]
+func (e *Engine) metaHealthProblems() []api.HealthProblem {
 	ce := e.cluster.Load()
 	if ce == nil {
 		return nil

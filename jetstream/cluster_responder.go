@@ -37,10 +37,10 @@ type requestView struct {
 	leadership *replica.Leadership // the leadership as the local replica sees it; nil if there is no local replica
 
 	// These fields are set only for a replicated stream without a leader.
-	respondsForLeader bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
-	isPlaceholder     bool // the local replica is missing or has not caught up; see replica.Replica.IsPlaceholder
-	shrinksToSurvivor bool // the request scales the stream down to its only surviving replica
-	metaLeaderLost    bool // the meta group has had no leader for longer than an election takes
+	respondsForLeader            bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
+	isPlaceholder                bool // the local replica is missing or has not caught up; see replica.Replica.IsPlaceholder
+	scalesDownToRemainingReplica bool // the request scales the stream down to its only surviving replica
+	metaLeaderLost               bool // the meta group has had no leader for longer than an election takes
 
 	// These fields are set only for a stream that is not replicated.
 	ownerOnline         bool   // the server that the stream is assigned to is online
@@ -106,7 +106,7 @@ func leaderlessError(v *requestView) *api.Error {
 		return api.ErrClusterNotAvail // hide the stream from clients, because its creation may yet be undone
 	case v.endpoint == "stream_info" && v.isPlaceholder:
 		return api.ErrStreamOffline // this replica has not caught up, so its info would show an empty stream
-	case v.endpoint == "stream_info", v.shrinksToSurvivor:
+	case v.endpoint == "stream_info", v.scalesDownToRemainingReplica:
 		return nil // the local replica can serve these requests
 	}
 	return api.ErrClusterNotAvail
@@ -185,7 +185,7 @@ func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 		if r.holdForLeader(ce, v.assignment, v.leadership) {
 			return false, err
 		}
-		return err == nil || !v.isPlaceholder || !r.forwardToStandIn(ce, v.assignment), err
+		return err == nil || !v.isPlaceholder || !r.forwardToNextReplica(ce, v.assignment), err
 	case actionHoldForServer:
 		return !r.holdForServer(ce, v.assignment), err
 	case actionHoldForStart:
@@ -218,7 +218,7 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 		v.ownerOnline = st.IsPresent(a.Members[0])
 		return v
 	}
-	rep := ce.replicas.OfStream(s)
+	rep := ce.replicas.FindByStream(s)
 	if rep != nil {
 		v.leadership = rep.Leadership()
 	}
@@ -234,7 +234,7 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 	case rep == nil || !v.leadership.Leads && v.leadership.Leader == "":
 		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
 		v.isPlaceholder = v.respondsForLeader && (rep == nil || rep.IsPlaceholder())
-		v.shrinksToSurvivor = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
+		v.scalesDownToRemainingReplica = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.scalesDownToRemainingReplica(rep, a)
 	}
 	return v
 }
@@ -252,7 +252,7 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 		wait = max(wait, standInDelay)
 	}
 	return ce.holdRequest(r, wait, func() (string, bool) {
-		rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name))
+		rep := ce.replicas.FindByStream(r.account.stream(a.StreamConfig.Name))
 		if rep == nil {
 			return "", false // the replica is about to be created
 		}
@@ -261,10 +261,10 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 	})
 }
 
-// forwardToStandIn forwards a request about a leaderless stream to another of the stream's servers, which may have the
-// data that this server lacks. It picks the next online server in name order. It reports whether it forwarded the
+// forwardToNextReplica forwards a request about a leaderless stream to another of the stream's servers, which may have
+// the data that this server lacks. It picks the next online server in name order. It reports whether it forwarded the
 // request.
-func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
+func (r *request) forwardToNextReplica(ce *clusterEngine, a *meta.Assignment) bool {
 	next := ce.node.State().NextServerToTry(r.engine.opts.ServerName, a.Members)
 	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil
 }

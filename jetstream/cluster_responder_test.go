@@ -85,7 +85,7 @@ func TestChooseAction(t *testing.T) {
 		{"leaderless, info", standIn(view{assignment: member, leadership: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
 		{"placeholder, info", standIn(view{assignment: member, leadership: leaderless, isPlaceholder: true, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
 		{"forming, info", standIn(view{assignment: forming, leadership: leaderless, endpoint: "stream_info"}), actionHoldForLeader, unavailable},
-		{"leaderless, scale down", standIn(view{assignment: member, leadership: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
+		{"leaderless, scale down", standIn(view{assignment: member, leadership: leaderless, scalesDownToRemainingReplica: true}), actionHoldForLeader, nil},
 		{"replica not open yet", standIn(view{assignment: member, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
 		{"all replicas offline", standIn(view{assignment: outsider}), actionHoldForServer, api.ErrStreamOffline},
 		{"all replicas offline, delete", standIn(view{assignment: outsider, endpoint: "stream_delete"}), actionRespond, nil},

@@ -82,7 +82,7 @@ func (acc *account) serveWithheldStreams() {
 			continue
 		}
 		if err := acc.serveRecoveredStream(s); err != nil {
-			acc.takeOffline(s.Name, errors.Join(err, acc.closeStream(s)))
+			acc.markStreamOffline(s.Name, errors.Join(err, acc.closeStream(s)))
 		}
 	}
 	acc.withheldStreams = nil
@@ -112,6 +112,6 @@ func (acc *account) quarantineDeletedStream(s *stream.Stream) error {
 	if err == nil {
 		err = acc.quarantineDir(path.Base(s.Dir))
 	}
-	acc.reopenLater(s, err)
+	acc.scheduleReplicaReopen(s, err)
 	return err
 }

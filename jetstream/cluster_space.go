@@ -17,7 +17,7 @@ const journalStallTimeout = leaderTimeout / 2
 // isJournalStalled reports whether the journal has waited for space for longer than journalStallTimeout.
 func (e *Engine) isJournalStalled() bool {
 	ce := e.cluster.Load()
-	return ce != nil && ce.node.StalledFor() > journalStallTimeout
+	return ce != nil && ce.node.JournalStallDuration() > journalStallTimeout
 }
 
 // announceState sends this server's state to the others without waiting for the next periodic announcement.
@@ -34,7 +34,7 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	if ce == nil || c.Replicas <= 1 || !ce.node.State().HasFullDisk() {
 		return false
 	}
-	a := ce.assignments.Live(acc.name, c.Name)
+	a := ce.assignments.GetLive(acc.name, c.Name)
 	return a != nil && ce.node.State().LacksSpace(a.Members)
 }
 

@@ -49,6 +49,6 @@ func (acc *account) quarantineSupersededStream(name string) error {
 	if err == nil {
 		err = acc.quarantineReplica(s)
 	}
-	acc.reopenLater(s, err)
+	acc.scheduleReplicaReopen(s, err)
 	return err
 }

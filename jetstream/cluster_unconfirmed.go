@@ -77,7 +77,7 @@ func (acc *account) resolveUnconfirmedStream(k meta.Key, want *meta.Assignment) 
 	if want == nil || want.ID != streamID(s) {
 		refused := api.ErrStreamNameExist
 		if s.Config().Replicas <= 1 && (want == nil || want.IsDeleted() && want.Deleted.Before(s.Created)) {
-			refused = acc.assign(s, s.Config())
+			refused = acc.assignStream(s, s.Config())
 		}
 		switch {
 		case refused == nil:
@@ -95,7 +95,7 @@ func (acc *account) resolveUnconfirmedStream(k meta.Key, want *meta.Assignment) 
 	}
 	ce.interruptedCreates.unconfirmed.Delete(k)
 	if err := acc.reopenStream(s.Dir); err != nil {
-		acc.takeOffline(s.Name, err)
+		acc.markStreamOffline(s.Name, err)
 	}
 	return nil
 }

@@ -23,9 +23,9 @@ func (acc *account) discardStream(s *stream.Stream) error {
 	return acc.tolerateOtherFiles(s.Dir, layout.DiscardStream(acc.engine.opts.FS, s.Dir))
 }
 
-// clearDir removes the directory of a deleted or incomplete stream. Files that midge did not create are kept
+// removeStreamDir removes the directory of a deleted or incomplete stream. Files that midge did not create are kept
 // and reported.
-func (acc *account) clearDir(dir string) error {
+func (acc *account) removeStreamDir(dir string) error {
 	return acc.tolerateOtherFiles(dir, layout.ClearStreamDir(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
 }
 

@@ -33,21 +33,21 @@ type Engine struct {
 	requests *rpc.Queue[*request]
 	reads    *rpc.Queue[*stream.DirectGet]
 
-	migration *migrate.Startup // migrates the streams that a nats-server has stored
+	migration *migrate.StartupMigrator // migrates the streams that a nats-server has stored
 
 	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload updates this field and leaves opts unchanged
 
 	// The bytes that all accounts together have stored, by storage type.
 	memoryBytes, diskBytes atomic.Int64
 	// restoreMemory accounts for the memory that all running restores together use to read their archives.
-	restoreMemory backup.Pool
+	restoreMemory backup.MemoryPool
 	// The number of API requests and of API errors, summed over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches // counts the publish batches in progress
 	numInfoRequests     atomic.Int64       // read-only requests that are queued or running
 
 	files     layout.SyncTrackingFS // the file system; opts.FS points to this field
-	reserve   *reserve              // disk space that is set aside for when the disk is full
+	reserve   *diskReserve          // disk space that is set aside for when the disk is full
 	dirOwners sync.Map              // maps a lower-cased directory name to the name of the first account that used it
 
 	cluster     atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
@@ -57,7 +57,7 @@ type Engine struct {
 	// without JetStream are removed.
 	enableMu sync.Mutex
 
-	interest consumer.Interest // tracks interest in the deliver subjects of push consumers
+	interest consumer.InterestNotifier // tracks interest in the deliver subjects of push consumers
 
 	mu        sync.RWMutex // guards the fields below
 	accounts  map[string]*account
@@ -91,7 +91,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue[*request](opts.MaxRequests),
 		reads:    rpc.NewQueue[*stream.DirectGet](maxQueuedDirectGets),
 		accounts: make(map[string]*account), stop: make(chan struct{}),
-		migration: migrate.NewStartup(b, migrate.Options{
+		migration: migrate.NewStartupMigrator(b, migrate.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
@@ -164,14 +164,14 @@ func (e *Engine) Start() error {
 	e.mu.Unlock()
 	for _, acc := range accounts {
 		acc.changeMu.Lock()
-		acc.recover()
+		acc.recoverFromDisk()
 		acc.changeMu.Unlock()
 	}
 	for range apiWorkers {
 		e.workers.Go("jetstream api", e.serveRequests)
 	}
 	for range directGetWorkers {
-		e.workers.Go("jetstream read", e.serveReads)
+		e.workers.Go("jetstream read", e.serveDirectGets)
 	}
 	e.broker.Go("jetstream maintenance", e.maintain)
 	if err := e.subscribeAPI(); err != nil {
@@ -252,7 +252,7 @@ func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers)
 	if fresh && started {
 		func() {
 			defer acc.changeMu.Unlock()
-			acc.recover()
+			acc.recoverFromDisk()
 		}()
 		acc.resumeSources()
 		e.reconcileAccount(acc.name)

@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// garbageCollector returns memory to the operating system a few seconds after a burst of allocations. The Go runtime
+// memoryReleaser returns memory to the operating system a few seconds after a burst of allocations. The Go runtime
 // collects only when the heap has doubled or after two minutes, and then releases pages slowly. Without this type, an
 // idle server would long keep the memory of past work, such as a mirror's catch-up.
-type garbageCollector struct {
+type memoryReleaser struct {
 	samples           [4]metrics.Sample
 	allocated         uint64 // total bytes allocated by the process, as of the last sample
 	baselineHeapBytes uint64 // smallest heap size since memory was last released, in bytes
@@ -41,9 +41,9 @@ const (
 // releasingMemory is set while memory is being released. All servers of a process share one heap.
 var releasingMemory atomic.Bool
 
-// collect samples the heap, and starts to release memory if that is due. It is called about once a second. The release
-// runs in the background: in a busy process it can take seconds, and must not delay syncs or a shutdown.
-func (g *garbageCollector) collect() {
+// releaseIfDue samples the heap, and starts to release memory if that is due. It is called about once a second. The
+// release runs in the background: in a busy process it can take seconds, and must not delay syncs or a shutdown.
+func (g *memoryReleaser) releaseIfDue() {
 	if releasingMemory.Load() {
 		return
 	}
@@ -60,7 +60,7 @@ func (g *garbageCollector) collect() {
 }
 
 // readHeap returns the total number of bytes allocated so far, and the current size of the heap.
-func (g *garbageCollector) readHeap() (allocated, held uint64) {
+func (g *memoryReleaser) readHeap() (allocated, held uint64) {
 	s := &g.samples
 	s[0].Name, s[1].Name = "/gc/heap/allocs:bytes", "/memory/classes/heap/objects:bytes"
 	s[2].Name, s[3].Name = "/memory/classes/heap/unused:bytes", "/memory/classes/heap/free:bytes"
@@ -69,7 +69,7 @@ func (g *garbageCollector) readHeap() (allocated, held uint64) {
 }
 
 // isDue records one sample of the heap, and reports whether to release memory now.
-func (g *garbageCollector) isDue(allocated, held uint64) bool {
+func (g *memoryReleaser) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)

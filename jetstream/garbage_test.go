@@ -4,7 +4,7 @@ import "testing"
 
 func TestReleasesOnlyAfterABurst(t *testing.T) {
 	const mb = 1 << 20
-	var g garbageCollector
+	var g memoryReleaser
 	var allocated uint64
 	// releases feeds ten heap samples to g, and returns how often memory was released. perLook is the bytes allocated
 	// between two samples, held is the initial heap size, and live is the heap size after a release.

@@ -29,7 +29,7 @@ func (acc *account) reopenHaltedStream(s *stream.Stream) {
 		switch err := acc.reopenStream(s.Dir); {
 		case errors.Is(err, stream.ErrStreamGone): // the stream has halted again
 		case err != nil:
-			acc.takeOffline(s.Name, err)
+			acc.markStreamOffline(s.Name, err)
 		default:
 			acc.engine.log.Noticef("JetStream stream '%s > %s' is served again after an internal error", acc.name, s.Name)
 		}

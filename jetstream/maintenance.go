@@ -19,7 +19,7 @@ func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain f
 	ticks, syncs := time.NewTicker(maintenanceTick), time.NewTicker(syncInterval)
 	defer ticks.Stop()
 	defer syncs.Stop()
-	var collector garbageCollector
+	var collector memoryReleaser
 	for tick := 0; ; {
 		select {
 		case <-stop:
@@ -28,7 +28,7 @@ func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain f
 			tick++
 			maintain(tick)
 			// Release memory after the call of maintain, because that call makes the streams drop their idle buffers.
-			collector.collect()
+			collector.releaseIfDue()
 		case <-syncs.C:
 			sync()
 		}

@@ -12,9 +12,9 @@ import (
 // kept on disk.
 var errNeedsDir = api.ErrStreamUpdate.With("the stream has no folder for its copies")
 
-// retryOnDisk calls the change function. If that returns errNeedsDir, retryOnDisk copies the memory stream *s to disk,
-// sets *s to the copy, and calls the function again. The caller holds changeMu. [JC-32]
-func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *api.Error {
+// runWithDiskFallback calls the change function. If that returns errNeedsDir, runWithDiskFallback copies the memory
+// stream *s to disk, sets *s to the copy, and calls the function again. The caller holds changeMu. [JC-32]
+func (acc *account) runWithDiskFallback(s **stream.Stream, change func() *api.Error) *api.Error {
 	if err := change(); err != errNeedsDir {
 		return err
 	}
@@ -37,7 +37,7 @@ func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *ap
 
 // copyStream copies a stopped stream to dir, or to memory if dir is "", and serves the copy.
 func (acc *account) copyStream(old *stream.Stream, dir string) error {
-	rs := &restore{engine: acc.engine, account: acc, config: old.Config()}
+	rs := &streamRestore{engine: acc.engine, account: acc, config: old.Config()}
 	s := stream.New(acc.streamEnv, rs.config, old.Created, dir)
 	err := rs.markIncomplete(s)
 	if err == nil {
@@ -47,7 +47,7 @@ func (acc *account) copyStream(old *stream.Stream, dir string) error {
 		return errors.Join(err, acc.discardStream(s))
 	}
 	if err := migrate.CopyStream(s, old); err != nil {
-		return errors.Join(err, rs.undo(s))
+		return errors.Join(err, rs.removePartialStream(s))
 	}
-	return rs.serve(s)
+	return rs.saveAndStartStream(s)
 }

@@ -28,8 +28,8 @@ func (acc *account) offlineError(name string) error {
 	return acc.offline[name]
 }
 
-// takeOffline records that a stream is not served.
-func (acc *account) takeOffline(name string, why error) {
+// markStreamOffline records that a stream is not served.
+func (acc *account) markStreamOffline(name string, why error) {
 	acc.mu.Lock()
 	old := acc.offline[name]
 	// An error with the same text as the previous one is not logged again.
@@ -58,9 +58,9 @@ type unopenedStream struct {
 	err       error
 }
 
-// refusePublishers subscribes to the subjects of offline streams and replies to publishers with an error. It runs
-// after the other streams have been opened, because the subjects of open streams take precedence.
-func (acc *account) refusePublishers(list []unopenedStream) {
+// refusePublishesToOfflineStreams subscribes to the subjects of offline streams and replies to publishers with an
+// error. It runs after the other streams have been opened, because the subjects of open streams take precedence.
+func (acc *account) refusePublishesToOfflineStreams(list []unopenedStream) {
 	for _, u := range list {
 		name, why := u.name, acc.offlineReason(u.name)
 		// An unopened directory may be a mere duplicate of an open stream's directory. That stream is not offline.

@@ -47,7 +47,7 @@ func TestPanicFailsOneDirectGet(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	in := b.inbox()
 	storeless := &stream.Stream{Name: "S", Env: b.engine.account("APP").streamEnv}
-	b.engine.enqueueRead(&stream.DirectGet{Stream: storeless, DirectRequest: stream.DirectRequest{Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)}})
+	b.engine.enqueueDirectGet(&stream.DirectGet{Stream: storeless, DirectRequest: stream.DirectRequest{Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)}})
 	if m, err := in.next(); err != nil || m.status() != "500 "+core.ErrInternal.Error() {
 		t.Errorf("the response is %q, %v", m.status(), err)
 	}

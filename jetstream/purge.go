@@ -14,7 +14,7 @@ import (
 func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	name, deleted := r.tokens[2], 0
 	if r.engine.clustered() {
-		deleted, err = r.engine.unassignAll(name)
+		deleted, err = r.engine.unassignAllStreams(name)
 	} else if n, failed := r.engine.purgeLocalStreams(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
 	} else if remains, failed := r.engine.purgeQuarantinedDirs(name); failed != nil {
@@ -78,7 +78,7 @@ func (e *Engine) discardStoredStream(account string, s *layout.StoredStream) (do
 		// directory alone.
 		return true, nil
 	}
-	e.forgetGroup(s.Group)
+	e.removeGroupLog(s.Group)
 	if err := layout.DiscardStream(e.opts.FS, s.Dir); errors.Is(err, layout.ErrOtherFiles) {
 		e.log.Warnf("JetStream account %q: %v and is left alone", account, err)
 	} else if err != nil {

@@ -56,35 +56,35 @@ func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *cor
 	if len(m.Subject) > offset {
 		g.LastForSubject = bytes.Clone(m.Subject[offset:])
 	}
-	return acc.engine.enqueueRead(g)
+	return acc.engine.enqueueDirectGet(g)
 }
 
-// enqueueRead queues a direct get for the worker goroutines, and reports whether it was queued.
-func (e *Engine) enqueueRead(g *stream.DirectGet) bool {
+// enqueueDirectGet queues a direct get for the worker goroutines, and reports whether it was queued.
+func (e *Engine) enqueueDirectGet(g *stream.DirectGet) bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.started && e.reads.Push(g.Caller, g)
 }
 
-// serveReads serves direct gets until the queue is closed. A direct get may wait for the disk, but never for a
+// serveDirectGets serves direct gets until the queue is closed. A direct get may wait for the disk, but never for a
 // stream's goroutine.
-func (e *Engine) serveReads() {
+func (e *Engine) serveDirectGets() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *stream.DirectGet) {
-		if err := p.Guard("a direct get of", g.Stream.Name, func() { e.serveRead(p, g) }); err != nil {
+		if err := p.Guard("a direct get of", g.Stream.Name, func() { e.serveDirectGet(p, g) }); err != nil {
 			g.Fail(p, err)
 		}
 		p.EndBatch()
 	})
 }
 
-// serveRead serves a direct get. If the local replica has not yet applied the earlier writes of the requesting
+// serveDirectGet serves a direct get. If the local replica has not yet applied the earlier writes of the requesting
 // connection, the get is held until a replica that has applied them is found.
-func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
+func (e *Engine) serveDirectGet(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
 	}
-	if !e.holdRead(g) {
+	if !e.holdDirectGet(g) {
 		g.Refuse(p)
 	}
 }

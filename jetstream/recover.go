@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// recover opens the account's streams from disk. A stream that cannot be opened is left untouched and marked offline.
-// The caller holds changeMu. [J-68]
-func (acc *account) recover() {
+// recoverFromDisk opens the account's streams from disk. A stream that cannot be opened is left untouched and marked
+// offline. The caller holds changeMu. [J-68]
+func (acc *account) recoverFromDisk() {
 	if err := acc.subscribeAPI(); err != nil {
 		acc.engine.log.Errorf("JetStream account %q: %v", acc.name, err)
 	}
@@ -37,7 +37,7 @@ func (acc *account) recoverStreams() {
 		if strings.HasPrefix(name, layout.ImportingPrefix) || acc.anyStream(made) || acc.isRestoringInto(path.Join(dir, name)) {
 			continue
 		}
-		if err := acc.recoverDir(path.Join(dir, name)); err != nil {
+		if err := acc.recoverStreamDir(path.Join(dir, name)); err != nil {
 			offline = append(offline, unopenedStream{name, path.Join(dir, name), err})
 		}
 	}
@@ -46,14 +46,14 @@ func (acc *account) recoverStreams() {
 		if layout.IsQuarantined(u.name) {
 			acc.recordIgnoredDir(u.dir, "was set aside")
 		} else if !errors.As(u.err, &other) {
-			acc.takeOffline(u.name, u.err)
+			acc.markStreamOffline(u.name, u.err)
 		} else if acc.stream(other.Stream) != nil {
 			acc.recordIgnoredDir(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
 		} else {
-			acc.takeOffline(u.name, u.err)
+			acc.markStreamOffline(u.name, u.err)
 		}
 	}
-	acc.refusePublishers(offline)
+	acc.refusePublishesToOfflineStreams(offline)
 }
 
 // resumeSources resumes the account's mirrors and sources. They send API requests, so the engine must already be
@@ -68,9 +68,9 @@ func (acc *account) resumeSources() {
 	acc.streamEnv.ConsumerCleaner.EnableDeletion()
 }
 
-// recoverDir opens the stream in dir. If dir contains only the leftovers of a stream after a crash, recoverDir
-// removes them. A directory with any other contents is left alone.
-func (acc *account) recoverDir(dir string) error {
+// recoverStreamDir opens the stream in dir. If dir contains only the leftovers of a stream after a crash,
+// recoverStreamDir removes them. A directory with any other contents is left alone.
+func (acc *account) recoverStreamDir(dir string) error {
 	what := layout.ClassifyDir(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
 	switch {
@@ -83,7 +83,7 @@ func (acc *account) recoverDir(dir string) error {
 		acc.recordIgnoredDir(dir, "is not a stream of midge's")
 		return nil
 	case what == layout.HoldsLeftovers || what == layout.HoldsNothing || deleted:
-		if err := acc.clearDir(dir); err != nil {
+		if err := acc.removeStreamDir(dir); err != nil {
 			acc.engine.log.Warnf("JetStream clear %s: %v", dir, err)
 		}
 		return nil

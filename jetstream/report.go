@@ -36,12 +36,12 @@ func (e *Engine) config() api.ServerConfig {
 // Varz returns the JetStream section of /varz.
 func (e *Engine) Varz() api.Varz {
 	c, st := e.config(), e.stats()
-	return api.Varz{Config: &c, Stats: &st, Limits: e.opts.Limits.Shown(), Meta: e.metaGroup()}
+	return api.Varz{Config: &c, Stats: &st, Limits: e.opts.Limits.Shown(), Meta: e.describeMetaGroup()}
 }
 
 // Jsz returns the /jsz page. [J-57]
 func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
-	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.opts.Limits.Shown(), Meta: e.metaGroup()}
+	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.opts.Limits.Shown(), Meta: e.describeMetaGroup()}
 	accounts := e.accountList()
 	slices.SortFunc(accounts, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 	led := 0
@@ -94,7 +94,7 @@ func (acc *account) jszDetail(o api.JszOptions) *api.AccountDetail {
 		return d
 	}
 	for _, s := range acc.sortedStreams() {
-		if o.StreamLeaderOnly && !acc.leads(s) {
+		if o.StreamLeaderOnly && !acc.isStreamLeader(s) {
 			continue
 		}
 		if sd := acc.streamDetail(s, o); sd != nil {
@@ -159,13 +159,13 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 // Health returns the health problems of the given account, stream or consumer. If all three names are empty, it
 // returns the problems of the whole server. [J-57] [J-66]
 func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
-	return slices.Concat(e.spaceProblems(), e.findHealthProblems(account, stream, consumer), e.reconcileProblems(account, stream))
+	return slices.Concat(e.diskHealthProblems(), e.findHealthProblems(account, stream, consumer), e.assignmentHealthProblems(account, stream))
 }
 
 // findHealthProblems returns the problems that Health reports for the meta group, the standby role, and the streams
 // that are open or offline on this server.
 func (e *Engine) findHealthProblems(account, stream, consumer string) []api.HealthProblem {
-	if list := append(e.metaProblems(), e.standby.healthProblems(account)...); len(list) > 0 {
+	if list := append(e.metaHealthProblems(), e.standby.healthProblems(account)...); len(list) > 0 {
 		return list
 	}
 	if account == "" {

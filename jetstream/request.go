@@ -33,7 +33,7 @@ type request struct {
 	responded       bool            // the response was sent, or is left to another server
 	fromLocalClient bool            // the client is connected to this server
 	arrived         time.Time       // when the request was queued; zero if another server forwarded it
-	needsRepeater   bool            // the request came from a local service import, and must still be registered with rpc.Repeater
+	needsRepeater   bool            // the request came from a local service import, and must still be registered with rpc.RequestRetrier
 	wasHeld         bool            // the request has already been delayed once to wait for a leader
 	forwardingInfo                  // set if another server forwarded the request
 
@@ -98,7 +98,7 @@ var endpoints = []endpoint{
 	newEndpoint("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove),
 	newSystemEndpoint(newEndpoint("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownMeta)),
 	newSystemEndpoint(newEndpoint("SERVER.REMOVE", "meta_server_remove", removeServer)),
-	newSystemEndpoint(newEndpoint("SERVER.ADMIT", "meta_server_admit", admitServer)),
+	newSystemEndpoint(newEndpoint("SERVER.ADMIT", "meta_server_admit", readmitServer)),
 	newSystemEndpoint(newEndpoint("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer)),
 	newSystemEndpoint(newEndpoint("ACCOUNT.PURGE.*", "account_purge", purgeAccount)),
 	newSystemEndpoint(newEndpoint("ACCOUNT.STREAM.MOVE.*.*", "stream_update", moveStream)),
@@ -279,7 +279,7 @@ func (r *request) respond(resp response, err *api.Error) {
 		r.publisher.PublishAck(intent, r.writePosition, r.engine.system, []byte(r.reply), header, body)
 	}
 	if err != nil || !r.skipAudit {
-		r.audit(body)
+		r.publishAuditAdvisory(body)
 	}
 }
 

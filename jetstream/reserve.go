@@ -30,8 +30,8 @@ const (
 // DiskFullRemedy is the advice that the log and /healthz give for a full disk.
 const DiskFullRemedy = "free space on it, or purge or delete a stream"
 
-// reserveOptions configure the disk space reserve.
-type reserveOptions struct {
+// diskReserveOptions configure the disk space reserve.
+type diskReserveOptions struct {
 	FS  vfs.FS
 	Dir string
 	Log core.Logger
@@ -44,10 +44,10 @@ type reserveOptions struct {
 	OnFullChange func()
 }
 
-// reserve is disk space that is held in a file, and released when the disk is full. It is safe for concurrent use.
-type reserve struct {
+// diskReserve is disk space that is held in a file, and released when the disk is full. It is safe for concurrent use.
+type diskReserve struct {
 	// Immutable after construction.
-	opt      reserveOptions
+	opt      diskReserveOptions
 	filePath string
 
 	depleted     atomic.Bool           // a write ran out of space, and the file has not been refilled yet
@@ -57,7 +57,7 @@ type reserve struct {
 	space        diskSpace
 
 	mu         sync.Mutex // held while the file is changed; guards the fields below
-	size       int64      // reserveOptions.Size, or 0 if the file at filePath was not created by midge
+	size       int64      // diskReserveOptions.Size, or 0 if the file at filePath was not created by midge
 	extraBytes int64      // bytes reserved in addition to size, for the writes in flight on a busy server
 	isOwnFile  bool       // the file has been verified to be midge's reserve file
 
@@ -66,27 +66,27 @@ type reserve struct {
 	lastWritten   int64 // value of writtenBytes at the last call of update
 }
 
-// newReserve returns the reserve for a directory. The reserve's file is not created until fill is called.
-func newReserve(opt reserveOptions) *reserve {
-	return &reserve{opt: opt, filePath: path.Join(opt.Dir, reserveFileName), size: opt.Size}
+// newDiskReserve returns the reserve for a directory. The reserve's file is not created until fill is called.
+func newDiskReserve(opt diskReserveOptions) *diskReserve {
+	return &diskReserve{opt: opt, filePath: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
 
 // recordRefusal records why a message was not stored.
-func (r *reserve) recordRefusal(err error) { r.lastRefusal.Store(&err) }
+func (r *diskReserve) recordRefusal(err error) { r.lastRefusal.Store(&err) }
 
 // update is called every second. It logs when the server starts and stops refusing messages, and it refills the
 // reserve as far as the free space allows.
-func (r *reserve) update() {
+func (r *diskReserve) update() {
 	r.logRefusals()
 	written := r.writtenBytes.Load()
 	if r.raiseTargetSize(written-r.lastWritten) || r.depleted.Load() {
 		r.fill()
 	}
 	r.lastWritten = written
-	r.expireClaims()
+	r.halveClaimedSpace()
 }
 
-func (r *reserve) logRefusals() {
+func (r *diskReserve) logRefusals() {
 	cause := r.lastRefusal.Swap(nil)
 	full := r.isFull() || cause != nil && vfs.IsNoSpace(*cause)
 	switch refuses := full || cause != nil; {
@@ -105,7 +105,7 @@ func (r *reserve) logRefusals() {
 // raiseTargetSize raises the reserve's target size to cover one second of writes, and reports whether the file must
 // grow. The written argument is the number of bytes written in the last second. The extra space lets a clustered server
 // finish its writes in flight, even if another program suddenly fills the disk.
-func (r *reserve) raiseTargetSize(written int64) bool {
+func (r *diskReserve) raiseTargetSize(written int64) bool {
 	if r.opt.FreeBytes == nil || written < r.fileBytes.Load()/2 || r.isFull() {
 		return false
 	}
@@ -117,7 +117,7 @@ func (r *reserve) raiseTargetSize(written int64) bool {
 }
 
 // isMissing reports whether the reserve's file does not exist yet.
-func (r *reserve) isMissing() bool {
+func (r *diskReserve) isMissing() bool {
 	f, err := r.opt.FS.Open(r.filePath)
 	if err == nil {
 		err = f.Close()
@@ -127,7 +127,7 @@ func (r *reserve) isMissing() bool {
 
 // fill creates the reserve's file or grows it back to its full size, as far as the free space allows. If that fails
 // for a reason other than lack of space, the server runs without a reserve.
-func (r *reserve) fill() {
+func (r *diskReserve) fill() {
 	defer r.checkSpace()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -141,7 +141,7 @@ func (r *reserve) fill() {
 	}
 }
 
-func (r *reserve) fillLocked() (err error) {
+func (r *diskReserve) fillLocked() (err error) {
 	f, err := r.opt.FS.Open(r.filePath)
 	if errors.Is(err, vfs.ErrNotExist) {
 		f, err = r.opt.FS.Create(r.filePath)
@@ -193,7 +193,7 @@ const (
 
 // release shortens the reserve's file to free space for a write of need bytes, and reports whether it succeeded. It
 // frees no more than the write needs, because the program that filled the disk may take any space that becomes free.
-func (r *reserve) release(need int) bool {
+func (r *diskReserve) release(need int) bool {
 	defer r.checkSpace()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -3,17 +3,17 @@ package jetstream
 import "github.com/midge-nats/midge/jetstream/vfs"
 
 // wrapFS returns a file system whose operations draw on the reserve when they run out of space.
-func (r *reserve) wrapFS() vfs.FS { return &reserveFS{r.opt.FS, r} }
+func (r *diskReserve) wrapFS() vfs.FS { return &reserveFS{r.opt.FS, r} }
 
 // reserveFS is a file system that releases reserved space when an operation finds the disk full.
 type reserveFS struct {
 	vfs.FS
-	reserve *reserve
+	reserve *diskReserve
 }
 
-// retry runs an operation that needs little disk space. If the disk is full, retry releases some of the reserve and
-// runs the operation again. It keeps trying until the reserve is empty.
-func (r *reserve) retry(call func() error) error {
+// retryIfDiskFull runs an operation that needs little disk space. If the disk is full, it releases some of the reserve
+// and runs the operation again. It keeps trying until the reserve is empty.
+func (r *diskReserve) retryIfDiskFull(call func() error) error {
 	err := call()
 	for vfs.IsNoSpace(err) && r.release(0) {
 		err = call()
@@ -23,7 +23,7 @@ func (r *reserve) retry(call func() error) error {
 
 // Create implements vfs.FS.
 func (d *reserveFS) Create(name string) (f vfs.File, err error) {
-	err = d.reserve.retry(func() error {
+	err = d.reserve.retryIfDiskFull(func() error {
 		f, err = d.FS.Create(name)
 		return err
 	})
@@ -42,18 +42,18 @@ func (d *reserveFS) wrap(f vfs.File, err error) (vfs.File, error) {
 
 // Rename implements vfs.FS.
 func (d *reserveFS) Rename(from, to string) error {
-	return d.reserve.retry(func() error { return d.FS.Rename(from, to) })
+	return d.reserve.retryIfDiskFull(func() error { return d.FS.Rename(from, to) })
 }
 
 // MkdirAll implements vfs.FS.
 func (d *reserveFS) MkdirAll(name string) error {
-	return d.reserve.retry(func() error { return d.FS.MkdirAll(name) })
+	return d.reserve.retryIfDiskFull(func() error { return d.FS.MkdirAll(name) })
 }
 
 // reserveFSFile is any file that was opened through a reserveFS. Its writes draw on the reserve when the disk is full.
 type reserveFSFile struct {
 	vfs.File
-	reserve *reserve
+	reserve *diskReserve
 }
 
 // WriteAt implements vfs.File.

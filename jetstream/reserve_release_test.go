@@ -16,7 +16,7 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk := &vfs.Faults{FS: mem}
-	r := newReserve(reserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
+	r := newDiskReserve(diskReserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
 	r.fill()
 	f, err := r.wrapFS().Create("data/file")
 	if err != nil {
@@ -50,7 +50,7 @@ func TestHeadroom(t *testing.T) {
 		t.Fatal(err)
 	}
 	free, changes := int64(20<<20), 0
-	r := newReserve(reserveOptions{
+	r := newDiskReserve(diskReserveOptions{
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
 		FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return 80<<20 - free }, OnFullChange: func() { changes++ },
 	})

@@ -18,7 +18,7 @@ const (
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
 	// fullSecondsAfterRefusal is how many seconds the disk counts as full after claimSpace has failed. The seconds are
-	// counted in calls of reserve.update. The period is longer than a leader takes to resend refused Raft entries.
+	// counted in calls of diskReserve.update. The period is longer than a leader takes to resend refused Raft entries.
 	fullSecondsAfterRefusal = 4
 )
 
@@ -28,20 +28,20 @@ type diskSpace struct {
 	// spareBytes is the space available for messages. It is the free disk space plus part of the reserve file, which
 	// may shrink to half of its configured Size for this purpose.
 	spareBytes atomic.Int64
-	nextCheck  atomic.Int64 // value of reserve.writtenBytes at which the next check is due
+	nextCheck  atomic.Int64 // value of diskReserve.writtenBytes at which the next check is due
 
 	mu                     sync.Mutex // held during a check; guards the fields below
 	claimedBytes           int64      // bytes that claimSpace has set aside for writes that have not happened yet
-	writtenAtLastReduction int64      // reserve.writtenBytes at the time when claimSpace last reduced claimedBytes
+	writtenAtLastReduction int64      // diskReserve.writtenBytes at the time when claimSpace last reduced claimedBytes
 	fullSecondsLeft        int        // seconds for which the disk still counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
-func (r *reserve) isFull() bool { return r.space.full.Load() }
+func (r *diskReserve) isFull() bool { return r.space.full.Load() }
 
 // hasSpaceFor reports whether a stream's leader may accept more messages. The size argument is the total bytes of the
 // messages that have not been written yet.
-func (r *reserve) hasSpaceFor(size int64) bool {
+func (r *diskReserve) hasSpaceFor(size int64) bool {
 	s := &r.space
 	if r.opt.FreeBytes == nil || s.full.Load() {
 		return !s.full.Load()
@@ -56,7 +56,7 @@ func (r *reserve) hasSpaceFor(size int64) bool {
 // claimSpace sets aside space to write size bytes twice, to the journal and to a store. It returns false if there is
 // not enough space. It is used for entries that a leader has already accepted. So, unlike hasSpaceFor, it may draw on
 // the reserve and succeed while the disk counts as full.
-func (r *reserve) claimSpace(size int) bool {
+func (r *diskReserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
 	written := r.writtenBytes.Load()
@@ -75,18 +75,18 @@ func (r *reserve) claimSpace(size int) bool {
 }
 
 // markFullFor makes the disk count as full for the given number of seconds, regardless of the free space. The seconds
-// are counted in calls of reserve.update.
-func (r *reserve) markFullFor(updates int) {
+// are counted in calls of diskReserve.update.
+func (r *diskReserve) markFullFor(updates int) {
 	r.space.mu.Lock()
 	r.space.fullSecondsLeft = max(r.space.fullSecondsLeft, updates)
 	r.space.mu.Unlock()
 	r.checkSpace()
 }
 
-// expireClaims halves the disk space that claimSpace has set aside for future writes. Some of those writes never
-// happen, for example if the Raft log rejects an entry, so the space must not stay set aside forever. expireClaims also
-// counts down the period set by markFullFor.
-func (r *reserve) expireClaims() {
+// halveClaimedSpace halves the disk space that claimSpace has set aside for future writes. Some of those writes never
+// happen, for example if the Raft log rejects an entry, so the space must not stay set aside forever. halveClaimedSpace
+// also counts down the period set by markFullFor.
+func (r *diskReserve) halveClaimedSpace() {
 	r.space.mu.Lock()
 	r.space.claimedBytes /= 2
 	r.space.fullSecondsLeft = max(r.space.fullSecondsLeft-1, 0)
@@ -96,7 +96,7 @@ func (r *reserve) expireClaims() {
 
 // checkSpaceIfDue calls checkSpace once per checkIntervalBytes written. The promised argument is the number of bytes
 // about to be written.
-func (r *reserve) checkSpaceIfDue(promised int64) {
+func (r *diskReserve) checkSpaceIfDue(promised int64) {
 	if at := r.writtenBytes.Load() + promised; at >= r.space.nextCheck.Load() {
 		r.checkSpace()
 		r.space.nextCheck.Store(at + checkIntervalBytes)
@@ -104,7 +104,7 @@ func (r *reserve) checkSpaceIfDue(promised int64) {
 }
 
 // checkSpace measures the free space and updates the result of isFull.
-func (r *reserve) checkSpace() {
+func (r *diskReserve) checkSpace() {
 	s := &r.space
 	s.mu.Lock()
 	free, full := int64(math.MaxInt64/2), s.fullSecondsLeft > 0

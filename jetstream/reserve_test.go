@@ -115,7 +115,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		vfs.ErrNoSpace: "the disk is full", syscall.EDQUOT: "the disk is full", syscall.EMFILE: "too many open files", syscall.ENOMEM: "cannot allocate memory",
 	} {
 		log := new(testutil.Log)
-		r := newReserve(reserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
+		r := newDiskReserve(diskReserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
 			r.recordRefusal(fmt.Errorf("%w: %w", store.ErrFull, cause))
 			r.update()

@@ -18,7 +18,7 @@ const (
 )
 
 // restoreLimits checks the contents of a backup archive. It applies the same limits as for publishing a message or
-// creating a consumer. It implements migrate.Limits.
+// creating a consumer. It implements migrate.RestoreLimits.
 type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
@@ -32,7 +32,7 @@ type restoreLimits struct {
 	remoteUsage *rpc.UsageByTier
 }
 
-// AdmitBytes implements migrate.Limits.
+// AdmitBytes implements migrate.RestoreLimits.
 func (l *restoreLimits) AdmitBytes(size int64) error {
 	acc, c := l.account, l.stream.Config()
 	others := int64(l.stream.Messages.State().Bytes) * int64(c.Replicas-1)
@@ -65,7 +65,7 @@ func (l *restoreLimits) bytesOnOtherServers(tier int) int64 {
 	if kind == api.MemoryStorage {
 		stored = l.remoteUsage[tier].Memory
 	}
-	return int64(stored) + l.account.pendingReplicaBytes.InTier(tier).Of(kind)
+	return int64(stored) + l.account.pendingReplicaBytes.BytesInTier(tier).ForStorage(kind)
 }
 
 // checkFinalSize returns an error if the fully restored stream exceeds a limit. It requests the current usage from the
@@ -83,7 +83,7 @@ func (l *restoreLimits) release() {
 	l.account.pendingReplicaBytes.Add(l.stream.Config(), -l.pendingReplicaBytes)
 }
 
-// PrepareConsumer implements migrate.Limits.
+// PrepareConsumer implements migrate.RestoreLimits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
 	env := l.account.consumerEnv(l.stream)
 	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
@@ -99,18 +99,18 @@ func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) err
 	if stays {
 		cfg.InactiveThreshold = 0
 	}
-	if !l.account.admitsAnotherConsumer(l.stream, cfg, others) {
+	if !l.account.canAddConsumer(l.stream, cfg, others) {
 		return api.ErrMaximumConsumersLimit
 	}
 	return nil
 }
 
-// AdmitConsumer implements migrate.Limits.
+// AdmitConsumer implements migrate.RestoreLimits.
 func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) error {
 	if l.stream.Consumer(name) != nil {
 		return api.ErrConsumerAlreadyExists
 	}
-	if err := l.account.admitConsumer(l.stream, name, cfg); err != nil {
+	if err := l.account.checkCanAddConsumer(l.stream, name, cfg); err != nil {
 		return err
 	}
 	return nil

@@ -61,7 +61,7 @@ func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.C
 	next.FilterSubject, next.FilterSubjects = asked.FilterSubject, asked.FilterSubjects
 	next.Stamp()
 	if !c.Config().Equal(&next) {
-		c.Unbind() // the requester no longer listens on the old subject
+		c.ClearDeliverInterest() // the requester no longer listens on the old subject
 		if err := s.UpdateConsumer(c, &next); err != nil {
 			return nil, err
 		}

@@ -17,13 +17,13 @@ const (
 var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 
 // newReserve returns the disk space reserve for the store directory.
-func (e *Engine) newReserve() *reserve {
+func (e *Engine) newReserve() *diskReserve {
 	o := &e.opts
-	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announceState}
+	opt := diskReserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announceState}
 	if e.isClusterConfigured() && o.FreeBytes != nil {
 		opt.FreeBytes, opt.UsedBytes = func() int64 { return o.FreeBytes(o.Dir) }, e.diskBytes.Load
 	}
-	return newReserve(opt)
+	return newDiskReserve(opt)
 }
 
 // isOnDisk reports whether a stream is stored in files. That includes every replicated stream, even one that is
@@ -41,10 +41,10 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 // IsDiskFull implements the stream package's spaceHost.
 func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
-// spaceProblems returns the /healthz problems for a full disk. As long as the server can still purge and delete, a
+// diskHealthProblems returns the /healthz problems for a full disk. As long as the server can still purge and delete, a
 // full disk is only a notice and not an error: a failing readiness probe would cut off the clients that could free
 // space.
-func (e *Engine) spaceProblems() []api.HealthProblem {
+func (e *Engine) diskHealthProblems() []api.HealthProblem {
 	if e.isJournalStalled() {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream cannot write its journal: free space on the disk"}}
 	}

@@ -185,9 +185,9 @@ func (s *standbyState) saveLocked() {
 	}
 }
 
-// recordRivalLocked records a server that serves streams although it should stand by. It returns true exactly once,
-// when the conflict has lasted long enough to be logged.
-func (s *standbyState) recordRivalLocked(server string) bool {
+// recordCompetingServerLocked records a server that serves streams although it should stand by. It returns true exactly
+// once, when the conflict has lasted long enough to be logged.
+func (s *standbyState) recordCompetingServerLocked(server string) bool {
 	if s.rivals == nil {
 		s.rivals = make(map[string]*competingServer)
 	}

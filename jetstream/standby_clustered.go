@@ -45,7 +45,7 @@ func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy 
 	switch {
 	case c == nil || c.Shared || s.ownClaim() == nil:
 		delete(s.rivals, server)
-	case s.recordRivalLocked(server):
+	case s.recordCompetingServerLocked(server):
 		s.opt.Log.Errorf("%s", competitorWarning(server))
 	}
 	return false

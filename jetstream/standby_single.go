@@ -78,7 +78,7 @@ func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (stand
 		return false
 	}
 	if s.claimLocked().Before(s.opt.Server, c, server) {
-		if s.recordRivalLocked(server) {
+		if s.recordCompetingServerLocked(server) {
 			s.opt.Log.Errorf("%s", competitorWarning(server))
 		}
 		return false

@@ -21,7 +21,7 @@ func (e *Engine) StreamStatus(account, name string) ReplicaStatus {
 	if err != nil {
 		return ReplicaStatus{}
 	}
-	leads := acc.leads(s)
+	leads := acc.isStreamLeader(s)
 	return ReplicaStatus{Leader: leads, Current: leads || !acc.replica(s).IsBehind(0)}
 }
 
@@ -37,7 +37,7 @@ func (e *Engine) ConsumerStatus(account, streamName, consumer string) ReplicaSta
 // IsStreamAssigned reports whether this server should have a replica of a stream.
 func (e *Engine) IsStreamAssigned(account, name string) bool {
 	if ce := e.cluster.Load(); ce != nil {
-		a := ce.assignments.Live(account, name)
+		a := ce.assignments.GetLive(account, name)
 		return a != nil && slices.Contains(a.Members, e.opts.ServerName)
 	}
 	_, _, err := e.findLocalStream(account, name)
@@ -52,7 +52,7 @@ func (e *Engine) IsMetaCurrent() bool {
 		return true
 	}
 	st := node.State()
-	return st.Usable && st.Leader != "" && st.CaughtUp && len(e.metaProblems()) == 0
+	return st.Usable && st.Leader != "" && st.CaughtUp && len(e.metaHealthProblems()) == 0
 }
 
 // StepDown transfers the leadership of a stream and its consumers to another replica. It does nothing if this server

@@ -21,8 +21,8 @@ func (acc *account) setLimits(l api.AccountLimits, tiers Tiers) {
 // tierLimits returns the limits for streams with this replica count, and how many streams count against
 // them.
 func (acc *account) tierLimits(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
-	c, by := &api.StreamConfig{Replicas: replicas}, acc.accounting()
-	acc.eachConfig(func(other *api.StreamConfig) bool {
+	c, by := &api.StreamConfig{Replicas: replicas}, acc.accountingRules()
+	acc.eachStreamConfig(func(other *api.StreamConfig) bool {
 		if by.Together(c, other) {
 			streams++
 		}
@@ -54,8 +54,8 @@ func (acc *account) limitsOf(replicas int) (l api.AccountLimits, tier int) {
 	return acc.limits, 0
 }
 
-// accounting returns the rules by which streams count against the account's limits.
-func (acc *account) accounting() api.Accounting {
+// accountingRules returns the rules by which streams count against the account's limits.
+func (acc *account) accountingRules() api.Accounting {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	return api.Accounting{Tiers: acc.tiers != nil}
@@ -68,7 +68,7 @@ func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	sum := func(tier int) api.Usage {
 		here, there := acc.localUsage(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
-		acc.eachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
+		acc.eachStreamConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
 		return u
 	}
 	all = sum(0)

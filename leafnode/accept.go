@@ -116,7 +116,7 @@ func (c *Conn) negotiateCompression(arg []byte) error {
 	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
 		return err
 	}
-	c.conn.WrapTransport(nil, func(nc net.Conn) net.Conn { return c.compress(nc, s) })
+	c.conn.WrapTransport(nil, func(nc net.Conn) net.Conn { return c.startCompression(nc, s) })
 	c.conn.Reply(c.firstInfo(c.compressionMode))
 	return nil
 }
@@ -170,9 +170,9 @@ func (c *Conn) handleConnect(arg []byte) error {
 	case connect.Lang != "":
 		return protocol.ErrWrongPortLeaf
 	case connect.Gateway != "":
-		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the leafnode port", connect.Gateway)
+		return link.RefusalError(protocol.WrongGateway, "Rejecting connection from gateway %q on the leafnode port", connect.Gateway)
 	case protocol.HasSeparator(connect.Cluster):
-		return link.Refuse(protocol.ProtocolViolation, "cluster name cannot contain spaces")
+		return link.RefusalError(protocol.ProtocolViolation, "cluster name cannot contain spaces")
 	}
 	if cluster := c.manager.deps.Cluster(); cluster != "" && connect.Cluster == cluster {
 		return errSameCluster
@@ -195,7 +195,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	info := c.infoAfterConnect(grant)
 	c.conn.Send(info.Marshal())
 	if isOlderVersion(connect.Version, own.MinVersion) {
-		return link.Refuse(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
+		return link.RefusalError(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
 	}
 	return c.manager.register(c)
 }
@@ -256,7 +256,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	rules.PublishDeny = slices.Concat(denied, both)
 	rules.SubscribeDeny = slices.Concat(rules.SubscribeDeny, both, connect.DenyPub)
 	if c.IsSpoke() {
-		rules = reverseRules(rules)
+		rules = swapPublishAndSubscribe(rules)
 	}
 	to, err := access.NewPermissions(sending)
 	if err != nil {
@@ -299,9 +299,9 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	return nil
 }
 
-// reverseRules returns the rules as seen from the other end of the connection: the publish and subscribe rules are
-// swapped.
-func reverseRules(r access.Rules) access.Rules {
+// swapPublishAndSubscribe returns the rules as seen from the other end of the connection: the publish and subscribe
+// rules are swapped.
+func swapPublishAndSubscribe(r access.Rules) access.Rules {
 	return access.Rules{
 		PublishAllow: nonQueueSubjects(r.SubscribeAllow), PublishDeny: nonQueueSubjects(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
 		Responses: r.Responses,

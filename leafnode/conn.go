@@ -59,7 +59,7 @@ type Conn struct {
 
 	// sentInterest counts the subscriptions behind each interest that was announced to the other server. Guarded by the
 	// account's interest lock.
-	sentInterest link.Tally
+	sentInterest link.InterestCounts
 }
 
 func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
@@ -87,8 +87,8 @@ func (c *Conn) Compression() string {
 	return c.compressionMode
 }
 
-// compress wraps a connection in the negotiated compression.
-func (c *Conn) compress(nc net.Conn, s link.Compression) net.Conn {
+// startCompression wraps a connection in the negotiated compression.
+func (c *Conn) startCompression(nc net.Conn, s link.Compression) net.Conn {
 	c.compressedConn = link.NewConn(nc, c.compressionMode, s)
 	return c.compressedConn
 }

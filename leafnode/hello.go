@@ -103,13 +103,13 @@ func (c *Conn) handleInfo(arg []byte) error {
 		return err
 	}
 	if c.registered && (len(info.LeafURLs) > 0 || len(info.WSConnectURLs) > 0) {
-		c.dialer.addDiscovered(info) // [L-32]
+		c.dialer.addDiscoveredURLs(info) // [L-32]
 	}
 	if c.registered && info.Import == nil && info.Export == nil {
 		return nil
 	}
 	if protocol.HasSeparator(info.Cluster) {
-		return link.Refuse(protocol.ProtocolViolation, "cluster name cannot contain spaces")
+		return link.RefusalError(protocol.ProtocolViolation, "cluster name cannot contain spaces")
 	}
 	return c.applyHubPermissions(info)
 }
@@ -134,7 +134,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		return protocol.ErrBadArguments
 	}
 	if !c.IsSpoke() {
-		r = reverseRules(r)
+		r = swapPublishAndSubscribe(r)
 	}
 	if err := c.setPermissions(r); err != nil {
 		return err

@@ -23,7 +23,7 @@ var gatewayReplyInterest = link.Interest{Subject: protocol.GatewayReplyPrefix + 
 func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 	for _, c := range m.connsOf(s.Account()) {
 		if c.shouldAnnounce(s) {
-			c.countInterest(link.InterestOf(s), delta)
+			c.updateInterestCount(link.InterestOf(s), delta)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int
 		m.countGatewayInterest(account, i, by)
 		for _, c := range m.connsOf(acc) {
 			if !c.IsSpoke() {
-				c.countInterest(i, by)
+				c.updateInterestCount(i, by)
 			}
 		}
 	})
@@ -52,7 +52,7 @@ func (m *Manager) countGatewayInterest(account string, i link.Interest, by int32
 	defer m.gatewayMu.Unlock()
 	all := m.gatewayInterest[account]
 	if all == nil {
-		all = make(link.Tally)
+		all = make(link.InterestCounts)
 		m.gatewayInterest[account] = all
 	}
 	all.Add(i, by)
@@ -82,9 +82,9 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	return c.conn.Kind().ReceivesInterestFrom(o.Kind())
 }
 
-// countInterest adjusts the number of subscriptions behind the interest i, and sends LS+ or LS- if the other server
-// needs to know of the change.
-func (c *Conn) countInterest(i link.Interest, by int32) {
+// updateInterestCount adjusts the number of subscriptions behind the interest i, and sends LS+ or LS- if the other
+// server needs to know of the change.
+func (c *Conn) updateInterestCount(i link.Interest, by int32) {
 	before, now := c.sentInterest.Add(i, by)
 	if !i.NeedsUpdate(before, now) {
 		return
@@ -201,7 +201,7 @@ func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	}
 	c.log().Errorf("%s - Subscription Violation on %q - Check other side configuration", c.conn, subj)
 	c.retryAfter = misconfigurationPause
-	return true, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Subscription to %q", subj)
+	return true, link.RefusalError(protocol.ProtocolViolation, "Permissions Violation for Subscription to %q", subj)
 }
 
 // addInterest handles an LS+ line, with which the other server announces a subscription. [leafnode.md 7.3]
@@ -237,7 +237,7 @@ func (c *Conn) closeForLoop() error {
 	c.retryAfter = misconfigurationPause
 	text := fmt.Sprintf("Loop detected for leafnode account=%q. Delaying attempt to reconnect for %v", c.account.Name(), misconfigurationPause)
 	c.log().Errorf("%s - %s", c.conn, text)
-	return link.Refuse(protocol.ProtocolViolation, "%s", text)
+	return link.RefusalError(protocol.ProtocolViolation, "%s", text)
 }
 
 // errHandshakeIncomplete is the error for interest or messages that arrive before the handshake is complete.

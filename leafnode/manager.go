@@ -62,14 +62,14 @@ type Manager struct {
 	// account's entry also requires that account's interest lock. The interest lock is taken first, and no other lock
 	// is taken while gatewayMu is held.
 	gatewayMu       sync.Mutex
-	gatewayInterest map[string]link.Tally
+	gatewayInterest map[string]link.InterestCounts
 }
 
 // New returns a Manager. It does not listen or dial until Listen and Start are called.
 func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port), deps: deps,
-		peers: make(map[*core.Account][]*Conn), loopSubjects: make(map[*core.Account]string), gatewayInterest: make(map[string]link.Tally),
+		peers: make(map[*core.Account][]*Conn), loopSubjects: make(map[*core.Account]string), gatewayInterest: make(map[string]link.InterestCounts),
 	}
 	m.currentSettings.Store(s)
 	return m
@@ -98,7 +98,7 @@ func (m *Manager) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.settings().Remotes {
-		m.dialLocked(r)
+		m.startDialerLocked(r)
 	}
 }
 

@@ -63,7 +63,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	}
 	c.log().Errorf("%s - Publish Violation on %q", c.conn, m.Subject)
 	c.retryAfter = misconfigurationPause
-	return false, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Publish to %q", m.Subject) // [T-51]
+	return false, link.RefusalError(protocol.ProtocolViolation, "Permissions Violation for Publish to %q", m.Subject) // [T-51]
 }
 
 // mayReceive reports whether the permissions allow the other server to send messages on a subject. It does not consider

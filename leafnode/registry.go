@@ -17,7 +17,7 @@ func (m *Manager) register(c *Conn) error {
 		return err
 	}
 	c.registered, c.origin = true, []byte(c.cluster)
-	c.sentInterest = make(link.Tally)
+	c.sentInterest = make(link.InterestCounts)
 	if m.deps.HasGateways {
 		c.sentInterest[gatewayReplyInterest] = 1
 	}

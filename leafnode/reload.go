@@ -18,7 +18,7 @@ func (m *Manager) Apply(next *Settings) {
 	for _, r := range next.Remotes {
 		i := slices.IndexFunc(before, func(d *dialer) bool { return d.nextRemote.Load().IsSameConnection(r) })
 		if i < 0 {
-			m.dialLocked(r)
+			m.startDialerLocked(r)
 			continue
 		}
 		before[i].nextRemote.Store(r)
@@ -45,8 +45,8 @@ func (c *Conn) Regrant(g *core.Grant) {
 	c.conn.Rebind(g)
 }
 
-// dialLocked starts a dialer that keeps the remote r connected.
-func (m *Manager) dialLocked(r *Remote) {
+// startDialerLocked starts a dialer that keeps the remote r connected.
+func (m *Manager) startDialerLocked(r *Remote) {
 	if m.Stopped() {
 		return
 	}

@@ -118,9 +118,9 @@ func (d *dialer) nextURL() *url.URL {
 	return d.currentURL
 }
 
-// addDiscovered adds the addresses in a hub's INFO to the list of addresses to try, ahead of the configured
+// addDiscoveredURLs adds the addresses in a hub's INFO to the list of addresses to try, ahead of the configured
 // addresses.
-func (d *dialer) addDiscovered(info *protocol.Info) {
+func (d *dialer) addDiscoveredURLs(info *protocol.Info) {
 	if d.remote.IgnoreDiscovered {
 		return
 	}
@@ -198,7 +198,7 @@ func (d *dialer) connect() (*Conn, error) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return nil, errHubUntrusted
 	}
-	d.addDiscovered(info)
+	d.addDiscoveredURLs(info)
 	if err := c.sendConnect(info, u); err != nil {
 		c.conn.Discard(protocol.AuthenticationFailure)
 		return nil, err
@@ -228,7 +228,7 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 	if err := writeAll(nc, own.Marshal(), orDefault(c.manager.settings().WriteDeadline, defaultAuthTimeout)); err != nil {
 		return nil, nil, err
 	}
-	nc = c.compress(nc, s)
+	nc = c.startCompression(nc, s)
 	info, err = link.ReadInfo(nc, orDefault(r.FirstInfoTimeout, defaultFirstInfoTimeout))
 	return info, nc, err
 }
@@ -251,7 +251,7 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 		}
 	}
 	if isWebSocketURL(u) {
-		if nc, err = d.upgrade(nc, u); err != nil {
+		if nc, err = d.upgradeToWebSocket(nc, u); err != nil {
 			return nil, nil, fmt.Errorf("websocket: %w", err)
 		}
 	}
@@ -292,8 +292,8 @@ func (d *dialer) handshakeTLS(nc net.Conn, u *url.URL) (net.Conn, error) {
 // isWebSocketURL reports whether a hub is reached by WebSocket.
 func isWebSocketURL(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "wss" }
 
-// upgrade performs the client side of the WebSocket handshake on nc. [L-29]
-func (d *dialer) upgrade(nc net.Conn, u *url.URL) (net.Conn, error) {
+// upgradeToWebSocket performs the client side of the WebSocket handshake on nc. [L-29]
+func (d *dialer) upgradeToWebSocket(nc net.Conn, u *url.URL) (net.Conn, error) {
 	return websocket.Dial(nc, u, websocket.DialOptions{
 		Compression: d.remote.WSCompression, NoMasking: d.remote.WSNoMasking,
 		Timeout: orDefault(d.remote.FirstInfoTimeout, defaultFirstInfoTimeout), MaxMessage: d.manager.settings().MaxPending,

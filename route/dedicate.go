@@ -11,7 +11,7 @@ func (c *Conn) moveToDedicatedRoute(serverID, account string) {
 		return
 	}
 	m.mu.Lock()
-	if p := m.peers[serverID]; p != nil && p.pooled && !p.settings.isDedicated(account) {
+	if p := m.peers[serverID]; p != nil && p.pooled && !p.settings.hasDedicatedRoute(account) {
 		s := *p.settings
 		s.DedicatedAccounts = append(slices.Clip(s.DedicatedAccounts), account)
 		next := *p
@@ -27,13 +27,13 @@ func (c *Conn) moveToDedicatedRoute(serverID, account string) {
 	}
 }
 
-// isDedicated reports whether an account has a dedicated connection to the given server, either by this server's
+// hasDedicatedRoute reports whether an account has a dedicated connection to the given server, either by this server's
 // configuration or because that server has requested one.
-func (m *Manager) isDedicated(serverID, account string) bool {
+func (m *Manager) hasDedicatedRoute(serverID, account string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[serverID]; p != nil {
-		return p.settings.isDedicated(account)
+		return p.settings.hasDedicatedRoute(account)
 	}
-	return m.settings().isDedicated(account)
+	return m.settings().hasDedicatedRoute(account)
 }

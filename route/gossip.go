@@ -54,9 +54,9 @@ func (c *Conn) gossipModeFor(recipient *Conn) int {
 	return gossipDefault
 }
 
-// dialGossiped dials a server that another server has announced. It ignores announcements of dedicated connections,
-// because those are dialed once the first connection is established.
-func (m *Manager) dialGossiped(info *protocol.Info) {
+// dialGossipedServer dials a server that another server has announced. It ignores announcements of dedicated
+// connections, because those are dialed once the first connection is established.
+func (m *Manager) dialGossipedServer(info *protocol.Info) {
 	if info.IP == "" || info.RouteAccount != "" || m.hasRouteTo(info.ServerID) {
 		return
 	}

@@ -30,7 +30,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		return
 	}
 	c.Parser.ConnectFirst = true
-	c.conn.Send(c.traceDomains.Handshake(m.info()))
+	c.conn.Send(c.traceDomains.RecordHandshakeInfo(m.info()))
 	if m.settings().Username != "" && m.settings().AuthTimeout > 0 {
 		c.authTimer.Store(time.AfterFunc(m.settings().AuthTimeout, func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	} else {
@@ -110,11 +110,11 @@ func (c *Conn) handleConnect(arg []byte) error {
 	case connect.Lang != "":
 		return protocol.ErrWrongPortRoute
 	case connect.Gateway != "":
-		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the Route port", connect.Gateway)
+		return link.RefusalError(protocol.WrongGateway, "Rejecting connection from gateway %q on the Route port", connect.Gateway)
 	case connect.Cluster == core.NoOrigin:
-		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q is reserved", connect.Cluster)
+		return link.RefusalError(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q is reserved", connect.Cluster)
 	case connect.Cluster != s.Name && !m.adoptClusterName(connect.Cluster, connect.Dynamic):
-		return link.Refuse(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q does not match %q", connect.Cluster, s.Name)
+		return link.RefusalError(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q does not match %q", connect.Cluster, s.Name)
 	}
 	c.connectAccepted = true
 	c.Parser.ConnectFirst = false
@@ -179,7 +179,7 @@ func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err e
 	}
 	own := c.manager.info()
 	own.Compression = c.compressionMode
-	line := c.traceDomains.Handshake(own)
+	line := c.traceDomains.RecordHandshakeInfo(own)
 	wrap := func(nc net.Conn) net.Conn {
 		c.compressedConn = link.NewConn(nc, c.compressionMode, s)
 		return c.compressedConn
@@ -209,19 +209,19 @@ func (c *Conn) checkSlot(info *protocol.Info) error {
 	switch {
 	case account != "" && !pooled:
 		return dedicatedRouteError(account)
-	case account != "" && !c.manager.isDedicated(info.ServerID, account):
-		return link.Refuse(protocol.MissingAccount, "No route for account %q", account)
+	case account != "" && !c.manager.hasDedicatedRoute(info.ServerID, account):
+		return link.RefusalError(protocol.MissingAccount, "No route for account %q", account)
 	case account != "" && !c.manager.deps.AccountExists(account):
-		return link.Refuse(protocol.MissingAccount, "Unable to lookup account %q: account missing", account)
+		return link.RefusalError(protocol.MissingAccount, "Unable to lookup account %q: account missing", account)
 	case info.RoutePoolIdx < 0 || info.RoutePoolIdx >= size:
-		return link.Refuse(protocol.ProtocolViolation, "Invalid route pool index: %d - pool size is %d", info.RoutePoolIdx, size)
+		return link.RefusalError(protocol.ProtocolViolation, "Invalid route pool index: %d - pool size is %d", info.RoutePoolIdx, size)
 	}
 	c.dedicatedAccount, c.slot = account, info.RoutePoolIdx
 	return nil
 }
 
 func dedicatedRouteError(account string) error {
-	return link.Refuse(protocol.ProtocolViolation, "Not possible to have a dedicated route for account %q between those servers", account)
+	return link.RefusalError(protocol.ProtocolViolation, "Not possible to have a dedicated route for account %q between those servers", account)
 }
 
 func (c *Conn) stopAuthTimer() {

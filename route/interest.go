@@ -46,7 +46,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 		i.Origin = cmp.Or(s.Origin(), core.NoOrigin)
 	}
 	acc := s.Account()
-	all := m.tallies.Of(acc)
+	all := m.tallies.ForAccount(acc)
 	before, now := all.Add(i, by)
 	if !i.NeedsUpdate(before, now) {
 		return
@@ -109,7 +109,7 @@ func (c *Conn) hasOverdueProbe() bool {
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n int32)) {
 	s := m.settings()
 	acc.WithInterestLock(func() {
-		for i, n := range m.tallies.Of(acc) {
+		for i, n := range m.tallies.ForAccount(acc) {
 			if s.Import.MaySubscribe(i.Subject, "") && s.Export.MaySubscribe(i.Subject, "") {
 				fn(i, n)
 			}
@@ -126,7 +126,7 @@ func (c *Conn) sendInitialInterest() {
 		}
 		acc.WithInterestLock(func() {
 			if !c.sentAccounts.add(acc) {
-				c.sendAllInterest(acc, c.manager.tallies.Of(acc))
+				c.sendAllInterest(acc, c.manager.tallies.ForAccount(acc))
 			}
 		})
 	}
@@ -142,7 +142,7 @@ func (c *Conn) carriesInterest(account string) bool {
 	return false
 }
 
-func (c *Conn) sendAllInterest(acc *core.Account, all link.Tally) {
+func (c *Conn) sendAllInterest(acc *core.Account, all link.InterestCounts) {
 	var lines []byte
 	for i, n := range all {
 		lines = c.appendInterest(lines, acc, i, n)

@@ -55,7 +55,7 @@ type Manager struct {
 	*link.Acceptor
 	deps            Deps
 	currentSettings atomic.Pointer[Settings]
-	tallies         link.Tallies // subscription counts by account and subject, as announced to the cluster
+	tallies         link.InterestCountsByAccount // subscription counts by account and subject, as announced to the cluster
 
 	mu            sync.Mutex             // guards the fields below
 	peers         map[string]*peer       // by server id

@@ -53,8 +53,8 @@ func (p *peer) conns() []*Conn {
 	return list
 }
 
-// freeSlot returns the first pool slot without a connection, -1 if there is none.
-func (p *peer) freeSlot() int { return slices.Index(p.slots, nil) }
+// firstFreeSlot returns the first pool slot without a connection, -1 if there is none.
+func (p *peer) firstFreeSlot() int { return slices.Index(p.slots, nil) }
 
 // connFor returns the connection on which this server sends its subscriptions in an account to the peer. It returns nil
 // while that connection is down; no other connection is used in its place. [route.md 7.4]
@@ -62,15 +62,15 @@ func (p *peer) connFor(account string) *Conn {
 	switch {
 	case !p.pooled:
 		return p.slots[0]
-	case p.settings.isDedicated(account):
+	case p.settings.hasDedicatedRoute(account):
 		return p.dedicated[account]
 	}
 	return p.slots[Slot(account, p.settings.PoolSize)]
 }
 
-// replace returns a copy of the peer in which replacement takes the place of c, as a pool connection or as a dedicated
-// connection. A nil replacement leaves that place empty.
-func (p *peer) replace(c, replacement *Conn) *peer {
+// withConnReplaced returns a copy of the peer in which replacement takes the place of c, as a pool connection or as a
+// dedicated connection. A nil replacement leaves that place empty.
+func (p *peer) withConnReplaced(c, replacement *Conn) *peer {
 	n := &peer{id: p.id, settings: p.settings, pooled: p.pooled, slots: slices.Clone(p.slots), dedicated: make(map[string]*Conn)}
 	for acc, d := range p.dedicated {
 		n.dedicated[acc] = d
@@ -120,7 +120,7 @@ func (m *Manager) missingConn(serverID, account string) (connected, missing bool
 	case account != "":
 		return true, p.dedicated[account] == nil
 	}
-	return true, p.freeSlot() >= 0
+	return true, p.firstFreeSlot() >= 0
 }
 
 // claimSlot assigns c to a slot among the connections to the server with the given id. If this server dialed, c gets
@@ -132,7 +132,7 @@ func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Co
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.settings()
-	if !c.fitsSettings(s) {
+	if !c.isValidUnderSettings(s) {
 		return nil, false, false
 	}
 	p := m.peers[id]
@@ -141,7 +141,7 @@ func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Co
 		p = &peer{id: id, settings: s, pooled: yes, slots: make([]*Conn, size)}
 	}
 	if c.url != nil && c.dedicatedAccount == "" && p.pooled {
-		if c.slot = p.freeSlot(); c.slot < 0 {
+		if c.slot = p.firstFreeSlot(); c.slot < 0 {
 			c.slot = 0
 			return nil, false, false
 		}
@@ -150,11 +150,11 @@ func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Co
 		return nil, false, false
 	}
 	old := p.connInSlotOf(c)
-	if old != nil && !replaces(c, old, greater) {
+	if old != nil && !shouldReplaceConn(c, old, greater) {
 		return nil, false, false
 	}
 	first = c.dedicatedAccount == "" && p.poolEmpty()
-	m.peers[id] = p.replace(c, c)
+	m.peers[id] = p.withConnReplaced(c, c)
 	m.everConnected = m.everConnected || first
 	m.publishPeersLocked()
 	return old, first, true
@@ -169,7 +169,7 @@ func (m *Manager) releaseSlot(c *Conn, serverID string) (lastOfPool, last bool) 
 	if p == nil || c.slot >= len(p.slots) || p.connInSlotOf(c) != c {
 		return false, false
 	}
-	p = p.replace(c, nil)
+	p = p.withConnReplaced(c, nil)
 	m.peers[serverID] = p
 	if last = len(p.conns()) == 0; last {
 		delete(m.peers, serverID)

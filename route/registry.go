@@ -26,12 +26,12 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	if c.url != nil {
 		own := m.info()
 		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicatedAccount, c.gossipMode
-		c.conn.Send(c.traceDomains.Handshake(own))
+		c.conn.Send(c.traceDomains.RecordHandshakeInfo(own))
 	}
 	c.registered = true
 	c.open.Store(true)
 	// A reload may have changed the credentials or the tracing domain during the handshake.
-	c.renewLogin()
+	c.resendConnectIfChanged()
 	c.traceDomains.Announce(c.conn, m.deps.Info)
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
@@ -69,9 +69,9 @@ func (c *Conn) setFormat(info *protocol.Info) {
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 
-// replaces reports whether newConn takes the slot of oldConn, an earlier connection to the same server. ownIDIsGreater
-// is true if this server's id is greater than the other server's.
-func replaces(newConn, oldConn *Conn, ownIDIsGreater bool) bool {
+// shouldReplaceConn reports whether newConn takes the slot of oldConn, an earlier connection to the same server.
+// ownIDIsGreater is true if this server's id is greater than the other server's.
+func shouldReplaceConn(newConn, oldConn *Conn, ownIDIsGreater bool) bool {
 	dialedByGreater := func(c *Conn) bool { return (c.url != nil) == ownIDIsGreater }
 	return dialedByGreater(newConn) && !dialedByGreater(oldConn)
 }
@@ -121,7 +121,7 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 		c.manager.deps.GatewayGossip(info)
 		return nil
 	case info.ServerID != known.ServerID:
-		c.manager.dialGossiped(info)
+		c.manager.dialGossipedServer(info)
 	default:
 		c.info.Store(info)
 		c.manager.deps.URLsChanged()

@@ -21,7 +21,7 @@ func (m *Manager) Apply(next *Settings) {
 	if old.sameHandshake(next) {
 		for _, p := range m.peers {
 			gone = append(gone, slices.DeleteFunc(p.conns(), func(c *Conn) bool {
-				return c.fitsSettings(next)
+				return c.isValidUnderSettings(next)
 			})...)
 		}
 	} else {
@@ -35,24 +35,24 @@ func (m *Manager) Apply(next *Settings) {
 		}
 	}
 	for _, c := range m.Conns() {
-		c.renewLogin()
+		c.resendConnectIfChanged()
 	}
 	m.deps.URLsChanged()
 }
 
-// renewLogin sends a new CONNECT on a dialed connection if this server's credentials have changed. That keeps the
-// connection open when the other server stops accepting the old credentials. If the other server's certificate is no
-// longer trusted, renewLogin closes the connection instead. It does nothing during the handshake, when the connection
-// may be switching to compression.
-func (c *Conn) renewLogin() {
+// resendConnectIfChanged sends a new CONNECT on a dialed connection if this server's credentials have changed. That
+// keeps the connection open when the other server stops accepting the old credentials. If the other server's
+// certificate is no longer trusted, resendConnectIfChanged closes the connection instead. It does nothing during the
+// handshake, when the connection may be switching to compression.
+func (c *Conn) resendConnectIfChanged() {
 	if c.url != nil && c.open.Load() {
 		c.login.SendConnect(c.conn, c.buildConnect, c.manager.deps.Trust)
 	}
 }
 
-// fitsSettings reports whether a connection is still valid under the settings s, which may differ from those it was
-// created with if a reload has happened since.
-func (c *Conn) fitsSettings(s *Settings) bool {
+// isValidUnderSettings reports whether a connection is still valid under the settings s, which may differ from those it
+// was created with if a reload has happened since.
+func (c *Conn) isValidUnderSettings(s *Settings) bool {
 	return c.settings.sameHandshake(s) && (!c.configured || s.findRoute(c.url) != nil)
 }
 

@@ -74,7 +74,7 @@ func (s *Settings) tlsName(t *dialTarget) string {
 	return netx.TLSServerName(t.url.Hostname(), hosts)
 }
 
-// isDedicated reports whether an account is configured to have dedicated route connections.
-func (s *Settings) isDedicated(account string) bool {
+// hasDedicatedRoute reports whether an account is configured to have dedicated route connections.
+func (s *Settings) hasDedicatedRoute(account string) bool {
 	return s.PoolSize > 0 && slices.Contains(s.DedicatedAccounts, account)
 }

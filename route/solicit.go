@@ -155,7 +155,7 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 	// A configured route normally waits an extra second before it is dialed again. Skip that wait in two cases: a
 	// reload closed the connection to make it reconnect, or the connection led to this server itself and the next
 	// address should be tried.
-	atOnce := reason == protocol.RouteRemoved || t.lastConn.ledToSelf()
+	atOnce := reason == protocol.RouteRemoved || t.lastConn.isRouteToSelf()
 	return t.manager.settings().retryDelay(t.configured && !atOnce || t.lastConn.unauthorized, failures), true
 }
 
@@ -205,9 +205,9 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	case c.dedicationRefused.Load():
 		return false
 	case t.serverID != "":
-		return c.registered || m.Pause(dialPause)
-	case c.ledToSelf():
-		return t.dialer.MarkSelf(t.url.Hostname())
+		return c.registered || m.SleepUnlessStopped(dialPause)
+	case c.isRouteToSelf():
+		return t.dialer.MarkLastAddressAsSelf(t.url.Hostname())
 	case !t.configured && reason == protocol.ClusterNameConflict:
 		// Retry a few times, because one of the two servers may yet adopt the other's cluster name.
 		t.nameConflicts++
@@ -215,26 +215,26 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 	case !t.configured && reason != protocol.DuplicateRoute && !c.registered:
 		// If the other server requires credentials, it may have refused them only because a password change is under
 		// way. Retry, because no further gossip will announce that server.
-		return c.authRequiredBy != "" && m.Pause(dialPause) && !m.hasRouteTo(c.authRequiredBy)
+		return c.authRequiredBy != "" && m.SleepUnlessStopped(dialPause) && !m.hasRouteTo(c.authRequiredBy)
 	case !t.configured && reason == protocol.DuplicateRoute:
 		// When two servers dial each other at once, both connections may be closed as duplicates. Wait, and dial again
 		// if no route to the server is left.
-		return m.Pause(dialPause) && !m.hasRouteTo(info.ServerID)
+		return m.SleepUnlessStopped(dialPause) && !m.hasRouteTo(info.ServerID)
 	}
 	for info != nil {
 		if _, lacks := m.missingConn(info.ServerID, ""); lacks || !m.isWanted(t) {
 			break
 		}
-		if !m.Pause(dialPause) {
+		if !m.SleepUnlessStopped(dialPause) {
 			return false
 		}
 	}
 	return true
 }
 
-// ledToSelf reports whether a closed connection led to this server itself. That case is recognized by the close reason
-// DuplicateRoute together with the absence of a stored INFO.
-func (c *Conn) ledToSelf() bool {
+// isRouteToSelf reports whether a closed connection led to this server itself. That case is recognized by the close
+// reason DuplicateRoute together with the absence of a stored INFO.
+func (c *Conn) isRouteToSelf() bool {
 	reason, _ := c.conn.Closed()
 	return reason == protocol.DuplicateRoute && c.info.Load() == nil
 }
@@ -261,7 +261,7 @@ func (m *Manager) dialOtherAddresses(t *dialTarget) {
 	// Copy the URL, because a reload may replace t.url while the goroutine runs.
 	configured := *t.url
 	m.deps.Broker.Go("dial route", func() {
-		if !m.Pause(dialPause) {
+		if !m.SleepUnlessStopped(dialPause) {
 			return
 		}
 		linked := make(map[string]bool)

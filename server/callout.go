@@ -27,10 +27,10 @@ func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Au
 	}
 	s.calloutRequester = asker
 	if trust == nil {
-		s.callout = callout.NewStatic(s.auth, asker, s.calloutRules(opts))
+		s.callout = callout.NewConfigAuthenticator(s.auth, asker, s.calloutRules(opts))
 		return s.callout, nil
 	}
-	s.wireOperators(opts, trust)
+	s.initOperatorMode(opts, trust)
 	s.operators.manager.SetDelegate(func(c *core.Conn, req *protocol.Connect, d operator.Delegation) (*jwt.UserClaims, error) {
 		return asker.RequestUser(c, req, callout.Target{Account: d.Account, Issuer: d.ID, XKey: d.XKey, UserClaims: d.UserClaims, MaySign: d.MaySign})
 	})

@@ -39,9 +39,9 @@ func (s *Server) ExportSpans(e SpanExporter) { s.exporter = e }
 // exportTimeout is how long a shutdown waits for the OpenTelemetry collector to accept the remaining spans. [O-33]
 const exportTimeout = 5 * time.Second
 
-// startExport starts the export of spans, if it is configured.
-func (s *Server) startExport(opts *Options) error {
-	apply, err := s.prepareExport(opts)
+// startSpanExport starts the export of spans, if it is configured.
+func (s *Server) startSpanExport(opts *Options) error {
+	apply, err := s.prepareSpanExport(opts)
 	if err != nil {
 		return err
 	}
@@ -49,9 +49,9 @@ func (s *Server) startExport(opts *Options) error {
 	return nil
 }
 
-// prepareExport validates the options for span export, and returns a function that applies them. That function also
+// prepareSpanExport validates the options for span export, and returns a function that applies them. That function also
 // applies the standing watches, which depend on whether spans are exported.
-func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
+func (s *Server) prepareSpanExport(opts *Options) (apply func(), err error) {
 	if s.exporter == nil {
 		return func() {
 			if opts.OTLP != nil && !opts.OTLP.Off {
@@ -75,8 +75,8 @@ func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 	}, nil
 }
 
-// stopExport flushes the buffered spans. It is called at shutdown, once no more messages can be published.
-func (s *Server) stopExport() {
+// stopSpanExport flushes the buffered spans. It is called at shutdown, once no more messages can be published.
+func (s *Server) stopSpanExport() {
 	if s.exporter != nil {
 		s.exporter.Close(exportTimeout)
 	}

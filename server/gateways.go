@@ -18,7 +18,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		return nil
 	}
 	return gateway.New(gateway.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillGatewayInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.inCluster,
+		Broker: s.broker, Info: newInfoFunc(s.fillGatewayInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.isClusterMember,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
 		CheckStaple: s.stapleCheck(revocation.KindGateway), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
@@ -95,8 +95,8 @@ func (s *Server) peerGatewayURLs() (urls []string) {
 	return urls
 }
 
-// inCluster reports whether the named server is this server or one of its route peers.
-func (s *Server) inCluster(name string) bool {
+// isClusterMember reports whether the named server is this server or one of its route peers.
+func (s *Server) isClusterMember(name string) bool {
 	if name == s.Name() {
 		return true
 	}

@@ -1,8 +1,8 @@
 package server
 
-// reloadCapacity applies the reloaded storage limits and server tags to JetStream. A limit that is not configured
-// keeps its current value, normally the default that was computed at startup. [C-18]
-func (s *Server) reloadCapacity(next *Options) {
+// reloadJetStreamCapacity applies the reloaded storage limits and server tags to JetStream. A limit that is not
+// configured keeps its current value, normally the default that was computed at startup. [C-18]
+func (s *Server) reloadJetStreamCapacity(next *Options) {
 	e := s.jetstream.Load()
 	if e == nil {
 		return

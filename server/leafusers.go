@@ -22,7 +22,7 @@ func (a *leafAuth) authenticate(c *core.Conn, said *protocol.LinkConnect) (*core
 
 // checkCredentials checks the credentials in a leafnode's CONNECT. The caller checks the proxy signature.
 func (a *leafAuth) checkCredentials(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
-	if own := a.server.leafRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
+	if own := a.server.leafAuthRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
 		return auth.New(own).Authenticate(c, &said.Connect)
 	}
 	if a.server.webSocket != nil && netx.IsWebSocket(c.Transport()) {
@@ -32,8 +32,8 @@ func (a *leafAuth) checkCredentials(c *core.Conn, said *protocol.LinkConnect) (*
 	return a.proxyAuth.Next.Authenticate(c, &said.Connect)
 }
 
-// leafRules returns the authentication rules of the leafnodes block, or nil if leafnodes authenticate like clients.
-func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
+// leafAuthRules returns the authentication rules of the leafnodes block, or nil if leafnodes authenticate like clients.
+func (s *Server) leafAuthRules(opts *Options, clients *auth.Rules) *auth.Rules {
 	l := &opts.LeafNode
 	account := func(name string) *core.Account { return s.broker.Account(cmp.Or(name, core.GlobalAccount)) }
 	single := &auth.User{Name: cmp.Or(l.Username, l.Nkey), Password: l.Password, Account: account(l.Account), ProxyRequired: l.ProxyRequired}
@@ -64,7 +64,7 @@ func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 
 // rulesForLeaf returns the rules by which the leafnode c was authenticated.
 func (s *Server) rulesForLeaf(c *core.Conn, opts *Options, clients *auth.Rules) *auth.Rules {
-	if own := s.leafRules(opts, clients); own != nil {
+	if own := s.leafAuthRules(opts, clients); own != nil {
 		return own
 	}
 	return authRulesFor(c, opts, clients)

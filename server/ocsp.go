@@ -56,16 +56,16 @@ func (s *Server) newRevocationManager(opts *Options) (*revocation.Manager, error
 	}, opts)
 }
 
-// startRevocation fetches the initial OCSP staples.
-func (s *Server) startRevocation(*Options) error {
+// startOCSP fetches the initial OCSP staples.
+func (s *Server) startOCSP(*Options) error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	return s.revocation.Start()
 }
 
-// prepareRevocation prepares OCSP for a reload. It replaces the TLS configurations in the new options, next, with
+// prepareOCSPReload prepares OCSP for a reload. It replaces the TLS configurations in the new options, next, with
 // configurations that perform OCSP stapling and checks, and fetches their staples.
-func (s *Server) prepareRevocation(next *Options) (*revocation.Plan, error) {
+func (s *Server) prepareOCSPReload(next *Options) (*revocation.Plan, error) {
 	plan, err := s.revocation.Prepare(next)
 	if err != nil {
 		return nil, err

@@ -37,9 +37,9 @@ const (
 	defaultResolverCacheTTL   = time.Hour
 )
 
-// trustOperators parses the operators in the options, and sets the options that follow from their claims, such as the
-// system account and the resolver. It returns nil if there are no operators. Call it before SetDefaults.
-func trustOperators(opts *Options) (*operator.Trust, error) {
+// loadTrustedOperators parses the operators in the options, and sets the options that follow from their claims, such as
+// the system account and the resolver. It returns nil if there are no operators. Call it before SetDefaults.
+func loadTrustedOperators(opts *Options) (*operator.Trust, error) {
 	if err := checkSentinel(opts); err != nil || !hasOperators(opts) {
 		return nil, err
 	}
@@ -126,8 +126,8 @@ func hasOperators(opts *Options) bool {
 	return len(opts.Operators) > 0 || len(opts.TrustedOperators) > 0 || len(opts.TrustedKeys) > 0
 }
 
-// wireOperators creates the account manager for operator mode. The resolver is opened later, by startOperators.
-func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
+// initOperatorMode creates the account manager for operator mode. The resolver is opened later, by startOperatorMode.
+func (s *Server) initOperatorMode(opts *Options, trust *operator.Trust) {
 	system := opts.SystemAccount
 	if opts.NoSystemAccount {
 		system = ""
@@ -141,9 +141,9 @@ func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 	})}
 }
 
-// startOperators opens the account resolver and loads the system account. The resolver is handed to the account
+// startOperatorMode opens the account resolver and loads the system account. The resolver is handed to the account
 // manager only after the JWTs of resolver_preload have been stored in it.
-func (s *Server) startOperators() error {
+func (s *Server) startOperatorMode() error {
 	o := s.operators
 	if o == nil {
 		return nil
@@ -163,7 +163,7 @@ func (s *Server) startOperators() error {
 	if err != nil {
 		return err
 	}
-	if err := s.preload(opts.Resolver, store); err != nil {
+	if err := s.preloadAccountJWTs(opts.Resolver, store); err != nil {
 		return err
 	}
 	source := operator.Source{Store: store}
@@ -273,9 +273,10 @@ type preloader interface {
 	Preload(id, token string) error
 }
 
-// preload stores the JWTs of resolver_preload in the resolver, unless the resolver has newer ones. An invalid JWT,
-// such as one signed by a previous operator, affects only its own account, whose users then cannot connect.
-func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
+// preloadAccountJWTs stores the JWTs of resolver_preload in the resolver, unless the resolver has newer ones. An
+// invalid JWT, such as one signed by a previous operator, affects only its own account, whose users then cannot
+// connect.
+func (s *Server) preloadAccountJWTs(r *conf.Resolver, store operator.Store) error {
 	s.operators.preloadedAccounts = slices.Collect(maps.Keys(r.Preload))
 	for id, token := range r.Preload {
 		err := s.operators.manager.CheckToken(id, token)
@@ -295,15 +296,15 @@ func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
 	return nil
 }
 
-// reloadOperators applies two reloaded settings: the pinned accounts and, for a memory resolver, the JWTs of
+// reloadOperatorMode applies two reloaded settings: the pinned accounts and, for a memory resolver, the JWTs of
 // resolver_preload. If any accounts are pinned, only their users may connect.
-func (s *Server) reloadOperators(next *Options) {
+func (s *Server) reloadOperatorMode(next *Options) {
 	o := s.operators
 	if o == nil {
 		return
 	}
-	o.manager.SetPinned(next.PinnedAccounts)
-	// If the resolver is not open yet, startOperators will preload the new JWTs.
+	o.manager.SetPinnedAccounts(next.PinnedAccounts)
+	// If the resolver is not open yet, startOperatorMode will preload the new JWTs.
 	if next.Resolver.Type != "memory" || !o.manager.IsOpen() {
 		return
 	}
@@ -338,8 +339,8 @@ func (s *Server) dropAccounts(next *Options) {
 	o.manager.DropAccounts(gone, protocol.ErrAuthorization)
 }
 
-// stopOperators stops the account manager and the account resolver.
-func (s *Server) stopOperators() {
+// stopOperatorMode stops the account manager and the account resolver.
+func (s *Server) stopOperatorMode() {
 	o := s.operators
 	if o == nil {
 		return

@@ -43,7 +43,7 @@ var (
 // password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in their
 // TLS handshake, or are about to send credentials, are skipped here; they call keepIfTrusted later. [C-18]
 func (s *Server) closeUntrustedConns(old, next *Options) {
-	routes, gateways := passwordCheck(next.Cluster.Users()), passwordCheck(next.Gateway.Users())
+	routes, gateways := cachedCredentialsCheck(next.Cluster.Users()), cachedCredentialsCheck(next.Gateway.Users())
 	s.broker.Conns(func(c *core.Conn) bool {
 		var presented *link.Credentials // nil unless c is an incoming link that has sent CONNECT
 		var accepts func(link.Credentials) bool
@@ -82,9 +82,9 @@ func (s *Server) closeUntrustedConn(c *core.Conn, why error) {
 	}
 }
 
-// passwordCheck returns a function that calls acceptsLinkCredentials and caches the results, so that all connections of a route
-// pool together need only one bcrypt comparison.
-func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
+// cachedCredentialsCheck returns a function that calls acceptsLinkCredentials and caches the results, so that all
+// connections of a route pool together need only one bcrypt comparison.
+func cachedCredentialsCheck(users []conf.LinkUser) func(link.Credentials) bool {
 	accepted := make(map[link.Credentials]bool)
 	return func(c link.Credentials) bool {
 		ok, checked := accepted[c]

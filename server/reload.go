@@ -64,7 +64,7 @@ func (s *Server) reload(old *Options) error {
 // replaceOptions switches the server from the options in old to those in next. It validates the new options completely
 // before it changes anything.
 func (s *Server) replaceOptions(old, next *Options) error {
-	if _, err := trustOperators(next); err != nil {
+	if _, err := loadTrustedOperators(next); err != nil {
 		return err
 	}
 	next.SetDefaults()
@@ -80,7 +80,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 		return err
 	}
 	// This replaces the TLS configurations in next, so it must come before anything that uses them.
-	ocsp, err := s.prepareRevocation(next)
+	ocsp, err := s.prepareOCSPReload(next)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err != nil {
 		return err
 	}
-	export, err := s.prepareExport(next)
+	export, err := s.prepareSpanExport(next)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	s.revocation.Apply(ocsp)
 	s.applyOptions(old, next, st)
 	export()
-	s.applyLinks(links)
+	s.applyLinkSettings(links)
 	s.closeUntrustedConns(old, next)
 	s.logUnusedOptions(next)
 	s.logTraceDomainNotices()
@@ -119,7 +119,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
-	s.reloadCapacity(next)
+	s.reloadJetStreamCapacity(next)
 	if err := s.enableJetStream(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
@@ -133,7 +133,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 			}
 		}
 	}
-	s.reloadOperators(next)
+	s.reloadOperatorMode(next)
 	s.reloadSentinelAndResolverTLS(next)
 	s.reloadCallout(next)
 	s.clients.Apply(clientSettings(next, st.rules))
@@ -142,7 +142,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 		if s.isOperatorGrant(c.Grant()) {
 			return
 		}
-		if e := rules.Recheck(was, c, c.Connect()); e != nil {
+		if e := rules.RecheckConn(was, c, c.Connect()); e != nil {
 			c.Fail(e)
 		} else if g := rules.UpdatedGrant(c.Grant()); g != nil {
 			c.Peer().Regrant(s.restrictCalloutGrant(g))
@@ -187,7 +187,7 @@ func newLinkSettings(opts *Options) (l linkSettings, err error) {
 	return l, err
 }
 
-func (s *Server) applyLinks(l linkSettings) {
+func (s *Server) applyLinkSettings(l linkSettings) {
 	if s.routes != nil {
 		s.routes.Apply(l.routes)
 	}
@@ -247,8 +247,8 @@ func (s *Server) updateProcessFiles(old, next *Options) {
 	}
 }
 
-// loadedAt returns when the current options were loaded.
-func (s *Server) loadedAt() time.Time { return time.Unix(0, s.optionsLoadedAt.Load()) }
+// configLoadTime returns when the current options were loaded.
+func (s *Server) configLoadTime() time.Time { return time.Unix(0, s.optionsLoadedAt.Load()) }
 
 // configDigest returns the digest of the configuration file, or "" if there is no such file.
 func (s *Server) configDigest() string { return s.getOpts().Digest }

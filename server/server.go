@@ -44,11 +44,11 @@ type Server struct {
 	goroutines       *group.Group
 	broker           *core.Broker
 	auth             *auth.Authenticator
-	operators        *operatorMode      // nil unless in operator mode
-	callout          *callout.Static    // auth callout from the configuration; nil in operator mode
-	calloutRequester *callout.Requester // sends requests to auth callout services
-	clients          *client.Server     // serves TCP and in-process clients
-	webSocket        *webSocketServer   // nil without a WebSocket listener
+	operators        *operatorMode                // nil unless in operator mode
+	callout          *callout.ConfigAuthenticator // auth callout from the configuration; nil in operator mode
+	calloutRequester *callout.Requester           // sends requests to auth callout services
+	clients          *client.Server               // serves TCP and in-process clients
+	webSocket        *webSocketServer             // nil without a WebSocket listener
 	monitor          *monitor.Monitor
 	system           *system.System   // nil without a system account
 	jwtLimits        sync.Map         // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream
@@ -74,7 +74,7 @@ type Server struct {
 	stopped   chan struct{} // closed when Shutdown is done
 
 	mu                 sync.Mutex // guards the fields below
-	state              state
+	state              lifecycleState
 	clientListener     net.Listener
 	http               *httpServer    // monitoring server; nil without a monitoring port
 	profile            *httpServer    // pprof server; nil unless prof_port is set
@@ -93,11 +93,11 @@ type Server struct {
 	standingWatches map[standingWatch]*core.Watch
 }
 
-// state is the stage of a server's lifecycle.
-type state int
+// lifecycleState is the stage of a server's lifecycle.
+type lifecycleState int
 
 const (
-	stateNew state = iota
+	stateNew lifecycleState = iota
 	stateRunning
 	stateLameDuck
 	stateStopping
@@ -114,7 +114,7 @@ func NewServer(opts *Options) (*Server, error) {
 			return nil, fmt.Errorf("cluster: %w", err)
 		}
 	}
-	trust, err := trustOperators(opts)
+	trust, err := loadTrustedOperators(opts)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func NewServer(opts *Options) (*Server, error) {
 	own := *opts
 	s.options.Store(&own)
 	s.optionsLoadedAt.Store(s.startTime.UnixNano())
-	if err := s.wire(&own, trust); err != nil {
+	if err := s.buildComponents(&own, trust); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -206,7 +206,7 @@ func (s *Server) start() error {
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}
-	for _, start := range []func(*Options) error{s.startRevocation, s.startProfiling, s.startMonitoring} {
+	for _, start := range []func(*Options) error{s.startOCSP, s.startProfiling, s.startMonitoring} {
 		if err := start(opts); err != nil {
 			return err
 		}
@@ -214,11 +214,11 @@ func (s *Server) start() error {
 	if err := s.startSystem(opts); err != nil {
 		return err
 	}
-	if err := s.startExport(opts); err != nil {
+	if err := s.startSpanExport(opts); err != nil {
 		return err
 	}
 	// Open the account resolver before JetStream starts, because the accounts of stored streams must be loaded.
-	if err := s.startOperators(); err != nil {
+	if err := s.startOperatorMode(); err != nil {
 		return err
 	}
 	wait, err := s.resumeJetStreamRole(opts)

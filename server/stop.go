@@ -41,7 +41,7 @@ func (s *Server) Shutdown() {
 	if s.system != nil {
 		s.system.Stop()
 	}
-	s.stopOperators()
+	s.stopOperatorMode()
 	s.calloutRequester.Stop()
 	if s.routes != nil {
 		s.routes.Stop()
@@ -55,7 +55,7 @@ func (s *Server) Shutdown() {
 	hung := time.AfterFunc(stopWarnAfter, func() { s.log.Warnf("Shutdown still waits for: %v", s.goroutines) })
 	s.goroutines.Wait()
 	hung.Stop()
-	s.stopExport()
+	s.stopSpanExport()
 	s.removePortsFile(s.getOpts().PortsFileDir)
 	s.removeEmptyStoreDir()
 	s.log.Noticef("Server Exiting..")

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// wire builds the parts of a server and connects them to each other.
-func (s *Server) wire(opts *Options, trust *operator.Trust) error {
+// buildComponents builds the parts of a server and connects them to each other.
+func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker = core.New(s.goroutines, s.log)
 	s.broker.SetNoStall(opts.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
@@ -37,7 +37,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		return err
 	}
 	s.monitor = monitor.New(monitor.Source{
-		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.loadedAt, ConfigDigest: s.configDigest,
+		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.configLoadTime, ConfigDigest: s.configDigest,
 		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.monitoredStreams,
 		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,

@@ -29,7 +29,7 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 		dst = r.appendEvent(dst, &r.events[i], start)
 	}
 	dst = append(dst, ']')
-	if r.marksMidge(s) {
+	if r.midgeFieldValue(s) {
 		dst = append(dst, `,"midge":true`...)
 	}
 	if r.export != nil {
@@ -38,9 +38,9 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 	return append(dst, '}')
 }
 
-// marksMidge returns the value of [Message.Midge]. The value is false for an opaque domain, which has an empty server
-// id.
-func (r *Recorder) marksMidge(s *Server) bool { return r.headers.Detail && s.ID != "" }
+// midgeFieldValue returns the value of [Message.Midge]. The value is false for an opaque domain, which has an empty
+// server id.
+func (r *Recorder) midgeFieldValue(s *Server) bool { return r.headers.Detail && s.ID != "" }
 
 // appendRequest appends the members of the JSON object "request", which describes the traced message. [T-20]
 func (r *Recorder) appendRequest(dst []byte) []byte {

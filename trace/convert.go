@@ -10,7 +10,7 @@ func (r *Recorder) Message(s *Server) *Message {
 		Server:  s.Info(),
 		Request: Request{Header: r.headers.toMap(), Size: r.size},
 		Hops:    r.hops,
-		Midge:   r.marksMidge(s),
+		Midge:   r.midgeFieldValue(s),
 		Events:  make([]Event, len(r.events)),
 	}
 	for i := range r.events {

@@ -33,12 +33,12 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(r.rank(a), r.rank(b)) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(r.truncationRank(a), r.truncationRank(b)) })
 	kept, start := 0, r.start.Local()
 	for _, i := range order {
 		scratch = r.appendEvent(scratch[:0], &r.events[i], start)
 		if space -= len(scratch) + len(","); space < 0 {
-			if r.rank(i) == rankRequired {
+			if r.truncationRank(i) == rankRequired {
 				return dst, false
 			}
 			break
@@ -66,9 +66,9 @@ const (
 	rankDelivered         // successful deliveries to clients
 )
 
-// rank returns the rank of event i, which decides whether the event survives truncation. A stream export that is
-// followed by an egress to a client has the rank of that egress.
-func (r *Recorder) rank(i int) int {
+// truncationRank returns the rank of event i, which decides whether the event survives truncation. A stream export that
+// is followed by an egress to a client has the rank of that egress.
+func (r *Recorder) truncationRank(i int) int {
 	e := &r.events[i]
 	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].connKind.isLink() {
 		e = &r.events[i+1]

@@ -71,7 +71,7 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 		if name == ParentHeader && announcement == "" {
 			announcement = value
 		}
-		c.offer(name, value)
+		c.considerHeader(name, value)
 	}
 	e.Position = Origin
 	if fromLink && IsPosition(h.Hop) {

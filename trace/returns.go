@@ -43,7 +43,7 @@ func NewReturns() *Returns {
 func (r *Returns) Expect(hop string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mark(hop, hopExpected)
+	r.setHopFlag(hop, hopExpected)
 }
 
 // Seal records that this server will forward the message no further. It returns true if no trace message is
@@ -70,11 +70,11 @@ func (r *Returns) Returned(body []byte) bool {
 	if hop == "" {
 		return false
 	}
-	r.mark(hop, hopArrived)
+	r.setHopFlag(hop, hopArrived)
 	for i := range m.Events {
 		e := &m.Events[i]
 		if e.Type == EgressType && e.Hop != "" && e.Error == "" {
-			r.mark(e.Hop, hopExpected)
+			r.setHopFlag(e.Hop, hopExpected)
 		}
 	}
 	return r.complete()
@@ -82,8 +82,8 @@ func (r *Returns) Returned(body []byte) bool {
 
 func (r *Returns) complete() bool { return r.sealed && r.outstanding == 0 && !r.overflowed }
 
-// mark sets a flag in the state of a hop id, and updates the number of outstanding trace messages.
-func (r *Returns) mark(hop string, as hopState) {
+// setHopFlag sets a flag in the state of a hop id, and updates the number of outstanding trace messages.
+func (r *Returns) setHopFlag(hop string, as hopState) {
 	was, known := r.state[hop]
 	if !known && len(r.state) >= maxTrackedHops {
 		r.overflowed = true

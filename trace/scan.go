@@ -58,7 +58,7 @@ type Headers struct {
 // header is considered only if external is true, which means that the account has a trace destination. [T-1] [T-10]
 func Wanted(hdr []byte, external bool) bool {
 	if !external {
-		return mentionsDest(hdr)
+		return containsTraceDest(hdr)
 	}
 	// A header name ends at a colon, so Nats-Trace-Dest and traceparent can both be found by looking backwards from
 	// each colon. That takes a single pass, and the block need not be converted to lower case.
@@ -104,10 +104,10 @@ func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 var crlfBytes = []byte("\r\n")
 
-// mentionsDest reports whether hdr contains "Trace-Dest". It is several times faster than bytes.Contains with the full
-// name, because it searches for the T, which is rarer in header blocks than the N of "Nats-". Scan checks the rest of
-// the header name.
-func mentionsDest(hdr []byte) bool {
+// containsTraceDest reports whether hdr contains "Trace-Dest". It is several times faster than bytes.Contains with the
+// full name, because it searches for the T, which is rarer in header blocks than the N of "Nats-". Scan checks the rest
+// of the header name.
+func containsTraceDest(hdr []byte) bool {
 	const afterT = "race-Dest"
 	for at := len(headerLine); at < len(hdr); at++ {
 		i := bytes.IndexByte(hdr[at:], 'T')

@@ -84,8 +84,9 @@ type traceparentSelector struct {
 	found   bool        // a valid context has been seen
 }
 
-// offer considers one header, and keeps its context if it is a valid traceparent that ranks above the current choice.
-func (c *traceparentSelector) offer(name, value string) {
+// considerHeader considers one header, and keeps its context if it is a valid traceparent that ranks above the current
+// choice.
+func (c *traceparentSelector) considerHeader(name, value string) {
 	if len(name) != len(TraceparentHeader) || !strings.EqualFold(name, TraceparentHeader) {
 		return
 	}
@@ -105,7 +106,7 @@ func (r *Request) Context() (SpanContext, bool) {
 	var c traceparentSelector
 	for name, values := range r.Header {
 		for _, v := range values {
-			c.offer(name, v)
+			c.considerHeader(name, v)
 		}
 	}
 	return c.context, c.found
@@ -119,6 +120,6 @@ func SampledContext(hdr []byte) (SpanContext, bool) {
 		if !ok {
 			return c.context, c.context.Sampled()
 		}
-		c.offer(name, value)
+		c.considerHeader(name, value)
 	}
 }

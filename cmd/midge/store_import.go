@@ -117,7 +117,7 @@ func checkPortFree(config string, o *conf.Options) error {
 
 // warnAboutNATSServers warns about running nats-server processes that use, or might use, the store directory dir.
 func (p *program) warnAboutNATSServers(list []jetstream.ImportResult, dir string, dry bool) {
-	users, unknown := process.StoreUsers("/proc", dir)
+	users, unknown := process.FindServersUsingStore("/proc", dir)
 	for _, name := range users {
 		if dry {
 			fmt.Fprintf(p.stdout, "%s uses these streams: stop it before the import\n", name)

@@ -39,7 +39,7 @@ func (m *Monitor) Handler(base string) http.Handler {
 	}
 	base = strings.Trim(base, "/")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer m.recoverRequest(w, r)
+		defer m.recoverHandlerPanic(w, r)
 		path, ok := cutBasePath(base, r.URL.Path)
 		if !ok {
 			http.NotFound(w, r)
@@ -64,8 +64,8 @@ func (m *Monitor) Handler(base string) http.Handler {
 	})
 }
 
-// recoverRequest, when deferred, sends an error response if the handler panics.
-func (m *Monitor) recoverRequest(w http.ResponseWriter, r *http.Request) {
+// recoverHandlerPanic, when deferred, sends an error response if the handler panics.
+func (m *Monitor) recoverHandlerPanic(w http.ResponseWriter, r *http.Request) {
 	value := recover()
 	if value == nil {
 		return

@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// StoreUsers finds the running nats-server processes that store their streams in dir. It reads their command lines from
-// procDir (normally /proc), and also their configuration files, because an idle server has no open files that would
-// reveal its directory. The second result lists the servers whose store directory could not be determined, for example
-// for lack of permission.
-func StoreUsers(procDir, dir string) (users, unknown []string) {
+// FindServersUsingStore finds the running nats-server processes that store their streams in dir. It reads their command
+// lines from procDir (normally /proc), and also their configuration files, because an idle server has no open files
+// that would reveal its directory. The second result lists the servers whose store directory could not be determined,
+// for example for lack of permission.
+func FindServersUsingStore(procDir, dir string) (users, unknown []string) {
 	processes, err := os.ReadDir(procDir)
 	if err != nil {
 		return nil, nil

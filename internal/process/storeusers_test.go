@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// StoreUsers recognizes a running nats-server by the store directory in its command line or configuration. This works
-// even if the server has no open files, or runs in a container.
+// FindServersUsingStore recognizes a running nats-server by the store directory in its command line or configuration.
+// This works even if the server has no open files, or runs in a container.
 func TestStoreUsers(t *testing.T) {
 	machine, proc := t.TempDir(), t.TempDir()
 	mkdir := func(path ...string) string {
@@ -76,12 +76,12 @@ func TestStoreUsers(t *testing.T) {
 	}
 
 	for _, dir := range []string{store, filepath.Join(store, "jetstream")} {
-		users, unknown := StoreUsers(proc, dir)
+		users, unknown := FindServersUsingStore(proc, dir)
 		if !slices.Equal(users, want) || !slices.Equal(unknown, wantUnknown) {
 			t.Errorf("%s is used by\n%q, want\n%q\nand perhaps by %q, want %q", dir, users, want, unknown, wantUnknown)
 		}
 	}
-	if users, unknown := StoreUsers(filepath.Join(proc, "none"), store); users != nil || unknown != nil {
+	if users, unknown := FindServersUsingStore(filepath.Join(proc, "none"), store); users != nil || unknown != nil {
 		t.Errorf("without /proc: %q, %q", users, unknown)
 	}
 }

@@ -116,7 +116,7 @@ type tarReader struct {
 
 // readContent returns the content of the current file. It returns an error if the file does not begin with firstByte,
 // or is larger than maxBytes.
-func (b *tarReader) readContent(name string, firstByte byte, maxBytes int64, reserve reserver) ([]byte, error) {
+func (b *tarReader) readContent(name string, firstByte byte, maxBytes int64, reserve reserveMemoryFunc) ([]byte, error) {
 	var head [1]byte
 	if _, err := io.ReadFull(b.archive, head[:]); err != nil {
 		return nil, fmt.Errorf("%w: %.300q: %w", ErrBackup, name, err)
@@ -208,7 +208,7 @@ func (b *tarReader) readBlockFile(file string) error {
 		b.blockIndex, err = parseBlockIndex(b.archive, b.reserveIndex)
 		return cmp.Or(b.reserveErr, err)
 	}
-	err = b.eachPiece(func(piece []byte) error {
+	err = b.eachBlockChunk(func(piece []byte) error {
 		if isCompressed(piece) {
 			if err := b.v.Memory.ReserveBuffer(maxDecompressedBytes); err != nil {
 				return err
@@ -235,8 +235,8 @@ func (b *tarReader) readBlockFile(file string) error {
 // Only releases before 2.9 write blocks that exceed this size.
 const pieceBytes = 17 << 20
 
-// eachPiece reads the current block and passes it to visit in pieces, which are split at record boundaries.
-func (b *tarReader) eachPiece(visit func([]byte) error) error {
+// eachBlockChunk reads the current block and passes it to visit in pieces, which are split at record boundaries.
+func (b *tarReader) eachBlockChunk(visit func([]byte) error) error {
 	b.blockBuf = b.blockBuf[:0]
 	for left, want := int(b.fileSize), pieceBytes; ; {
 		have, n := len(b.blockBuf), min(left, want-len(b.blockBuf))

@@ -173,7 +173,7 @@ func (r *partialBatch) prepare(s *Stream) error {
 	r.earlierMessages = make(map[string][]earlierMessage)
 	err := r.eachRemaining(func(m *store.Record, place uint64) error {
 		r.total = max(r.total, place)
-		if protocol.HeaderValue(m.Header, incrementHeader) != nil || rollsUp(m) {
+		if protocol.HeaderValue(m.Header, incrementHeader) != nil || isRollup(m) {
 			r.earlierMessages[string(m.Subject)] = nil
 		}
 		return nil
@@ -198,7 +198,7 @@ func (r *partialBatch) prepare(s *Stream) error {
 	return err
 }
 
-func rollsUp(m *store.Record) bool {
+func isRollup(m *store.Record) bool {
 	return strings.EqualFold(string(protocol.HeaderValue(m.Header, rollupHeader)), "sub")
 }
 
@@ -233,7 +233,7 @@ func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, la
 		if !ok && done >= skipBlocks {
 			return v.Message(m)
 		}
-		if rollsUp(m) {
+		if isRollup(m) {
 			for _, e := range list {
 				if done < skipBlocks {
 					break

@@ -111,7 +111,7 @@ func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 
 // readAssignments reads the meta group's snapshot, and applies the log entries after it.
 func (c *Cluster) readAssignments() error {
-	g, err := openGroup(c.groups, metaGroup, c.keys)
+	g, err := openGroupLog(c.groups, metaGroup, c.keys)
 	if err != nil {
 		return err
 	}

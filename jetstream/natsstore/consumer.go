@@ -29,7 +29,7 @@ const PendingBytes = 48
 //
 // In version 1, written before nats-server 2.2, the delivered sequences are relative to the ack floor, and pending
 // messages have no consumer sequence.
-func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
+func parseState(b []byte, reserve reserveMemoryFunc) (*store.ConsumerState, error) {
 	if len(b) < 2 || b[0] != commonMagic || b[1] < 1 || b[1] > 2 {
 		return nil, errMalformedState
 	}
@@ -153,7 +153,7 @@ func (s *Stream) readConsumer(name string) Consumer {
 		b, err = k.decryptFile(b)
 	}
 	if err == nil {
-		c.State, err = parseState(b, limitedReserver(maxIndexOrStateBytes))
+		c.State, err = parseState(b, reserveMemoryUpTo(maxIndexOrStateBytes))
 	}
 	c.StateErr = err
 	return c

@@ -81,7 +81,7 @@ func FuzzBlock(f *testing.F) {
 // Parsing any index, consumer state or source positions ends without a crash.
 func FuzzIndexes(f *testing.F) {
 	index := append([]byte{indexMagic, 4, 1, 40, 1, 2, 1, 2, 1, 3}, "a.b\x01\x01\x01\x01\x01\x28\x01\x00\x01\x00\x00\x00\x00\x0112345678"...)
-	if _, err := parseIndex(bufio.NewReader(bytes.NewReader(index)), limitedReserver(maxIndexOrStateBytes)); err != nil {
+	if _, err := parseIndex(bufio.NewReader(bytes.NewReader(index)), reserveMemoryUpTo(maxIndexOrStateBytes)); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(index)
@@ -89,13 +89,13 @@ func FuzzIndexes(f *testing.F) {
 	f.Add([]byte("\x16\x02\x01\x01\x03\x03\x01\x02\x01\x01\x00\x01\x01\x01"))
 	f.Add([]byte("\x01\x01\x00\x00\x00\x00\x00\x00\x00\x08\x00\x00\x00\x00\x00\x00\x00\x03S > >\x03\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if x, err := parseIndex(bufio.NewReader(bytes.NewReader(b)), limitedReserver(maxIndexOrStateBytes)); err == nil {
+		if x, err := parseIndex(bufio.NewReader(bytes.NewReader(b)), reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil {
 			x.isLive(x.last)
 		}
-		if x, err := parseBlockIndex(bytes.NewReader(b), limitedReserver(maxIndexOrStateBytes)); err == nil {
+		if x, err := parseBlockIndex(bytes.NewReader(b), reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil {
 			x.isLive(x.last)
 		}
-		if s, err := parseState(b, limitedReserver(maxIndexOrStateBytes)); err == nil {
+		if s, err := parseState(b, reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil {
 			s.Clone()
 		}
 		if list, _, err := parseSources(b); err == nil && len(list) > len(b) {

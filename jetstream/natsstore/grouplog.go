@@ -35,8 +35,8 @@ type groupLog struct {
 	snapshot    []byte // nil if there is no snapshot
 }
 
-// openGroup opens the log of the named Raft group. dir is the directory that contains all groups.
-func openGroup(dir fs.FS, group string, keys Keys) (*groupLog, error) {
+// openGroupLog opens the log of the named Raft group. dir is the directory that contains all groups.
+func openGroupLog(dir fs.FS, group string, keys Keys) (*groupLog, error) {
 	sub, err := fs.Sub(dir, group)
 	if err != nil {
 		return nil, err

@@ -86,7 +86,7 @@ func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 		defer func() { _ = again.Close() }()
 		plain = again
 	}
-	x, err := parseIndex(bufio.NewReaderSize(plain, 1<<16), limitedReserver(maxIndexOrStateBytes))
+	x, err := parseIndex(bufio.NewReaderSize(plain, 1<<16), reserveMemoryUpTo(maxIndexOrStateBytes))
 	if err != nil {
 		return nil
 	}
@@ -127,16 +127,16 @@ func (t *trailingChecksumVerifier) isValid() bool {
 // indexDecoder reads the varints of an index. It remembers the first error, after which all reads return 0.
 type indexDecoder struct {
 	*bufio.Reader
-	reserve reserver
+	reserve reserveMemoryFunc
 	err     error
 }
 
-// reserver is a function that a parser calls before it allocates memory. It returns an error if the parser may not
-// allocate that many more bytes.
-type reserver func(bytes int) error
+// reserveMemoryFunc is a function that a parser calls before it allocates memory. It returns an error if the parser may
+// not allocate that many more bytes.
+type reserveMemoryFunc func(bytes int) error
 
-// limitedReserver returns a reserver that allows a total of limit bytes.
-func limitedReserver(limit int) reserver {
+// reserveMemoryUpTo returns a reserver that allows a total of limit bytes.
+func reserveMemoryUpTo(limit int) reserveMemoryFunc {
 	return func(n int) error {
 		if limit -= n; limit < 0 {
 			return errTooLarge
@@ -177,7 +177,7 @@ func (n *indexDecoder) readFull(b []byte) {
 	}
 }
 
-func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
+func parseIndex(r *bufio.Reader, reserve reserveMemoryFunc) (*index, error) {
 	n := &indexDecoder{Reader: r, reserve: reserve}
 	var head [2]byte
 	n.readFull(head[:])
@@ -275,7 +275,7 @@ func (n *indexDecoder) readSeqSet(dst *seqSet) {
 //	varint last time; uvarint deleted; 8 bytes checksum of the block's last record
 //
 // and the deleted sequences. These are encoded as offsets from the first sequence or, since 2.10, as a sequence set.
-func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
+func parseBlockIndex(r io.Reader, reserve reserveMemoryFunc) (*index, error) {
 	n := &indexDecoder{Reader: bufio.NewReader(r), reserve: reserve}
 	var head [2]byte
 	n.readFull(head[:])

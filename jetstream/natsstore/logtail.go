@@ -74,7 +74,7 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	if a == nil || a.group == "" {
 		return &r.log, nil
 	}
-	g, err := openGroup(c.groups, a.group, c.keys)
+	g, err := openGroupLog(c.groups, a.group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &r.log, nil // the stream is not replicated
 	}

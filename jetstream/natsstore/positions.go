@@ -40,7 +40,7 @@ func (c *Cluster) Advance(s *Stream) {
 
 // replayConsumerLog updates the state of the consumer x by replaying the log of the named Raft group.
 func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
-	g, err := openGroup(c.groups, group, c.keys)
+	g, err := openGroupLog(c.groups, group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // the consumer is not replicated
 	}
@@ -57,7 +57,7 @@ func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
 	if x.State != nil {
 		p.ConsumerState = x.State
 	}
-	if saved, err := parseState(g.snapshot, limitedReserver(maxIndexOrStateBytes)); err == nil && isOlderState(p.ConsumerState, saved) {
+	if saved, err := parseState(g.snapshot, reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil && isOlderState(p.ConsumerState, saved) {
 		p.ConsumerState, p.changed = saved, true
 	}
 	err = g.eachEntry(func(entry []byte) error { p.apply(entry); return nil })

@@ -191,7 +191,7 @@ func (s *Stream) blockIndex(number uint64) *index {
 			return nil
 		}
 	}
-	x, err := parseBlockIndex(bytes.NewReader(b), limitedReserver(maxIndexOrStateBytes))
+	x, err := parseBlockIndex(bytes.NewReader(b), reserveMemoryUpTo(maxIndexOrStateBytes))
 	if err != nil {
 		s.addNote("%s: %v", s.blockFilePath(number, ".idx"), err)
 		return nil

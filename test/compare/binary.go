@@ -36,14 +36,14 @@ func (o *options) addBinary(arg string) error {
 	if path, err = filepath.Abs(path); err != nil {
 		return err
 	}
-	version, err := askVersion(path)
+	version, err := queryVersion(path)
 	o.binaries = append(o.binaries, serverBinary{name, path, version})
 	return err
 }
 
-// askVersion returns a program's name and version. midge's --version prints the compatible nats-server version, so
+// queryVersion returns a program's name and version. midge's --version prints the compatible nats-server version, so
 // midge's own version is read separately.
-func askVersion(path string) (string, error) {
+func queryVersion(path string) (string, error) {
 	prefix, args := "", []string{"--version"}
 	if info, err := buildinfo.ReadFile(path); err == nil && info.Path == midgePackage {
 		prefix, args = "midge ", []string{"version", "--build"}

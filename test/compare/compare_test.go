@@ -144,7 +144,7 @@ func TestFactorsOfMedians(t *testing.T) {
 		"a": {{rate: 900, cpu: 1, memory: 1}, {rate: 10, cpu: 3}, {rate: 30, cpu: 2}},
 		"b": {{rate: 5, cpu: 7, memory: 1}, {rate: 15, cpu: 9, memory: 1}},
 	}
-	for f, want := range map[figure]float64{rate: 3, cpu: 4, memory: 0, latency99: 0} {
+	for f, want := range map[metric]float64{rate: 3, cpu: 4, memory: 0, latency99: 0} {
 		if got := r.ratioToBaseline("a", "b", f); got != want {
 			t.Errorf("factor of %s is %v, want %v", f, got, want)
 		}

@@ -27,7 +27,7 @@ type env struct {
 }
 
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
-func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f figures, err error) {
+func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f metricValues, err error) {
 	dir, err := os.MkdirTemp("", "midge-compare")
 	if err != nil {
 		return nil, err
@@ -62,14 +62,14 @@ func (e *env) usage() (sum resources) {
 }
 
 // measureTasks runs tasks that together move n messages, and measures the rate and the servers' resource usage.
-func (e *env) measureTasks(n int, tasks ...func() error) (figures, error) {
+func (e *env) measureTasks(n int, tasks ...func() error) (metricValues, error) {
 	// The kernel reports system time in steps of 10 ms, so below this CPU time its share would be off by more than 10%.
 	const minForKernelShare = 100 * time.Millisecond
 	before, began := e.usage(), time.Now()
 	if err := runConcurrently(tasks...); err != nil {
 		return nil, err
 	}
-	f := figures{rate: float64(n) / time.Since(began).Seconds()}
+	f := metricValues{rate: float64(n) / time.Since(began).Seconds()}
 	after := e.usage()
 	if used := after.cpu - before.cpu; used > 0 {
 		f[cpu] = microseconds(used) / float64(n)
@@ -83,7 +83,7 @@ func (e *env) measureTasks(n int, tasks ...func() error) (figures, error) {
 
 // addMemory records in f[name] how much the servers' memory has grown, compared with the earlier measurement in before.
 // The value is in units of unitBytes.
-func (e *env) addMemory(f figures, name figure, before resources, unitBytes float64) {
+func (e *env) addMemory(f metricValues, name metric, before resources, unitBytes float64) {
 	if now := e.usage().memoryBytes; now > 0 {
 		f[name] = float64(now-before.memoryBytes) / unitBytes
 	}

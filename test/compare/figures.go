@@ -9,34 +9,34 @@ import (
 	"time"
 )
 
-// figure names something that is measured. Lower is better, except for rate.
-type figure string
+// metric names something that is measured. Lower is better, except for rate.
+type metric string
 
 // Figures of processor time and memory are sums over all servers of a topology.
 const (
-	rate            figure = "rate"         // messages per second; deliveries, where there are subscribers
-	cpu             figure = "cpu-µs"       // processor time per message
-	kernelShare     figure = "kernel-%"     // the kernel's share of that time
-	memory          figure = "memory-MB"    // resident memory
-	memoryPerItem   figure = "each-KB"      // resident memory per connection or subscription
-	latency50       figure = "p50-µs"       // median
-	latency99       figure = "p99-µs"       // 99th percentile
-	latency999      figure = "p999-µs"      // 99.9th percentile
-	baselineLatency figure = "usual-p99-µs" // 99th percentile before a disturbance
-	startTime       figure = "start-ms"     // time until the server accepts requests
-	failoverTime    figure = "failover-ms"  // from the leader's death to the next acknowledgement
-	catchUpTime     figure = "catch-up-ms"  // until a replica that returns is current
-	idleCoreShare   figure = "core-%"       // processor time while idle
+	rate            metric = "rate"         // messages per second; deliveries, where there are subscribers
+	cpu             metric = "cpu-µs"       // processor time per message
+	kernelShare     metric = "kernel-%"     // the kernel's share of that time
+	memory          metric = "memory-MB"    // resident memory
+	memoryPerItem   metric = "each-KB"      // resident memory per connection or subscription
+	latency50       metric = "p50-µs"       // median
+	latency99       metric = "p99-µs"       // 99th percentile
+	latency999      metric = "p999-µs"      // 99.9th percentile
+	baselineLatency metric = "usual-p99-µs" // 99th percentile before a disturbance
+	startTime       metric = "start-ms"     // time until the server accepts requests
+	failoverTime    metric = "failover-ms"  // from the leader's death to the next acknowledgement
+	catchUpTime     metric = "catch-up-ms"  // until a replica that returns is current
+	idleCoreShare   metric = "core-%"       // processor time while idle
 )
 
-// figures are the outcome of one round on one binary.
-type figures map[figure]float64
+// metricValues are the outcome of one round on one binary.
+type metricValues map[metric]float64
 
 // result holds the figures of each round of a workload, by binary name.
-type result map[string][]figures
+type result map[string][]metricValues
 
 // median returns the median of a figure over all rounds, or false if a round lacks the figure.
-func (r result) median(binary string, f figure) (float64, bool) {
+func (r result) median(binary string, f metric) (float64, bool) {
 	var values []float64
 	for _, round := range r[binary] {
 		if v, ok := round[f]; ok {
@@ -52,7 +52,7 @@ func (r result) median(binary string, f figure) (float64, bool) {
 }
 
 // ratioToBaseline returns how many times better a binary is than the baseline binary, or 0 if that is unknown.
-func (r result) ratioToBaseline(binary, baseline string, f figure) float64 {
+func (r result) ratioToBaseline(binary, baseline string, f metric) float64 {
 	own, _ := r.median(binary, f)
 	other, _ := r.median(baseline, f)
 	switch {
@@ -66,7 +66,7 @@ func (r result) ratioToBaseline(binary, baseline string, f figure) float64 {
 
 // printResult prints one line per figure, with each binary's median and its ratio to the baseline.
 func printResult(w io.Writer, workload string, binaries []serverBinary, r result) {
-	measured := figures{}
+	measured := metricValues{}
 	for _, rounds := range r {
 		maps.Copy(measured, rounds[0])
 	}
@@ -100,7 +100,7 @@ func formatValue(v float64) string {
 }
 
 // addLatencies adds the percentiles of some latencies.
-func (f figures) addLatencies(all []time.Duration) {
+func (f metricValues) addLatencies(all []time.Duration) {
 	f[latency50], f[latency99], f[latency999] = percentile(all, 50), percentile(all, 99), percentile(all, 99.9)
 }
 

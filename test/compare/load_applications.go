@@ -18,16 +18,16 @@ import (
 // clientCount is the number of client goroutines in a concurrent workload.
 const clientCount = 8
 
-func overTLS(e *env) (*nats.Conn, error) {
+func connectOverTLS(e *env) (*nats.Conn, error) {
 	return e.connect("tls://"+e.entryServer.addr, nats.RootCAs(e.certificateFile()))
 }
 
-func overWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.webSocketAddr) }
+func connectOverWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.webSocketAddr) }
 
 // libraryPubSub publishes to some subscribers. It counts deliveries.
 func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load {
 	const maxAhead = 20_000 // a publisher's lead in messages; nats.go drops messages if a subscriber lags far
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		var got atomic.Int64
 		for range subscribers {
 			nc, err := connect(e)
@@ -60,8 +60,8 @@ func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load
 }
 
 // withJetStream returns a workload function that first connects a JetStream client.
-func withJetStream(run func(e *env, js jetstream.JetStream, n int) (figures, error)) load {
-	return func(e *env, n int) (figures, error) {
+func withJetStream(run func(e *env, js jetstream.JetStream, n int) (metricValues, error)) load {
+	return func(e *env, n int) (metricValues, error) {
 		js, err := e.jetStream()
 		if err != nil {
 			return nil, err
@@ -73,7 +73,7 @@ func withJetStream(run func(e *env, js jetstream.JetStream, n int) (figures, err
 // manyStreams returns a workload with up to most streams. Each stream has one publisher, which waits for every
 // acknowledgement.
 func manyStreams(most int) load {
-	return withJetStream(func(e *env, js jetstream.JetStream, n int) (figures, error) {
+	return withJetStream(func(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 		names := make([]string, min(most, n))
 		for i := range names {
 			names[i] = fmt.Sprint("S", i)
@@ -103,7 +103,7 @@ func (e *env) consume(s jetstream.Stream, config jetstream.ConsumerConfig, handl
 }
 
 // workQueue measures workers that consume a work queue, and wait for the server to confirm each acknowledgement.
-func workQueue(e *env, js jetstream.JetStream, n int) (figures, error) {
+func workQueue(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy})
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func workQueue(e *env, js jetstream.JetStream, n int) (figures, error) {
 }
 
 // measureDelivery publishes n messages and waits until consumers have counted them.
-func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (figures, error) {
+func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (metricValues, error) {
 	return e.measureTasks(n, func() error {
 		if err := e.publishAsync(js, n, subject); err != nil {
 			return err
@@ -135,7 +135,7 @@ func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int)
 // manyConsumers returns a workload with up to most consumers on one stream. Each consumer filters on a different
 // subject.
 func manyConsumers(most int) load {
-	return withJetStream(func(e *env, js jetstream.JetStream, n int) (figures, error) {
+	return withJetStream(func(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})
 		if err != nil {
 			return nil, err
@@ -158,7 +158,7 @@ func manyConsumers(most int) load {
 }
 
 // consumerChurn creates a consumer, fetches one message and deletes the consumer, n times.
-func consumerChurn(e *env, js jetstream.JetStream, n int) (figures, error) {
+func consumerChurn(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "LOG"})
 	if err != nil {
 		return nil, err
@@ -181,7 +181,7 @@ func consumerChurn(e *env, js jetstream.JetStream, n int) (figures, error) {
 }
 
 // keyValuePut measures synchronous puts to a key-value bucket.
-func keyValuePut(e *env, js jetstream.JetStream, n int) (figures, error) {
+func keyValuePut(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 	const keys = 10_000
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B", History: 5})
 	if err != nil {
@@ -194,7 +194,7 @@ func keyValuePut(e *env, js jetstream.JetStream, n int) (figures, error) {
 }
 
 // keyValueGet reads the keys of a bucket out of order.
-func keyValueGet(e *env, js jetstream.JetStream, n int) (figures, error) {
+func keyValueGet(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 	const stride = 7919 // a prime
 	keys, each := min(20_000, n), max(1, n/clientCount)
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B"})
@@ -211,7 +211,7 @@ func keyValueGet(e *env, js jetstream.JetStream, n int) (figures, error) {
 }
 
 // objectPutGet puts objects and gets them back. It counts megabytes.
-func objectPutGet(e *env, js jetstream.JetStream, n int) (figures, error) {
+func objectPutGet(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 	store, err := js.CreateObjectStore(e.ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: len(e.servers)})
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 // requestReply measures request-reply latency, with one responder and a fixed number of outstanding requests.
 func requestReply(outstanding int) load {
 	const inbox = "_INBOX.perf."
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		responder, err := e.dial(e.exitServer, "perf.svc")
 		if err != nil {
 			return nil, err
@@ -82,7 +82,7 @@ func (s schedule) await(i int) {
 
 // fixedRate publishes to one subscriber on a schedule.
 func fixedRate(perSecond int) load {
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		sub, err := e.dial(e.exitServer, "perf.rate")
 		if err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ const (
 
 // publishOnly publishes messages that nobody subscribes to.
 func publishOnly(size int) load {
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		pub, err := e.dial(e.entryServer)
 		if err != nil {
 			return nil, err
@@ -47,7 +47,7 @@ func hpubLine(subject, header string) string {
 }
 
 func deliver(publishers, subscribers int, operation func(subject string) string) load {
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		each := max(1, n/(publishers*subscribers))
 		var tasks []func() error
 		for i := range publishers {
@@ -74,7 +74,7 @@ func deliver(publishers, subscribers int, operation func(subject string) string)
 }
 
 // tracedPubSub publishes traced messages to one subscriber, and also waits for all their trace messages.
-func tracedPubSub(e *env, n int) (figures, error) {
+func tracedPubSub(e *env, n int) (metricValues, error) {
 	sub, err := e.dial(e.exitServer, "perf.h")
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func tracedPubSub(e *env, n int) (figures, error) {
 
 // queueGroup publishes to a queue group.
 func queueGroup(size int) load {
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		members := make([]*conn, size)
 		if err := repeat(size, func(i int) (err error) {
 			members[i], err = e.dial(e.exitServer, "perf.q", "workers")
@@ -128,7 +128,7 @@ func manySubjects(most int) load {
 		perChunk = 1024    // messages
 		firstSID = 100_000 // gives all sids six digits, and so all deliveries the same size
 	)
-	return func(e *env, n int) (figures, error) {
+	return func(e *env, n int) (metricValues, error) {
 		subjects := min(most, n)
 		prefix := func(i int) string { return fmt.Sprintf("perf.%d.%06d", i%64, i) }
 		sub, err := e.dial(e.exitServer)

@@ -15,7 +15,7 @@ import (
 )
 
 // idleStreams creates n replicated streams and measures what they cost while nobody uses them.
-func idleStreams(e *env, n int) (figures, error) {
+func idleStreams(e *env, n int) (metricValues, error) {
 	window := time.Duration(n) * 10 * time.Millisecond
 	js, err := e.jetStream()
 	if err != nil {
@@ -32,7 +32,7 @@ func idleStreams(e *env, n int) (figures, error) {
 	}
 	before, began := e.usage(), time.Now()
 	err = e.idle(window)
-	f := figures{}
+	f := metricValues{}
 	if before.cpu > 0 {
 		f[idleCoreShare] = 100 * float64(e.usage().cpu-before.cpu) / float64(time.Since(began))
 	}
@@ -55,7 +55,7 @@ func (e *env) leaderAndFollowers(s jetstream.Stream) (leader *server, followers 
 
 // failover kills the leader of a stream with n messages, and measures until a publish on another
 // server is acknowledged.
-func failover(e *env, n int) (figures, error) {
+func failover(e *env, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func failover(e *env, n int) (figures, error) {
 	}
 	began := time.Now()
 	err = e.publishUntilAcknowledged(js, nil)
-	return figures{failoverTime: milliseconds(time.Since(began))}, err
+	return metricValues{failoverTime: milliseconds(time.Since(began))}, err
 }
 
 // publishUntilAcknowledged repeats a publish that is refused or lost, as happens during an election.
@@ -95,7 +95,7 @@ const (
 
 // catchUp lets a follower miss n messages, and measures the latency of a steady publisher before the
 // follower returns and while it catches up.
-func catchUp(e *env, n int) (figures, error) {
+func catchUp(e *env, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, 0)
 	if err != nil {
 		return nil, err
@@ -129,17 +129,18 @@ func catchUp(e *env, n int) (figures, error) {
 		return err
 	}, func() error {
 		defer current.Store(true)
-		return e.rejoin(followers[0], n)
+		return e.restartAndAwaitCatchUp(followers[0], n)
 	}); err != nil {
 		return nil, err
 	}
-	f := figures{catchUpTime: milliseconds(time.Since(began)), baselineLatency: percentile(usual, 99)}
+	f := metricValues{catchUpTime: milliseconds(time.Since(began)), baselineLatency: percentile(usual, 99)}
 	f.addLatencies(during)
 	return f, nil
 }
 
-// rejoin starts a server and waits until its replica has n messages. It times out only if the replica stops growing.
-func (e *env) rejoin(s *server, n int) error {
+// restartAndAwaitCatchUp starts a server and waits until its replica has n messages. It times out only if the replica
+// stops growing.
+func (e *env) restartAndAwaitCatchUp(s *server, n int) error {
 	if err := s.start(e.ctx); err != nil {
 		return err
 	}

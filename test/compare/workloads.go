@@ -16,7 +16,7 @@ type workload struct {
 
 // load runs and measures about n operations, for any n of at least 1. It creates at most n subjects, streams or
 // consumers, so a small n runs quickly.
-type load func(e *env, n int) (figures, error)
+type load func(e *env, n int) (metricValues, error)
 
 // payload is the default message payload.
 var payload = bytes.Repeat([]byte("x"), 128)
@@ -75,10 +75,10 @@ var workloads = []workload{
 	{"js-r3-failover", "kill -9 of a stream's leader, until the next acknowledgement", 1000, jetStreamCluster(syncPeriodically), failover},
 	{"js-r3-catch-up", "500 publishes/s of 16 KiB while a replica fetches 2 GB; each server's default sync", 131_072, jetStreamCluster(syncDefault), catchUp},
 
-	{"tls-128", "1 publisher to 1 subscriber over TLS, by a client library", 1_000_000, tlsAndWebSocketServer, libraryPubSub(overTLS, 1)},
-	{"tls-fan50", "1 publisher to 50 subscribers over TLS", 2_000_000, tlsAndWebSocketServer, libraryPubSub(overTLS, 50)},
-	{"ws-128", "1 publisher to 1 subscriber over WebSocket", 1_000_000, tlsAndWebSocketServer, libraryPubSub(overWebSocket, 1)},
-	{"ws-fan50", "1 publisher to 50 subscribers over WebSocket", 2_000_000, tlsAndWebSocketServer, libraryPubSub(overWebSocket, 50)},
+	{"tls-128", "1 publisher to 1 subscriber over TLS, by a client library", 1_000_000, tlsAndWebSocketServer, libraryPubSub(connectOverTLS, 1)},
+	{"tls-fan50", "1 publisher to 50 subscribers over TLS", 2_000_000, tlsAndWebSocketServer, libraryPubSub(connectOverTLS, 50)},
+	{"ws-128", "1 publisher to 1 subscriber over WebSocket", 1_000_000, tlsAndWebSocketServer, libraryPubSub(connectOverWebSocket, 1)},
+	{"ws-fan50", "1 publisher to 50 subscribers over WebSocket", 2_000_000, tlsAndWebSocketServer, libraryPubSub(connectOverWebSocket, 50)},
 	{"streams-200", "200 streams, one waiting publisher each", 60_000, oneJetStreamServer(syncPeriodically), manyStreams(200)},
 	{"streams-200-durable", "as streams-200 with every ack on disk", 30_000, oneJetStreamServer(syncAlways), manyStreams(200)},
 	{"streams-r3-50", "50 streams with three replicas, one waiting publisher each", 30_000, jetStreamCluster(syncPeriodically), manyStreams(50)},

@@ -38,8 +38,8 @@ type fileSpec struct {
 	Match []string `json:"match"`
 }
 
-// command runs the program and returns its exit code, output and files.
-func (r *run) command(spec cliSpec) any {
+// runCommand runs the program and returns its exit code, output and files.
+func (r *run) runCommand(spec cliSpec) any {
 	r.serial++
 	stdout, stderr := r.path(fmt.Sprintf("%d.stdout", r.serial)), r.path(fmt.Sprintf("%d.stderr", r.serial))
 	p := r.launch(r.programs.main, spec.Args, spec.Env, stdout, stderr)
@@ -87,7 +87,7 @@ func (r *run) awaitFiles(patterns []string) {
 func (r *run) describeFiles(shown map[string]any, key string, patterns []string, pid int) {
 	files := make(map[string]any)
 	for _, pattern := range patterns {
-		files[pattern] = r.files(fileSpec{Path: pattern}, pid)
+		files[pattern] = r.matchingFiles(fileSpec{Path: pattern}, pid)
 		shown[key] = files
 	}
 }
@@ -117,9 +117,9 @@ func (r *run) glob(pattern string) []string {
 	return names
 }
 
-// files returns the files that match a pattern, for an outcome. pid is the process that wrote them, unless a server
-// did.
-func (r *run) files(spec fileSpec, pid int) any {
+// matchingFiles returns the files that match a pattern, for an outcome. pid is the process that wrote them, unless a
+// server did.
+func (r *run) matchingFiles(spec fileSpec, pid int) any {
 	var files []any
 	for _, name := range r.glob(spec.Path) {
 		text, err := os.ReadFile(name)

@@ -33,9 +33,9 @@ type jsSpec struct {
 // errorPaths are the JSON paths of the error fields, which are compared in every API response.
 var errorPaths = []string{"error.code", "error.err_code", "error.description"}
 
-// jetStream sends a JetStream API request, and returns the selected fields of the response. A request with side effects
-// is retried only if it had no responders, or if the step has an "until" condition.
-func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
+// requestJetStream sends a JetStream API request, and returns the selected fields of the response. A request with side
+// effects is retried only if it had no responders, or if the step has an "until" condition.
+func (r *run) requestJetStream(spec jsSpec, until condition, onlyReads bool) any {
 	c := r.conn(spec.Conn)
 	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
 	limit := waitTimeout
@@ -79,7 +79,7 @@ func (r *run) requestPayload(c *client, subject, body string, limit time.Duratio
 }
 
 func (r *run) awaitJetStream(c *client) {
-	r.jetStream(jsSpec{Conn: c.spec.ID, API: "INFO"}, condition{"error": json.RawMessage("null")}, true)
+	r.requestJetStream(jsSpec{Conn: c.spec.ID, API: "INFO"}, condition{"error": json.RawMessage("null")}, true)
 }
 
 // leaderSpec describes a step that waits for a leader, and then assigns role names to the servers. Scenarios refer to
@@ -114,7 +114,7 @@ func (r *run) awaitLeader(spec leaderSpec) {
 	}
 	var group groupInfo
 	r.await(func() (err error) {
-		if group, err = r.group(spec); err != nil {
+		if group, err = r.fetchGroupInfo(spec); err != nil {
 			return err
 		}
 		return group.checkReady(spec.Replicas, not)
@@ -122,7 +122,7 @@ func (r *run) awaitLeader(spec leaderSpec) {
 	r.assignRoles(spec, group)
 }
 
-func (r *run) group(spec leaderSpec) (groupInfo, error) {
+func (r *run) fetchGroupInfo(spec leaderSpec) (groupInfo, error) {
 	if spec.Of == "meta" {
 		return r.metaGroup(), nil
 	}

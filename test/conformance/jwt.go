@@ -32,9 +32,9 @@ var keyKinds = map[string]nkeys.PrefixByte{
 
 type keyPair struct{ public, seed string }
 
-// key derives an nkey from a name such as "A:APP". The derivation must not change, because recorded outcomes contain
-// the keys.
-func (r *run) key(name string) keyPair {
+// deriveNKey derives an nkey from a name such as "A:APP". The derivation must not change, because recorded outcomes
+// contain the keys.
+func (r *run) deriveNKey(name string) keyPair {
 	kind, rest, _ := strings.Cut(name, ":")
 	prefix, ok := keyKinds[kind]
 	if !ok {
@@ -67,10 +67,10 @@ func (r *run) token(name string) string {
 	if !ok {
 		r.fatalf("no JWT %q", name)
 	}
-	issuer, now := r.key(cmp.Or(spec.Issuer, spec.Subject)), time.Now().Unix()
+	issuer, now := r.deriveNKey(cmp.Or(spec.Issuer, spec.Subject)), time.Now().Unix()
 	claims := map[string]any{
 		"jti": strings.ToUpper(name), "name": cmp.Or(spec.Name, name), "iat": now + spec.IssuedSeconds,
-		"iss": issuer.public, "sub": r.key(spec.Subject).public, "nats": r.natsClaims(spec),
+		"iss": issuer.public, "sub": r.deriveNKey(spec.Subject).public, "nats": r.natsClaims(spec),
 	}
 	for key, seconds := range map[string]int64{"exp": spec.ExpiresSeconds, "nbf": spec.NotBeforeSeconds} {
 		if seconds != 0 {

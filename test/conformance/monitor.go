@@ -26,8 +26,8 @@ type httpSpec struct {
 	Show    []string          `json:"show"`
 }
 
-// links are the connections that a server must have to be ready.
-type links struct {
+// expectedLinks are the connections that a server must have to be ready.
+type expectedLinks struct {
 	Routes   int      `json:"routes"`   // distinct remote servers
 	Gateways []string `json:"gateways"` // outbound, by name
 	Inbound  []string `json:"inbound"`  // inbound gateways, by name
@@ -68,7 +68,7 @@ func (s *server) getPage(path string, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-func (r *run) monitor(spec monitorSpec, until condition) any {
+func (r *run) queryMonitor(spec monitorSpec, until condition) any {
 	s := r.server(spec.Server)
 	return selectPaths(r.awaitCondition(until, func() (any, error) {
 		var page any
@@ -77,8 +77,8 @@ func (r *run) monitor(spec monitorSpec, until condition) any {
 	}), spec.Pick)
 }
 
-// http requests a monitoring page, and returns the response as an outcome, whatever its status.
-func (r *run) http(spec httpSpec) any {
+// requestHTTP requests a monitoring page, and returns the response as an outcome, whatever its status.
+func (r *run) requestHTTP(spec httpSpec) any {
 	spec.Path = r.expand(spec.Path)
 	status, headers, body, err := r.server(spec.Server).fetch(spec)
 	if err != nil {
@@ -100,7 +100,7 @@ func (r *run) http(spec httpSpec) any {
 }
 
 // awaitLinks waits until servers, by name or role, have their links.
-func (r *run) awaitLinks(ready map[string]links) {
+func (r *run) awaitLinks(ready map[string]expectedLinks) {
 	for _, name := range sortedKeys(ready) {
 		s := r.server(name)
 		r.await(func() error { return s.missingLinks(ready[name]) })
@@ -131,7 +131,7 @@ func (s *server) linkPages(paths ...string) (pages linkPages, err error) {
 
 // missingLinks reports which expected connections a server lacks. It requests only the pages that it needs, because
 // /varz counts the requests.
-func (s *server) missingLinks(want links) error {
+func (s *server) missingLinks(want expectedLinks) error {
 	var paths []string
 	for path, wanted := range map[string]int{"/routez": want.Routes, "/gatewayz": len(want.Gateways) + len(want.Inbound), "/leafz": want.Leafs} {
 		if wanted > 0 {
@@ -150,7 +150,7 @@ func (s *server) missingLinks(want links) error {
 		slices.ContainsFunc(want.Gateways, func(name string) bool { return have.Outbound[name] == nil }) ||
 		slices.ContainsFunc(want.Inbound, func(name string) bool { return len(have.Inbound[name]) == 0 }) {
 		return fmt.Errorf("server %s has %+v, not %+v", s.name,
-			links{len(remotes), sortedKeys(have.Outbound), sortedKeys(have.Inbound), len(have.Leafs)}, want)
+			expectedLinks{len(remotes), sortedKeys(have.Outbound), sortedKeys(have.Inbound), len(have.Leafs)}, want)
 	}
 	return nil
 }

@@ -81,9 +81,9 @@ func (n *normalizer) withoutKeys(text string) string {
 	return serverID.ReplaceAllString(text, "<server id>")
 }
 
-// message normalizes a message other than a trace message. paths, if any, select fields of the payload. hops maps the
-// Nats-Trace-Hop header to its normalized id.
-func (n *normalizer) message(m *message, paths []string, hops map[string]string) map[string]any {
+// normalizeMessage normalizes a message other than a trace message. paths, if any, select fields of the payload. hops
+// maps the Nats-Trace-Hop header to its normalized id.
+func (n *normalizer) normalizeMessage(m *message, paths []string, hops map[string]string) map[string]any {
 	shown := envelope(m)
 	shown["subj"] = n.withoutKeys(normalizeSubject(m.subject))
 	var headers []string

@@ -95,8 +95,8 @@ func (in *inbox) drop(source string) {
 // outcome is everything that clients observed during a step, in the form in which want.json stores it.
 type outcome map[string]any
 
-// outcome combines the direct result of a step with the events that clients observed.
-func (r *run) outcome(direct outcome, events []event) outcome {
+// buildOutcome combines the direct result of a step with the events that clients observed.
+func (r *run) buildOutcome(direct outcome, events []event) outcome {
 	lists := make(map[string]map[string][]any) // by kind and source
 	add := func(kind, source string, values ...any) {
 		if lists[kind] == nil {
@@ -108,7 +108,7 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 	hops := make(map[string]string)
 	traced := r.tracesBySource(events)
 	for _, source := range sortedKeys(traced) {
-		traces, renumbered := r.normalizer.traces(traced[source])
+		traces, renumbered := r.normalizer.normalizeTraces(traced[source])
 		add(kindTrace, source, traces...)
 		maps.Copy(hops, renumbered)
 	}
@@ -117,7 +117,7 @@ func (r *run) outcome(direct outcome, events []event) outcome {
 		switch source := r.normalizer.displayName(e.source); {
 		case e.trace:
 		case e.kind == kindMessage:
-			add(e.kind, source, r.normalizer.message(e.message, e.pick, hops))
+			add(e.kind, source, r.normalizer.normalizeMessage(e.message, e.pick, hops))
 		case e.kind == kindClosed:
 			closed = append(closed, source)
 		default:

@@ -51,7 +51,7 @@ func TestMessageIsNormalized(t *testing.T) {
 		headers: []header{{"b", "1"}, {"A", "2"}, {"b", "0"}, {"Nats-Request-Info", `{"acc":"X","rtt":12}`}},
 	}
 	const want = `{"data":{"seq":1},"hdr":["A: 2","Nats-Request-Info: {acc=X}","b: 1","b: 0"],"reply":"_R_.*","subj":"_INBOX.*"}`
-	if got := canonicalJSON(newNormalizer(nil).message(m, nil, nil)); got != want {
+	if got := canonicalJSON(newNormalizer(nil).normalizeMessage(m, nil, nil)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -79,7 +79,7 @@ func normalizeTraces(traces ...string) string {
 	for _, text := range traces {
 		messages = append(messages, &message{subject: "t", data: []byte(text)})
 	}
-	shown, _ := n.traces(messages)
+	shown, _ := n.normalizeTraces(messages)
 	return canonicalJSON(shown)
 }
 

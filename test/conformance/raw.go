@@ -40,8 +40,8 @@ func (c *client) sendInChunks(text string, size int) {
 	}
 }
 
-// pause makes the connection a slow consumer: it stops reading for good.
-func (c *client) pause() { c.paused.Store(true) }
+// stopReading makes the connection a slow consumer: it stops reading for good.
+func (c *client) stopReading() { c.paused.Store(true) }
 
 // readRaw reads one protocol line, and adds it to the output together with any payload.
 func (c *client) readRaw() error {

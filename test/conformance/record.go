@@ -48,7 +48,7 @@ func record(t *testing.T, sc *scenario, p programs) {
 	for range recordRuns {
 		passed := t.Run("run", func(t *testing.T) {
 			r := newRun(t, sc, p)
-			for i, got := range r.observe() {
+			for i, got := range r.collectOutcomes() {
 				if i == len(rec.Steps) {
 					rec.Steps = append(rec.Steps, before.mergeExpectation(i, got))
 				} else if diff := rec.Steps[i].diff(got); diff != "" {
@@ -73,8 +73,8 @@ func (rec *recording) mergeExpectation(i int, got outcome) expectation {
 	return expectation{got}
 }
 
-// observe runs the scenario and returns its outcomes, without comparing them with a recording.
-func (r *run) observe() (outcomes []outcome) {
+// collectOutcomes runs the scenario and returns its outcomes, without comparing them with a recording.
+func (r *run) collectOutcomes() (outcomes []outcome) {
 	r.setUp()
 	r.findReachablePairs()
 	sleepMillis(quietPeriodMillis)

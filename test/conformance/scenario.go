@@ -20,7 +20,7 @@ const (
 type scenario struct {
 	About    string                       `json:"about"`
 	Start    []stage                      `json:"start"`
-	Ready    map[string]links             `json:"ready"`
+	Ready    map[string]expectedLinks     `json:"ready"`
 	Old      []string                     `json:"old"`
 	Conns    []connSpec                   `json:"conns"`
 	Subs     []subSpec                    `json:"subs"`
@@ -39,8 +39,8 @@ type scenario struct {
 
 // stage is a set of servers that start together.
 type stage struct {
-	Up    []string         `json:"up"`
-	Ready map[string]links `json:"ready"`
+	Up    []string                 `json:"up"`
+	Ready map[string]expectedLinks `json:"ready"`
 }
 
 // step is one action, and what to wait for after it.
@@ -68,14 +68,14 @@ type step struct {
 	Reload  *reloadSpec  `json:"reload"`
 	CLI     *cliSpec     `json:"cli"`
 
-	Until        condition           `json:"until"`
-	Ready        map[string]links    `json:"ready"`
-	Interest     map[string][]string `json:"interest"`
-	WaitMillis   int                 `json:"wait_ms"`
-	AfterMillis  int                 `json:"after_ms"`
-	QuietMillis  int                 `json:"quiet_ms"`
-	RecordMillis int                 `json:"record_ms"`
-	Ignore       bool                `json:"ignore"`
+	Until        condition                `json:"until"`
+	Ready        map[string]expectedLinks `json:"ready"`
+	Interest     map[string][]string      `json:"interest"`
+	WaitMillis   int                      `json:"wait_ms"`
+	AfterMillis  int                      `json:"after_ms"`
+	QuietMillis  int                      `json:"quiet_ms"`
+	RecordMillis int                      `json:"record_ms"`
+	Ignore       bool                     `json:"ignore"`
 }
 
 // loadScenario reads the directory of a scenario.

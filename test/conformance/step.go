@@ -60,7 +60,7 @@ func (r *run) readUntil(st step, want expectation) (direct outcome) {
 		if st.Request == nil {
 			return want.allowsResult(direct["result"])
 		}
-		return !r.inbox.await(want.minEventCount(), waitTimeout) || want.diff(r.outcome(direct, r.inbox.peek())) == ""
+		return !r.inbox.await(want.minEventCount(), waitTimeout) || want.diff(r.buildOutcome(direct, r.inbox.peek())) == ""
 	})
 	return direct
 }
@@ -87,7 +87,7 @@ func (r *run) collectOutcome(st step, direct outcome, expected int) outcome {
 	if st.Ignore {
 		return outcome{"step": st.title(), "ignored": true}
 	}
-	return r.outcome(direct, events)
+	return r.buildOutcome(direct, events)
 }
 
 // lateEvents returns what arrives after the last step.
@@ -97,7 +97,7 @@ func (r *run) lateEvents() outcome {
 	}
 	r.probe()
 	r.flushAll()
-	return r.outcome(outcome{}, r.inbox.peek())
+	return r.buildOutcome(outcome{}, r.inbox.peek())
 }
 
 // performAction performs a step's action and returns its direct result, without asynchronous events.
@@ -124,7 +124,7 @@ func (r *run) performAction(st step) outcome {
 	case st.Raw != nil:
 		r.sendRaw(*st.Raw)
 	case st.Pause != "":
-		r.conn(st.Pause).pause()
+		r.conn(st.Pause).stopReading()
 	case st.WaitJS != "":
 		r.awaitJetStream(r.conn(st.WaitJS))
 	case st.Leader != nil:
@@ -134,30 +134,30 @@ func (r *run) performAction(st step) outcome {
 	case st.Reload != nil:
 		r.reload(*st.Reload)
 	default:
-		if result := r.result(st); result != nil {
+		if result := r.performQuery(st); result != nil {
 			direct["result"] = result
 		}
 	}
 	return direct
 }
 
-// result performs a step that yields a value, such as an API request, and returns the value for the outcome.
-func (r *run) result(st step) any {
+// performQuery performs a step that yields a value, such as an API request, and returns the value for the outcome.
+func (r *run) performQuery(st step) any {
 	switch {
 	case st.JS != nil:
-		return r.jetStream(*st.JS, st.Until, st.onlyReads())
+		return r.requestJetStream(*st.JS, st.Until, st.onlyReads())
 	case st.Monitor != nil:
-		return r.monitor(*st.Monitor, st.Until)
+		return r.queryMonitor(*st.Monitor, st.Until)
 	case st.HTTP != nil:
-		return r.awaitCondition(st.Until, func() (any, error) { return r.http(*st.HTTP), nil })
+		return r.awaitCondition(st.Until, func() (any, error) { return r.requestHTTP(*st.HTTP), nil })
 	case st.Log != nil:
 		return r.newLogLines(*st.Log)
 	case st.File != nil:
-		return r.files(*st.File, 0)
+		return r.matchingFiles(*st.File, 0)
 	case st.Signal != nil:
 		return r.signal(*st.Signal)
 	case st.CLI != nil:
-		return r.command(*st.CLI)
+		return r.runCommand(*st.CLI)
 	}
 	return nil
 }

@@ -24,13 +24,13 @@ func (r *run) expandFor(text string, sender *client) string {
 
 func (r *run) render(text string, sender *client) string {
 	signNonce := func(key string) []byte {
-		signature, err := sign(r.key(key).seed, sender.serverInfo().Nonce)
+		signature, err := sign(r.deriveNKey(key).seed, sender.serverInfo().Nonce)
 		r.check(err)
 		return signature
 	}
 	parsed, err := template.New("").Option("missingkey=error").Funcs(template.FuncMap{
-		"key":    func(name string) string { return r.key(name).public },
-		"seed":   func(name string) string { return r.key(name).seed },
+		"key":    func(name string) string { return r.deriveNKey(name).public },
+		"seed":   func(name string) string { return r.deriveNKey(name).seed },
 		"jwt":    r.token,
 		"rep":    strings.Repeat,
 		"cid":    func(id string) uint64 { return r.conn(id).serverInfo().ClientID },

@@ -24,12 +24,12 @@ type trace struct {
 	misplacedEvents []string // events that are out of order
 }
 
-// traces normalizes the trace messages that one subscription received in a step. It also returns a map from original to
-// normalized hop ids.
-func (n *normalizer) traces(messages []*message) (shown []any, hops map[string]string) {
+// normalizeTraces normalizes the trace messages that one subscription received in a step. It also returns a map from
+// original to normalized hop ids.
+func (n *normalizer) normalizeTraces(messages []*message) (shown []any, hops map[string]string) {
 	var traces []*trace
 	for _, m := range messages {
-		traces = append(traces, n.trace(m))
+		traces = append(traces, n.normalizeTrace(m))
 	}
 	hops = renumberHops(traces)
 	slices.SortStableFunc(traces, func(a, b *trace) int {
@@ -41,7 +41,7 @@ func (n *normalizer) traces(messages []*message) (shown []any, hops map[string]s
 	return shown, hops
 }
 
-func (n *normalizer) trace(m *message) *trace {
+func (n *normalizer) normalizeTrace(m *message) *trace {
 	var body any
 	data, err := m.decompressed()
 	if err == nil {
@@ -60,12 +60,12 @@ func (n *normalizer) trace(m *message) *trace {
 			t.missingMembers = append(t.missingMembers, key)
 		}
 	}
-	n.traceServer(t)
-	n.traceRequest(t)
+	n.normalizeTraceServer(t)
+	n.normalizeTraceRequest(t)
 	events := t.events()
 	for i, event := range events {
 		if event := asObject(event); event != nil {
-			n.traceEvent(t, i, event)
+			n.normalizeTraceEvent(t, i, event)
 		}
 	}
 	if len(events) > 0 {
@@ -84,8 +84,8 @@ func (n *normalizer) trace(m *message) *trace {
 func (t *trace) events() []any           { return asList(t.normalized["events"]) }
 func (t *trace) request() map[string]any { return asObject(t.normalized["request"]) }
 
-// traceServer reduces the "server" object of a trace message to its name, cluster and domain.
-func (n *normalizer) traceServer(t *trace) {
+// normalizeTraceServer reduces the "server" object of a trace message to its name, cluster and domain.
+func (n *normalizer) normalizeTraceServer(t *trace) {
 	server := asObject(t.normalized["server"])
 	t.server = asString(server["name"])
 	shown := map[string]any{"name": n.displayName(t.server)}
@@ -102,9 +102,9 @@ func (n *normalizer) traceServer(t *trace) {
 	t.normalized["server"] = shown
 }
 
-// traceRequest normalizes the "request" object of a trace message. It shortens header values, and adjusts the message
-// size to match.
-func (n *normalizer) traceRequest(t *trace) {
+// normalizeTraceRequest normalizes the "request" object of a trace message. It shortens header values, and adjusts the
+// message size to match.
+func (n *normalizer) normalizeTraceRequest(t *trace) {
 	for key, list := range asObject(t.request()["header"]) {
 		values := asList(list)
 		for i, value := range values {
@@ -127,8 +127,8 @@ func (t *trace) adjustMessageSize(bytes int) {
 	}
 }
 
-// traceEvent normalizes the i-th event. Ingress must be first, a mapping second.
-func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
+// normalizeTraceEvent normalizes the i-th event. Ingress must be first, a mapping second.
+func (n *normalizer) normalizeTraceEvent(t *trace, i int, event map[string]any) {
 	kind := asString(event["type"])
 	if at, err := time.Parse(time.RFC3339Nano, asString(event["ts"])); err != nil || at.Year() < 2020 {
 		t.missingMembers = append(t.missingMembers, kind+".ts")

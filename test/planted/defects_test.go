@@ -40,7 +40,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 4, what: "a follower does not record the message IDs that its leader has stored",
-		file: "jetstream/internal/stream/lead.go", old: "ids = appendID(ids, m)", new: "",
+		file: "jetstream/internal/stream/lead.go", old: "ids = appendMsgID(ids, m)", new: "",
 		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", seeds: 30, failurePattern: `(?m:N\d has$)|was stored as`,
 	},
 	{
@@ -146,7 +146,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 14, what: "a replica that fails ends all groups of its server",
-		file: "jetstream/internal/raft/entries.go", old: `g.end(fmt.Errorf("group %s, entry %d`, new: `g.host.fail(fmt.Errorf("group %s, entry %d`,
+		file: "jetstream/internal/raft/entries.go", old: `g.stopLocally(fmt.Errorf("group %s, entry %d`, new: `g.host.failAllGroups(fmt.Errorf("group %s, entry %d`,
 		pkg: "jetstream/internal/raft", test: "TestFailedStateMachine", failurePattern: `it did not end alone`,
 	},
 }

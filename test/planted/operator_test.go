@@ -29,9 +29,9 @@ var faults = []fault{
 	{
 		what: "a server in operator mode opens its replicas before its resolver",
 		edits: []edit{
-			{"server/server.go", "if err := s.startOperators(); err != nil {", "if err := error(nil); err != nil {"},
+			{"server/server.go", "if err := s.startOperatorMode(); err != nil {", "if err := error(nil); err != nil {"},
 			// Accounts are loaded in the background, so the resolver is delayed to let them come first.
-			{"server/server.go", "s.loadStoredAccounts()", "s.loadStoredAccounts(); time.Sleep(time.Second); if err := s.startOperators(); err != nil { return err }"},
+			{"server/server.go", "s.loadStoredAccounts()", "s.loadStoredAccounts(); time.Sleep(time.Second); if err := s.startOperatorMode(); err != nil { return err }"},
 			{"internal/auth/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
 		},
 		seed: 31928, stepsPattern: `full resolver(.|\n)*R3 file(.|\n)*restart east`, failurePattern: `panic: `,
@@ -58,7 +58,7 @@ var faults = []fault{
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
-		edits: []edit{{"jetstream/cluster_responder.go", "&& r.shrinksToSurvivor(rep, a)", "&& false"}},
+		edits: []edit{{"jetstream/cluster_responder.go", "&& r.scalesDownToRemainingReplica(rep, a)", "&& false"}},
 		seed:  11645, stepsPattern: `R2 file.*upper(.|\n)*east[23] is lost`, failurePattern: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{

@@ -136,7 +136,7 @@ func (k *Requester) requestUser(c *core.Conn, req *protocol.Connect, t Target) (
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	response, err := k.exchange(t.Account, header, payload)
+	response, err := k.sendAndAwaitResponse(t.Account, header, payload)
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
@@ -174,8 +174,8 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 	return protocol.AppendWithHeader(nil, nil, xkeyHeader, k.publicCurveKey), sealed, nil
 }
 
-// exchange publishes a request and waits for the response.
-func (k *Requester) exchange(acc *core.Account, header, payload []byte) ([]byte, error) {
+// sendAndAwaitResponse publishes a request and waits for the response.
+func (k *Requester) sendAndAwaitResponse(acc *core.Account, header, payload []byte) ([]byte, error) {
 	if err := k.subscribeToReplies(acc); err != nil {
 		return nil, err
 	}

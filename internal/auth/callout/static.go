@@ -23,30 +23,30 @@ type Rules struct {
 	AllowedAccounts []string      // accounts that users may be placed in; empty allows all
 }
 
-// Static is the authenticator for a configuration file with an auth_callout block. It delegates all clients to an
-// authorization service, except for those that log in as one of a few exempt users.
-type Static struct {
+// ConfigAuthenticator is the authenticator for a configuration file with an auth_callout block. It delegates all
+// clients to an authorization service, except for those that log in as one of a few exempt users.
+type ConfigAuthenticator struct {
 	inner     core.Authenticator // checks the users that are defined in the configuration
 	requester *Requester
 	broker    *core.Broker
 	rules     atomic.Pointer[Rules] // nil if no client is delegated to a service
 }
 
-// NewStatic returns a Static with the rules r. The inner authenticator checks the users that are defined in the
-// configuration.
-func NewStatic(inner core.Authenticator, asker *Requester, r *Rules) *Static {
-	s := &Static{inner: inner, requester: asker, broker: asker.Broker}
+// NewConfigAuthenticator returns a ConfigAuthenticator with the rules r. The inner authenticator checks the users that
+// are defined in the configuration.
+func NewConfigAuthenticator(inner core.Authenticator, asker *Requester, r *Rules) *ConfigAuthenticator {
+	s := &ConfigAuthenticator{inner: inner, requester: asker, broker: asker.Broker}
 	s.rules.Store(r)
 	return s
 }
 
 // Apply replaces the rules. If r is nil, no client is delegated to an authorization service.
-func (s *Static) Apply(r *Rules) { s.rules.Store(r) }
+func (s *ConfigAuthenticator) Apply(r *Rules) { s.rules.Store(r) }
 
 // Authenticate delegates a client to the authorization service, unless the client is an exempt user, or a configured
 // user of an account that AllowedAccounts excludes. Those clients are checked against the configuration instead. Users
 // of the global account are delegated even if AllowedAccounts excludes that account.
-func (s *Static) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
+func (s *ConfigAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := s.rules.Load()
 	g, err := s.inner.Authenticate(c, req)
 	switch {
@@ -86,7 +86,7 @@ func (r *Rules) allowsAccount(account string) bool {
 // DenyAuthRequests adds a rule to the grant g that denies publishing authorization requests, if g is for the account of the
 // authorization service. This keeps the users of that account from posing as the server. If err is not nil,
 // DenyAuthRequests returns its arguments unchanged.
-func (s *Static) DenyAuthRequests(g *core.Grant, err error) (*core.Grant, error) {
+func (s *ConfigAuthenticator) DenyAuthRequests(g *core.Grant, err error) (*core.Grant, error) {
 	r := s.rules.Load()
 	if err != nil || r == nil || g.Account != r.Account {
 		return g, err

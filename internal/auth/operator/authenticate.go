@@ -79,7 +79,7 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 		return nil, nil, errSigningKeyRequired
 	}
 	u.admittedBy = a
-	g, err := a.admit(c, u, time.Now())
+	g, err := a.authorizeUser(c, u, time.Now())
 	return a, g, err
 }
 

@@ -96,7 +96,7 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	}
 	u := *before
 	u.admittedBy = a
-	next, err := a.admit(c, &u, now)
+	next, err := a.authorizeUser(c, &u, now)
 	switch {
 	case errors.Is(err, errExpired):
 		return nil, protocol.ErrUserExpired
@@ -150,9 +150,9 @@ func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	m.recompileAffectedImports(changed)
 }
 
-// SetPinned replaces the list of pinned accounts, which are the only accounts whose users may connect, and closes the
-// connections of all other accounts. An empty list allows every account.
-func (m *Manager) SetPinned(ids []string) {
+// SetPinnedAccounts replaces the list of pinned accounts, which are the only accounts whose users may connect, and
+// closes the connections of all other accounts. An empty list allows every account.
+func (m *Manager) SetPinnedAccounts(ids []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pinnedAccounts.Store(&ids)
@@ -244,7 +244,7 @@ func (m *Manager) applyToken(id string, p parsedJWT) {
 	m.Broker.Go("account imports", func() {
 		ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
 		defer cancel()
-		found := m.fetchExporters(ctx, map[string]parsedJWT{id: p})
+		found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
 		delete(found, id)
 		if len(found) > 0 {
 			m.installAccounts(found, id)

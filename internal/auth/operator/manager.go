@@ -135,7 +135,7 @@ func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)
 	case err != nil || before != nil && before.token == token:
 		return before, nil
 	}
-	found := m.fetchExporters(ctx, map[string]parsedJWT{id: {token, claims}})
+	found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: {token, claims}})
 	return m.installAccounts(found, id), nil
 }
 
@@ -159,10 +159,10 @@ type parsedJWT struct {
 	claims *jwt.AccountClaims
 }
 
-// fetchExporters takes a map of account JWTs, adds the JWTs of all accounts that those accounts import from, directly
-// or indirectly, and returns the map. It skips an exporter that cannot be fetched in time, because the importing
-// account still works without that import.
-func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsedJWT) map[string]parsedJWT {
+// fetchExporterTokens takes a map of account JWTs, adds the JWTs of all accounts that those accounts import from,
+// directly or indirectly, and returns the map. It skips an exporter that cannot be fetched in time, because the
+// importing account still works without that import.
+func (m *Manager) fetchExporterTokens(ctx context.Context, found map[string]parsedJWT) map[string]parsedJWT {
 	var queue []string
 	for id := range found {
 		queue = append(queue, id)

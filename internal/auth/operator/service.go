@@ -210,7 +210,7 @@ func (s *Service) loop() {
 				delay = s.syncInterval
 			}
 			due = time.After(delay)
-			s.compareTokens(p)
+			s.publishTokensHash(p)
 		case <-s.stop:
 			return
 		}
@@ -224,9 +224,9 @@ func (s *Service) loop() {
 	}
 }
 
-// compareTokens sends the hash of this server's account JWTs to other servers. A server with a different hash
+// publishTokensHash sends the hash of this server's account JWTs to other servers. A server with a different hash
 // responds with its JWTs.
-func (s *Service) compareTokens(p *core.Publisher) {
+func (s *Service) publishTokensHash(p *core.Publisher) {
 	hash := s.dir.Hash()
 	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
 	if s.gatewayName != "" {

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// template expands the placeholders, such as {{name()}}, in the permissions of a scoped signing key with the values
-// of one user. [accounts.md 10]
-type template struct {
+// permissionTemplate expands the placeholders, such as {{name()}}, in the permissions of a scoped signing key with the
+// values of one user. [accounts.md 10]
+type permissionTemplate struct {
 	user    *jwt.UserClaims
 	account *jwt.AccountClaims
 }
@@ -31,7 +31,7 @@ var (
 // expandPermissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value,
 // the subject is dropped; if that empties the allow list, everything is denied. If a placeholder in a denied subject
 // has no value, expandPermissions returns an error, and the user is refused.
-func (t *template) expandPermissions(p *jwt.Permissions) (jwt.Permissions, error) {
+func (t *permissionTemplate) expandPermissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	out := jwt.Permissions{Resp: p.Resp}
 	for _, pair := range []struct{ from, to *jwt.Permission }{{&p.Pub, &out.Pub}, {&p.Sub, &out.Sub}} {
 		for _, s := range pair.from.Allow {
@@ -61,7 +61,7 @@ func (t *template) expandPermissions(p *jwt.Permissions) (jwt.Permissions, error
 // expand returns the subjects that one entry of a permission list expands to. It returns no subjects if a placeholder
 // in the entry has no value. A value that contains a wildcard is an error, so that a user's name or tag cannot widen
 // the user's permissions.
-func (t *template) expand(entry string) ([]string, error) {
+func (t *permissionTemplate) expand(entry string) ([]string, error) {
 	at := placeholderPattern().FindStringSubmatchIndex(entry)
 	if at == nil {
 		return []string{entry}, nil
@@ -91,7 +91,7 @@ func (t *template) expand(entry string) ([]string, error) {
 
 // values returns the values that a placeholder stands for. The text argument is the part between the braces, such as
 // "tag(team)".
-func (t *template) values(text string) ([]string, error) {
+func (t *permissionTemplate) values(text string) ([]string, error) {
 	f := functionPattern().FindStringSubmatch(strings.ToLower(text))
 	if f == nil {
 		return nil, fmt.Errorf("template operation in %q is not defined", text)

@@ -51,9 +51,9 @@ func accountOf(c *jwt.UserClaims) string {
 	return c.Issuer
 }
 
-// admit checks a user against the account's claims and returns the user's grant. The checks run in the order that
-// accounts.md 10 specifies. The caller must check the signature of the nonce.
-func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, error) {
+// authorizeUser checks a user against the account's claims and returns the user's grant. The checks run in the order
+// that accounts.md 10 specifies. The caller must check the signature of the nonce.
+func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Grant, error) {
 	limits, err := a.permissionsOf(u.Claims)
 	if err != nil {
 		return nil, err
@@ -69,9 +69,9 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 		return nil, errors.New("account does not allow bearer tokens")
 	case !connTypeAllowed(limits.AllowedConnectionTypes, c):
 		return nil, errors.New("connection type not allowed")
-	case a.revoked(u.Claims):
+	case a.isUserRevoked(u.Claims):
 		return nil, errRevoked
-	case !sourceAllowed(limits.Src, c):
+	case !clientAddressAllowed(limits.Src, c):
 		return nil, errors.New("user is not allowed from this address")
 	}
 	until, ok := findTimeWindow(&limits.UserLimits, now)
@@ -103,7 +103,7 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 // caller must check who signed the user's claims.
 func GrantFor(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
-	return a.admit(c, u, now)
+	return a.authorizeUser(c, u, now)
 }
 
 // errExpired is the error for a user's token that has expired.
@@ -112,8 +112,8 @@ var errExpired = errors.New("User JWT not valid: claim is expired")
 // errRevoked is the error for a user's token that the account has revoked.
 var errRevoked = errors.New("user is revoked")
 
-// revoked reports whether the account has revoked the user's JWT.
-func (a *account) revoked(c *jwt.UserClaims) bool {
+// isUserRevoked reports whether the account has revoked the user's JWT.
+func (a *account) isUserRevoked(c *jwt.UserClaims) bool {
 	return a.claims.Revocations.IsRevoked(c.Subject, time.Unix(c.IssuedAt, 0))
 }
 
@@ -139,7 +139,7 @@ func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, e
 	}
 	limits := us.Template
 	var err error
-	limits.Permissions, err = (&template{user: c, account: a.claims}).expandPermissions(&us.Template.Permissions)
+	limits.Permissions, err = (&permissionTemplate{user: c, account: a.claims}).expandPermissions(&us.Template.Permissions)
 	return &limits, err
 }
 
@@ -176,9 +176,9 @@ func connTypeAllowed(types jwt.StringList, c *core.Conn) bool {
 	})
 }
 
-// sourceAllowed reports whether the client's address is in one of the networks. An empty list allows every client. A
-// client without an IP address matches no network.
-func sourceAllowed(networks jwt.CIDRList, c *core.Conn) bool {
+// clientAddressAllowed reports whether the client's address is in one of the networks. An empty list allows every
+// client. A client without an IP address matches no network.
+func clientAddressAllowed(networks jwt.CIDRList, c *core.Conn) bool {
 	if len(networks) == 0 {
 		return true
 	}

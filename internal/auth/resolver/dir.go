@@ -144,18 +144,18 @@ func (d *Dir) indexToken(id, token string, iat int64, saved time.Time) {
 	d.useCounter++
 	e := &entry{hash: sha256.Sum256([]byte(token)), issuedAt: iat, savedAt: saved, lastUse: d.useCounter}
 	d.entries[id] = e
-	d.toggleHash(e)
+	d.xorIntoHash(e)
 }
 
 func (d *Dir) removeFromIndex(id string) {
 	if e := d.entries[id]; e != nil {
-		d.toggleHash(e)
+		d.xorIntoHash(e)
 		delete(d.entries, id)
 	}
 }
 
-// toggleHash XORs an entry's hash into the directory's hash. The same operation adds the entry and removes it.
-func (d *Dir) toggleHash(e *entry) {
+// xorIntoHash XORs an entry's hash into the directory's hash. The same operation adds the entry and removes it.
+func (d *Dir) xorIntoHash(e *entry) {
 	for i := range d.hash {
 		d.hash[i] ^= e.hash[i]
 	}

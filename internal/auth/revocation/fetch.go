@@ -46,8 +46,8 @@ func newClient() *http.Client {
 	}
 }
 
-// responders returns the http and https URLs in the given list, up to maxResponders of them. [V-2]
-func responders(list []string) (urls []string) {
+// httpResponderURLs returns the http and https URLs in the given list, up to maxResponders of them. [V-2]
+func httpResponderURLs(list []string) (urls []string) {
 	for _, text := range list {
 		if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || u.Scheme == "https") && len(urls) < maxResponders {
 			urls = append(urls, text)
@@ -56,8 +56,8 @@ func responders(list []string) (urls []string) {
 	return urls
 }
 
-// query is a request for the status of one certificate.
-type query struct {
+// statusQuery is a request for the status of one certificate.
+type statusQuery struct {
 	certWithIssuer
 	urls    []string      // responder URLs; never empty
 	timeout time.Duration // time limit for trying all the responders
@@ -69,10 +69,10 @@ type fetchResult struct {
 	err      error
 }
 
-// fetch tries the responders of q in order and returns the first verified response. It starts a request to the next
-// responder when the current responder fails or has used up its share of the timeout. A late response from an earlier
-// responder is still accepted.
-func (m *Manager) fetch(q query) (*response, error) {
+// fetchStatus tries the responders of q in order and returns the first verified response. It starts a request to the
+// next responder when the current responder fails or has used up its share of the timeout. A late response from an
+// earlier responder is still accepted.
+func (m *Manager) fetchStatus(q statusQuery) (*response, error) {
 	request, err := ocsp.CreateRequest(q.cert, q.issuer, nil)
 	if err != nil {
 		return nil, err

@@ -51,11 +51,11 @@ func peerCertificate(s tls.ConnectionState) (certWithIssuer, bool) {
 // isRevoked reports whether a certificate is known to be revoked. It waits only briefly for the OCSP responder, because
 // the wait counts against the peer's TLS handshake timeout.
 func (m *Manager) isRevoked(c certWithIssuer) bool {
-	urls := m.plan.Load().responders(c.cert)
+	urls := m.plan.Load().responderURLs(c.cert)
 	if len(urls) == 0 {
 		return false
 	}
-	l := m.lookUp(query{c, urls, 2 * optionalResponseTimeout}, validityWindow{skew: stapleWindow.skew, ttl: maxRenewalDelay})
+	l := m.startStatusLookup(statusQuery{c, urls, 2 * optionalResponseTimeout}, validityWindow{skew: stapleWindow.skew, ttl: maxRenewalDelay})
 	if r, err := l.wait(true); err == nil && r.isCurrent(stapleWindow) {
 		return r.revoked()
 	}

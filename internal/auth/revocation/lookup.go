@@ -29,18 +29,18 @@ type inFlightRequest struct {
 	isRetry bool // the previous request for this certificate timed out
 }
 
-// lookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
-type lookup struct {
+// statusLookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
+type statusLookup struct {
 	certWithIssuer
 	cached  *response
 	flight  *inFlightRequest // the request to wait for; nil if the cached response is still fresh
 	started time.Time
 }
 
-// lookUp starts looking up a certificate's status. It does not wait for the result, so that the statuses of all
-// certificates in a chain can be requested concurrently.
-func (m *Manager) lookUp(q query, w validityWindow) *lookup {
-	l := &lookup{certWithIssuer: q.certWithIssuer, cached: m.peerCache.get(q.certWithIssuer), started: time.Now()}
+// startStatusLookup starts looking up a certificate's status. It does not wait for the result, so that the statuses of
+// all certificates in a chain can be requested concurrently.
+func (m *Manager) startStatusLookup(q statusQuery, w validityWindow) *statusLookup {
+	l := &statusLookup{certWithIssuer: q.certWithIssuer, cached: m.peerCache.get(q.certWithIssuer), started: time.Now()}
 	if l.cached.isFresh(w) {
 		m.hits.Add(1)
 		return l
@@ -53,21 +53,21 @@ func (m *Manager) lookUp(q query, w validityWindow) *lookup {
 		f := &inFlightRequest{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert]}
 		l.flight, m.flights[key] = f, f
 		m.deps.Goroutines.Go("ocsp request", func() {
-			f.outcome = m.refresh(q, w)
+			f.outcome = m.refreshStatus(q, w)
 			m.finishRequest(key, f)
 		})
 	}
 	return l
 }
 
-// refresh requests a certificate's status from the responders and caches the response.
-func (m *Manager) refresh(q query, w validityWindow) fetchResult {
+// refreshStatus requests a certificate's status from the responders and caches the response.
+func (m *Manager) refreshStatus(q statusQuery, w validityWindow) fetchResult {
 	known := m.peerCache.get(q.certWithIssuer)
 	// Another request may have completed since the caller checked the cache.
 	if known.isFresh(w) {
 		return fetchResult{response: known}
 	}
-	r, err := m.fetch(q)
+	r, err := m.fetchStatus(q)
 	if err != nil {
 		return fetchResult{err: err}
 	}
@@ -95,7 +95,7 @@ func (m *Manager) finishRequest(key requestKey, f *inFlightRequest) {
 
 // wait blocks until the lookup has a result, and returns it. If responseOptional is set and the previous request for
 // the certificate timed out, wait gives up after optionalResponseTimeout.
-func (l *lookup) wait(responseOptional bool) (*response, error) {
+func (l *statusLookup) wait(responseOptional bool) (*response, error) {
 	if l.flight == nil {
 		return l.cached, nil
 	}

@@ -90,7 +90,7 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 		if r := s.latest(); unchanged || r.isFresh(stapleWindow) && !r.revoked() {
 			continue
 		}
-		err := m.renew(s)
+		err := m.renewStaple(s)
 		if s.latest().revoked() {
 			err = s.revokedError()
 		}
@@ -165,7 +165,7 @@ func (m *Manager) renewDueStaples(p *Plan) {
 		if s.untilRenewal() > 0 {
 			continue
 		}
-		err := m.renew(s)
+		err := m.renewStaple(s)
 		switch now := m.plan.Load(); {
 		// There is nothing to report if the renewal succeeded, the Manager was stopped, or a reload has replaced the
 		// staple.

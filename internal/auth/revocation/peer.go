@@ -93,12 +93,12 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 
 // lookUpChains starts looking up the OCSP status of each certificate in the chains. It skips trust anchors, and
 // certificates without a responder URL.
-func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[fingerprint]*lookup {
-	lookups := make(map[fingerprint]*lookup)
+func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[fingerprint]*statusLookup {
+	lookups := make(map[fingerprint]*statusLookup)
 	for _, chain := range chains {
 		for i, cert := range chain[:len(chain)-1] {
-			if key, urls := fingerprintOf(cert), responders(cert.OCSPServer); len(urls) > 0 && lookups[key] == nil {
-				lookups[key] = m.lookUp(query{certWithIssuer{cert, chain[i+1]}, urls, p.timeout}, p.window)
+			if key, urls := fingerprintOf(cert), httpResponderURLs(cert.OCSPServer); len(urls) > 0 && lookups[key] == nil {
+				lookups[key] = m.startStatusLookup(statusQuery{certWithIssuer{cert, chain[i+1]}, urls, p.timeout}, p.window)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[
 
 // checkStatus waits for a certificate's status and applies the policy p. If the certificate is not acceptable, it logs
 // and returns the reason. Otherwise it returns "". [V-3]
-func (m *Manager) checkStatus(p *peerPolicy, l *lookup) (reason string) {
+func (m *Manager) checkStatus(p *peerPolicy, l *statusLookup) (reason string) {
 	log, name := m.deps.Log, printableSubject(l.cert)
 	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)
 	switch {

@@ -92,7 +92,7 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	old := m.plan.Load()
 	p := &Plan{staples: make(map[string]*staple), staplingKinds: make(map[string]bool), originalConfigs: make(map[*tls.Config]*tls.Config)}
 	if c := o.OCSPConfig; c != nil {
-		p.mode, p.stapleRequired, p.urls = c.Mode, true, responders(c.OverrideURLs)
+		p.mode, p.stapleRequired, p.urls = c.Mode, true, httpResponderURLs(c.OverrideURLs)
 	}
 	list := endpoints(o)
 	for _, e := range list {
@@ -160,7 +160,7 @@ func (p *Plan) addStaples(e endpoint, old *Plan) error {
 // newStaple returns the staple for a certificate. If this plan or the old plan already has a staple for the certificate
 // with the same responders, that staple is reused.
 func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *Plan) (*staple, error) {
-	urls := p.responders(leaf)
+	urls := p.responderURLs(leaf)
 	if len(urls) == 0 {
 		return nil, errors.New("no available ocsp servers: the certificate names no responder, so set one with ocsp { url: ... }")
 	}
@@ -171,16 +171,16 @@ func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config
 	if err != nil {
 		return nil, err
 	}
-	return &staple{query: query{certWithIssuer{leaf, issuer}, urls, stapleTimeout}}, nil
+	return &staple{query: statusQuery{certWithIssuer{leaf, issuer}, urls, stapleTimeout}}, nil
 }
 
-// responders returns the URLs from which the status of a server's certificate is requested: the configured URLs, or
+// responderURLs returns the URLs from which the status of a server's certificate is requested: the configured URLs, or
 // else those in the certificate.
-func (p *Plan) responders(cert *x509.Certificate) []string {
+func (p *Plan) responderURLs(cert *x509.Certificate) []string {
 	if len(p.urls) > 0 {
 		return p.urls
 	}
-	return responders(cert.OCSPServer)
+	return httpResponderURLs(cert.OCSPServer)
 }
 
 // stopsOnRevocation reports whether the server must not run with a revoked certificate. [V-11]

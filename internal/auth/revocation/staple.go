@@ -34,7 +34,7 @@ var ErrRevoked = errors.New("revoked")
 // staple, and the staple survives reloads that keep the certificate.
 type staple struct {
 	// Immutable after construction.
-	query query
+	query statusQuery
 
 	// Guarded by mu.
 	mu         sync.Mutex
@@ -90,10 +90,10 @@ func (s *staple) update(r *response) time.Duration {
 	return wait
 }
 
-// renew requests a new response for a staple. It returns an error unless the certificate's status is good.
-func (m *Manager) renew(s *staple) error {
+// renewStaple requests a new response for a staple. It returns an error unless the certificate's status is good.
+func (m *Manager) renewStaple(s *staple) error {
 	q, name := s.query, printableSubject(s.query.cert)
-	r, err := m.fetch(q)
+	r, err := m.fetchStatus(q)
 	if errors.Is(err, errUnreachable) && s.latest() == nil {
 		if saved := m.stapleCache.get(q.certWithIssuer); saved.isFresh(stapleWindow) {
 			m.deps.Log.Warnf("Using the saved OCSP status for certificate [%s]: %v", name, err)

@@ -71,9 +71,9 @@ func (d *Dialer) Dial(n Network, host string, port int, timeout time.Duration) (
 	return nil, err
 }
 
-// MarkSelf records that the address dialed last leads to this server itself. It reports whether host is a DNS name,
-// and so may have other addresses.
-func (d *Dialer) MarkSelf(host string) bool {
+// MarkLastAddressAsSelf records that the address dialed last leads to this server itself. It reports whether host is a
+// DNS name, and so may have other addresses.
+func (d *Dialer) MarkLastAddressAsSelf(host string) bool {
 	d.selfAddrs = append(d.selfAddrs, d.lastAddr)
 	d.selfRetryDelay = min(max(2*d.selfRetryDelay, minSelfRetryDelay), maxSelfRetryDelay)
 	d.selfRetryAt = time.Now().Add(d.selfRetryDelay)

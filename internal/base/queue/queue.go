@@ -38,9 +38,9 @@ func New[T any](limit int) *Queue[T] {
 // caller decides how to handle that.
 func (q *Queue[T]) Push(v T) bool { return q.add(v, true) }
 
-// PushQuietly is like Push, but does not wake the consumer. The caller must afterwards either take the values itself
-// with PopUnlessSignalled, or call Signal.
-func (q *Queue[T]) PushQuietly(v T) bool { return q.add(v, false) }
+// PushWithoutSignal is like Push, but does not wake the consumer. The caller must afterwards either take the values
+// itself with PopUnlessSignalled, or call Signal.
+func (q *Queue[T]) PushWithoutSignal(v T) bool { return q.add(v, false) }
 
 func (q *Queue[T]) add(v T, signal bool) bool {
 	q.mu.Lock()
@@ -95,7 +95,7 @@ func (q *Queue[T]) popLocked(into []T) []T {
 	return items
 }
 
-// PopUnlessSignalled lets a producer that has used PushQuietly take all queued values itself. If the consumer has
+// PopUnlessSignalled lets a producer that has used PushWithoutSignal take all queued values itself. If the consumer has
 // already been signalled, it leaves the values to the consumer and returns false. The argument becomes the queue's next
 // buffer, as in PopAll.
 func (q *Queue[T]) PopUnlessSignalled(into []T) (items []T, ok bool) {

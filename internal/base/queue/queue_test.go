@@ -51,8 +51,8 @@ func TestReadySignalsOncePerBatch(t *testing.T) {
 	}
 }
 
-// A producer that uses PushQuietly can take the values back with PopUnlessSignalled, without waking the consumer. Once
-// the consumer has been signalled, PopUnlessSignalled leaves the values to the consumer.
+// A producer that uses PushWithoutSignal can take the values back with PopUnlessSignalled, without waking the consumer.
+// Once the consumer has been signalled, PopUnlessSignalled leaves the values to the consumer.
 func TestPushQuietlyAndPopUnlessSignalled(t *testing.T) {
 	q := New[int](10)
 	signalled := func() bool {
@@ -63,15 +63,15 @@ func TestPushQuietlyAndPopUnlessSignalled(t *testing.T) {
 			return false
 		}
 	}
-	q.PushQuietly(1)
-	q.PushQuietly(2)
+	q.PushWithoutSignal(1)
+	q.PushWithoutSignal(2)
 	if got, ok := q.PopUnlessSignalled(nil); !ok || !slices.Equal(got, []int{1, 2}) || signalled() {
 		t.Errorf("popped %v, %v", got, ok)
 	}
 	if q.Signal(); signalled() {
 		t.Error("signalled for an empty queue")
 	}
-	q.PushQuietly(3)
+	q.PushWithoutSignal(3)
 	if q.Signal(); !signalled() {
 		t.Error("not signalled for a value that was left")
 	}

@@ -128,18 +128,18 @@ type partialLatency struct {
 // addLocal returns the remote half that matches m. If the remote half has not arrived yet, addLocal stores m and
 // returns nil.
 func (h *partialLatencies) addLocal(m *core.Measurement) *ServiceLatency {
-	return h.matchHalf(m.RemoteReplySubject, partialLatency{local: m}).remote
+	return h.takeOtherHalf(m.RemoteReplySubject, partialLatency{local: m}).remote
 }
 
 // addRemote returns the local half that matches a remote half. If there is no local half yet, addRemote stores the
 // remote half and returns nil.
 func (h *partialLatencies) addRemote(a *remoteLatency) *core.Measurement {
-	return h.matchHalf(a.Request, partialLatency{remote: &a.Latency}).local
+	return h.takeOtherHalf(a.Request, partialLatency{remote: &a.Latency}).local
 }
 
-// matchHalf removes and returns the stored half of the measurement with the given reply subject. If there is none, it
-// stores the given half and returns the zero value.
-func (h *partialLatencies) matchHalf(reply string, half partialLatency) (other partialLatency) {
+// takeOtherHalf removes and returns the stored half of the measurement with the given reply subject. If there is none,
+// it stores the given half and returns the zero value.
+func (h *partialLatencies) takeOtherHalf(reply string, half partialLatency) (other partialLatency) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	other, there := h.byReply[reply]

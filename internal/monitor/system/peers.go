@@ -99,9 +99,9 @@ func (p *peerSet) timedOutIDs() (ids []string) {
 	return ids
 }
 
-// forgetServers removes servers that have shut down or timed out, together with their connection counts and their
-// claims to serve streams (see api.Claim).
-func (s *System) forgetServers(ids []string) {
+// removeDepartedServers removes servers that have shut down or timed out, together with their connection counts and
+// their claims to serve streams (see api.Claim).
+func (s *System) removeDepartedServers(ids []string) {
 	for _, id := range ids {
 		if x, last := s.peers.remove(id); last {
 			s.server.ServerSeen(x.Name, x.Domain, nil)
@@ -131,7 +131,7 @@ func (s *System) WatchServers() error {
 			}
 			if suffix == shutdownSuffix {
 				// Queue the removal, so that it runs after the server's last statistics have been handled.
-				s.jobs.Push(func(*core.Publisher) { s.forgetServers([]string{id}) })
+				s.jobs.Push(func(*core.Publisher) { s.removeDepartedServers([]string{id}) })
 				return true
 			}
 			body, remote := string(m.Payload()), m.IsRemoteEvent()

@@ -126,7 +126,7 @@ func (s *System) loop() {
 		case <-conns.C:
 			s.publishAllConnCounts()
 		case <-statsz.C:
-			s.forgetServers(s.peers.timedOutIDs())
+			s.removeDepartedServers(s.peers.timedOutIDs())
 			s.sendStatsz(p)
 			wait = min(2*wait, statszInterval)
 			statsz.Reset(wait)

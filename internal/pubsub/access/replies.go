@@ -45,8 +45,8 @@ func (a *Replies) Permits(subj []byte) bool {
 	return ok && (r.expires.IsZero() || !time.Now().After(r.expires))
 }
 
-// Use reports whether a response to subj is permitted and, if so, counts it against the subject's limit.
-func (a *Replies) Use(subj []byte) bool {
+// ConsumePermission reports whether a response to subj is permitted and, if so, counts it against the subject's limit.
+func (a *Replies) ConsumePermission(subj []byte) bool {
 	r, ok := a.allowed[string(subj)]
 	if !ok {
 		return false

@@ -21,7 +21,7 @@ func TestRepliesAreBounded(t *testing.T) {
 		if n := len(r.allowed); n > 2*replySweepThreshold {
 			t.Errorf("%d permissions kept, most of them outdated", n)
 		}
-		if !r.Use(fmt.Appendf(nil, "rep.%d", 4*replySweepThreshold-1)) {
+		if !r.ConsumePermission(fmt.Appendf(nil, "rep.%d", 4*replySweepThreshold-1)) {
 			t.Error("a response to the latest message is not allowed")
 		}
 	})

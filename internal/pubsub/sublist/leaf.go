@@ -54,7 +54,7 @@ func (l *leaf[T]) add(queue string, v T) bool {
 		l.many = &subscriberSet[T]{}
 		l.many.plain.add(l.single[0])
 	}
-	l.dropResult()
+	l.invalidateCachedResult()
 	if queue == "" {
 		return l.many.plain.add(v)
 	}
@@ -68,11 +68,11 @@ func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 		removed = queue == "" && l.single[0] == v
 		return removed, removed
 	}
-	l.dropResult()
+	l.invalidateCachedResult()
 	c := l.many
 	if queue == "" {
 		removed = c.plain.remove(v)
-	} else if i := c.find(queue); i >= 0 {
+	} else if i := c.findGroup(queue); i >= 0 {
 		removed = c.groups[i].members.remove(v)
 		if len(c.groups[i].members.list) == 0 {
 			c.removeGroup(i)
@@ -90,12 +90,12 @@ func (l *leaf[T]) has(queue string) bool {
 	case queue == "":
 		return len(l.many.plain.list) > 0
 	}
-	return l.many.find(queue) >= 0
+	return l.many.findGroup(queue) >= 0
 }
 
-// dropResult discards the leaf's cached Result before the leaf is modified. Callers may still hold that Result, so
-// the slices that it exposes are marked as copy-on-write.
-func (l *leaf[T]) dropResult() {
+// invalidateCachedResult discards the leaf's cached Result before the leaf is modified. Callers may still hold that
+// Result, so the slices that it exposes are marked as copy-on-write.
+func (l *leaf[T]) invalidateCachedResult() {
 	if l.result.Swap(nil) == nil {
 		return
 	}
@@ -105,8 +105,8 @@ func (l *leaf[T]) dropResult() {
 	}
 }
 
-// find returns the index of the named queue group in c.groups, or -1 if there is no such group.
-func (c *subscriberSet[T]) find(queue string) int {
+// findGroup returns the index of the named queue group in c.groups, or -1 if there is no such group.
+func (c *subscriberSet[T]) findGroup(queue string) int {
 	if c.byName != nil {
 		if i, ok := c.byName[queue]; ok {
 			return i
@@ -118,7 +118,7 @@ func (c *subscriberSet[T]) find(queue string) int {
 
 // addGroup returns the named queue group, creating it if it does not exist.
 func (c *subscriberSet[T]) addGroup(queue string) *queueGroup[T] {
-	if i := c.find(queue); i >= 0 {
+	if i := c.findGroup(queue); i >= 0 {
 		return c.groups[i]
 	}
 	g := &queueGroup[T]{name: queue}

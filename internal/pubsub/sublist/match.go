@@ -61,7 +61,7 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	}
 	p := &s.patterns
 	if p.prefixCounts[0] > 0 {
-		out = p.root.walk(subj, 0, out)
+		out = p.root.appendMatchingLeaves(subj, 0, out)
 	}
 	for n := 1; n < tokens && n <= maxPrefixTokens; n++ {
 		if p.prefixCounts[n] == 0 {
@@ -69,7 +69,7 @@ func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 		}
 		end := ends[n-1]
 		if tree, found := p.byPrefix[string(subj[:end])]; found {
-			out = tree.walk(subj, end+1, out)
+			out = tree.appendMatchingLeaves(subj, end+1, out)
 		}
 	}
 	return out
@@ -98,9 +98,9 @@ func scanTokens(subj []byte, ends *[maxPrefixTokens]int) (tokens int) {
 	return tokens + 1
 }
 
-// walk appends to out the leaves below n that match subj[start:], which must contain at least one token. It visits no
-// node twice, because the depth of a node determines which token it is compared with.
-func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
+// appendMatchingLeaves appends to out the leaves below n that match subj[start:], which must contain at least one
+// token. It visits no node twice, because the depth of a node determines which token it is compared with.
+func (n *node[T]) appendMatchingLeaves(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 	for {
 		if n.fullWildcard != nil {
 			out = append(out, n.fullWildcard)
@@ -134,7 +134,7 @@ func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 			n = star
 			continue
 		case star != nil:
-			out = star.walk(subj, start, out)
+			out = star.appendMatchingLeaves(subj, start, out)
 		}
 		n = &c.node
 	}

@@ -41,7 +41,7 @@ func (l *leaf[T]) cachedResult() *Result[T] {
 	if r := l.result.Load(); r != nil {
 		return r
 	}
-	r := &Result[T]{Plain: l.plain()}
+	r := &Result[T]{Plain: l.plainSubscriptions()}
 	if l.many != nil && len(l.many.groups) > 0 {
 		r.Queues = make([]Group[T], len(l.many.groups))
 		for i, g := range l.many.groups {
@@ -52,7 +52,7 @@ func (l *leaf[T]) cachedResult() *Result[T] {
 	return r
 }
 
-func (l *leaf[T]) plain() []T {
+func (l *leaf[T]) plainSubscriptions() []T {
 	if l.many == nil {
 		return l.single[:]
 	}
@@ -67,7 +67,7 @@ func clipCapacity[T any](list []T) []T { return list[:len(list):len(list)] }
 func mergeLeaves[T comparable](leaves []*leaf[T]) *Result[T] {
 	plain, groups := 0, 0
 	for _, l := range leaves {
-		plain += len(l.plain())
+		plain += len(l.plainSubscriptions())
 		if l.many != nil {
 			groups += len(l.many.groups)
 		}
@@ -76,7 +76,7 @@ func mergeLeaves[T comparable](leaves []*leaf[T]) *Result[T] {
 	if plain > 0 {
 		r.Plain = make([]T, 0, plain)
 		for _, l := range leaves {
-			r.Plain = append(r.Plain, l.plain()...)
+			r.Plain = append(r.Plain, l.plainSubscriptions()...)
 		}
 	}
 	if groups > 0 {

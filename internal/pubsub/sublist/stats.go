@@ -130,7 +130,7 @@ func (c *child[T]) snapshot(path string, all []entry[T]) []entry[T] {
 }
 
 func (l *leaf[T]) snapshot(subj string, all []entry[T]) []entry[T] {
-	for _, v := range l.plain() {
+	for _, v := range l.plainSubscriptions() {
 		all = append(all, entry[T]{Key{Subject: subj}, v})
 	}
 	if l.many == nil {

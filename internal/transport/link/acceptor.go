@@ -54,7 +54,7 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 				a.broker.Go(kind, func() { serve(nc) })
 				continue
 			}
-			if !a.Pause(acceptRetryDelay) {
+			if !a.SleepUnlessStopped(acceptRetryDelay) {
 				return
 			}
 			a.broker.Log().Errorf("Accept %s: %v", kind, err)
@@ -62,8 +62,8 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 	})
 }
 
-// Stop closes the listener and interrupts all calls of Pause. It leaves established connections open; the broker
-// closes those.
+// Stop closes the listener and interrupts all calls of SleepUnlessStopped. It leaves established connections open; the
+// broker closes those.
 func (a *Acceptor) Stop() {
 	close(a.stop)
 	if l := a.Listener(); l != nil {
@@ -83,8 +83,8 @@ func (a *Acceptor) Stopped() bool {
 	}
 }
 
-// Pause waits for d and returns true, or returns false as soon as Stop is called.
-func (a *Acceptor) Pause(d time.Duration) bool {
+// SleepUnlessStopped waits for d and returns true, or returns false as soon as Stop is called.
+func (a *Acceptor) SleepUnlessStopped(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -44,7 +44,7 @@ func (a *Acceptor) KeepConnected(r Remote, logPolicy func() FailureLogPolicy) {
 			}
 		}
 		pause, again := r.NextAttempt(failures)
-		if !again || !a.Pause(pause) {
+		if !again || !a.SleepUnlessStopped(pause) {
 			return
 		}
 	}

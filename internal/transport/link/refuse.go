@@ -6,9 +6,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Refuse returns an error that, when returned from a protocol handler, sends the formatted text to the other server
-// and closes the connection.
-func Refuse(reason protocol.CloseReason, format string, v ...any) error {
+// RefusalError returns an error that, when returned from a protocol handler, sends the formatted text to the other
+// server and closes the connection.
+func RefusalError(reason protocol.CloseReason, format string, v ...any) error {
 	return &protocol.Error{Text: fmt.Sprintf(format, v...), Close: true, Reason: reason}
 }
 

@@ -25,11 +25,12 @@ func (i Interest) NeedsUpdate(before, now int32) bool {
 // ChangedFromOrToZero reports whether a subscription count has changed from or to zero.
 func ChangedFromOrToZero(before, now int32) bool { return (before == 0) != (now == 0) }
 
-// Tally counts the subscriptions of one account for each Interest. It is guarded by that account's interest lock.
-type Tally map[Interest]int32
+// InterestCounts counts the subscriptions of one account for each Interest. It is guarded by that account's interest
+// lock.
+type InterestCounts map[Interest]int32
 
 // Add adds a positive or negative amount to the count of i, and returns the old and the new count.
-func (t Tally) Add(i Interest, delta int32) (before, now int32) {
+func (t InterestCounts) Add(i Interest, delta int32) (before, now int32) {
 	before = t[i]
 	now = max(before+delta, 0)
 	if now == 0 {
@@ -40,14 +41,14 @@ func (t Tally) Add(i Interest, delta int32) (before, now int32) {
 	return before, now
 }
 
-// Tallies has a tally for each account.
-type Tallies struct{ accounts sync.Map } // *core.Account -> Tally
+// InterestCountsByAccount has a tally for each account.
+type InterestCountsByAccount struct{ accounts sync.Map } // *core.Account -> InterestCounts
 
-// Of returns an account's tally, to be used under the account's interest lock.
-func (t *Tallies) Of(acc *core.Account) Tally {
+// ForAccount returns an account's tally, to be used under the account's interest lock.
+func (t *InterestCountsByAccount) ForAccount(acc *core.Account) InterestCounts {
 	if tally, ok := t.accounts.Load(acc); ok {
-		return tally.(Tally)
+		return tally.(InterestCounts)
 	}
-	tally, _ := t.accounts.LoadOrStore(acc, make(Tally))
-	return tally.(Tally)
+	tally, _ := t.accounts.LoadOrStore(acc, make(InterestCounts))
+	return tally.(InterestCounts)
 }

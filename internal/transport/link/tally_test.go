@@ -5,7 +5,7 @@ import "testing"
 // Another server is told about plain interest only when it begins or ends, and about a queue group whenever the number
 // of its members changes.
 func TestTallyReportsChanges(t *testing.T) {
-	tally := make(Tally)
+	tally := make(InterestCounts)
 	plain, group := Interest{Subject: "a"}, Interest{Subject: "a", Queue: "q"}
 	for _, step := range []struct {
 		i       Interest

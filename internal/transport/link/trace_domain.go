@@ -17,8 +17,9 @@ type TraceDomains struct {
 	own string
 }
 
-// Handshake records the domain of an INFO that this server sends in the handshake, and returns the INFO's line.
-func (d *TraceDomains) Handshake(own *protocol.Info) []byte {
+// RecordHandshakeInfo records the domain of an INFO that this server sends in the handshake, and returns the INFO's
+// line.
+func (d *TraceDomains) RecordHandshakeInfo(own *protocol.Info) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.own = own.TraceDomain

@@ -41,14 +41,14 @@ type AcceptOptions struct {
 // ErrTLS is wrapped by the errors that Accept returns for a failed TLS handshake.
 var ErrTLS = errors.New("tls handshake")
 
-// refusal is the HTTP status and the reason with which a handshake request is rejected.
-type refusal struct {
+// handshakeRefusal is the HTTP status and the reason with which a handshake request is rejected.
+type handshakeRefusal struct {
 	status int
 	text   string
 }
 
 // Error returns the reason for the rejection, worded as in nats-server.
-func (r *refusal) Error() string { return r.text }
+func (r *handshakeRefusal) Error() string { return r.text }
 
 // noMaskingHeader is the HTTP header with which leafnodes agree not to mask WebSocket frames. Masking costs time, and only
 // serves to protect proxies from malicious pages in browsers. [leafnode.md 4]
@@ -87,16 +87,16 @@ func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 	}
 	c := newConn(nc, a)
 	c.Path = req.URL.Path
-	c.cookies = r.keptCookies(req)
+	c.cookies = r.configuredCookies(req)
 	return c, nc.SetDeadline(time.Time{})
 }
 
 // checkRequest returns the reason for rejecting a handshake request, or nil if the request is acceptable.
-func (r *AcceptOptions) checkRequest(req *http.Request) *refusal {
-	bad := func(text string) *refusal { return &refusal{http.StatusBadRequest, text} }
+func (r *AcceptOptions) checkRequest(req *http.Request) *handshakeRefusal {
+	bad := func(text string) *handshakeRefusal { return &handshakeRefusal{http.StatusBadRequest, text} }
 	switch {
 	case req.Method != http.MethodGet:
-		return &refusal{http.StatusMethodNotAllowed, "request method must be GET"}
+		return &handshakeRefusal{http.StatusMethodNotAllowed, "request method must be GET"}
 	case req.Host == "":
 		return bad("'Host' missing in request")
 	case !hasToken(req.Header, "Upgrade", "websocket"):
@@ -109,13 +109,13 @@ func (r *AcceptOptions) checkRequest(req *http.Request) *refusal {
 		return bad("invalid version")
 	}
 	if err := r.checkOrigin(req); err != nil {
-		return &refusal{http.StatusForbidden, "origin not allowed: " + err.Error()}
+		return &handshakeRefusal{http.StatusForbidden, "origin not allowed: " + err.Error()}
 	}
 	return nil
 }
 
 // writeResponse sends the refusal as an HTTP response.
-func (r *refusal) writeResponse(nc net.Conn) error {
+func (r *handshakeRefusal) writeResponse(nc net.Conn) error {
 	text := http.StatusText(r.status) + "\n"
 	resp := http.Response{
 		StatusCode: r.status, ProtoMajor: 1, ProtoMinor: 1, Close: true,
@@ -185,8 +185,8 @@ func hasToken(h http.Header, name, word string) bool {
 	return false
 }
 
-// keptCookies returns those cookies of the request whose names are listed in r.Cookies.
-func (r *AcceptOptions) keptCookies(req *http.Request) map[string]string {
+// configuredCookies returns those cookies of the request whose names are listed in r.Cookies.
+func (r *AcceptOptions) configuredCookies(req *http.Request) map[string]string {
 	if len(r.Cookies) == 0 {
 		return nil
 	}

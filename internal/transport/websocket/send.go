@@ -40,7 +40,7 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 		h.Masked, h.Mask = true, ws.NewMask()
 	}
 	s.frameBuf = bufpool.Get(ws.HeaderSize(h) + len(payload))[:0]
-	if err := ws.WriteHeaderBuffer((*appender)(s), h, s.header[:]); err != nil {
+	if err := ws.WriteHeaderBuffer((*frameAppender)(s), h, s.header[:]); err != nil {
 		return nil, err
 	}
 	begin := len(s.frameBuf)
@@ -57,13 +57,13 @@ func (s *sender) release() {
 	s.frameBuf = nil
 }
 
-// appender is an io.Writer that appends to the frame that a sender is building.
-type appender sender
+// frameAppender is an io.Writer that appends to the frame that a sender is building.
+type frameAppender sender
 
-var _ io.Writer = (*appender)(nil)
+var _ io.Writer = (*frameAppender)(nil)
 
 // Write appends p to the frame. It never fails.
-func (a *appender) Write(p []byte) (int, error) {
+func (a *frameAppender) Write(p []byte) (int, error) {
 	a.frameBuf = append(a.frameBuf, p...)
 	return len(p), nil
 }

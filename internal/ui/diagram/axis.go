@@ -30,8 +30,8 @@ func (a *axis) end(i int) int { return a.start[i] + a.size[i] }
 // frameEdges holds the indexes of the columns (or rows) in which a frame begins or ends.
 type frameEdges struct{ begins, ends map[int]bool }
 
-// measure computes the pixel positions of the grid's columns and rows.
-func (g *grid) measure(boxes []Box, boxWidth int, down bool) (columns, rows axis) {
+// computePixelPositions computes the pixel positions of the grid's columns and rows.
+func (g *grid) computePixelPositions(boxes []Box, boxWidth int, down bool) (columns, rows axis) {
 	var width, height []int
 	for i, b := range boxes {
 		c := g.cells[i].toColumnAndRow(down)

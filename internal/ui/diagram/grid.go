@@ -35,9 +35,9 @@ type grid struct {
 	occupied  map[cell]bool
 }
 
-// arrange assigns a grid cell to each box. maxAcross limits the number of cells side by side, perpendicular to the
+// assignCells assigns a grid cell to each box. maxAcross limits the number of cells side by side, perpendicular to the
 // direction of the links.
-func arrange(boxes []Box, links []Link, maxAcross int) *grid {
+func assignCells(boxes []Box, links []Link, maxAcross int) *grid {
 	g := &grid{maxAcross: maxAcross, cells: make([]cell, len(boxes)), occupied: make(map[cell]bool)}
 	senders := firstPredecessors(len(boxes), links)
 	byName, levels := make(map[string]*group), make([]int, len(boxes))

@@ -64,8 +64,8 @@ func Place(boxes []Box, links []Link, s Options) *Drawing {
 // layOut computes the drawing for one direction: top to bottom if down is set, otherwise left to right. maxAcross
 // limits the number of boxes side by side.
 func layOut(boxes []Box, links []Link, s Options, down bool, maxAcross int) *Drawing {
-	g := arrange(boxes, links, maxAcross)
-	columns, rows := g.measure(boxes, s.BoxWidth, down)
+	g := assignCells(boxes, links, maxAcross)
+	columns, rows := g.computePixelPositions(boxes, s.BoxWidth, down)
 	d := &Drawing{Width: columns.length, Height: rows.length, TopToBottom: down}
 	for i, b := range boxes {
 		c := g.cells[i].toColumnAndRow(down)

@@ -9,8 +9,8 @@ import (
 // that a reload or an updated account JWT has added or changed.
 const renewInterval = 10 * time.Second
 
-// destinations holds the subscriptions to the accounts' trace destinations.
-type destinations struct {
+// traceDestSubscriptions holds the subscriptions to the accounts' trace destinations.
+type traceDestSubscriptions struct {
 	watch Watcher
 	into  *traceStore
 
@@ -23,7 +23,7 @@ type destinations struct {
 
 // renew subscribes to the current destinations, at most once per renewInterval. The old subscriptions end only after the
 // new ones are in place, so that other servers keep forwarding traces.
-func (d *destinations) renew() error {
+func (d *traceDestSubscriptions) renew() error {
 	if time.Since(d.renewed) < renewInterval {
 		return nil
 	}

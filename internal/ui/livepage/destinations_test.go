@@ -11,7 +11,7 @@ func TestDestinationsAreRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var receivers []func(string, []byte, string)
 		stopped := 0
-		h := &hub{system: System{StartSurvey: (&fakeSystem{closed: make(chan struct{}, 1)}).startSurvey, WatchSamples: noSamples,
+		h := &viewBroadcaster{system: System{StartSurvey: (&fakeSystem{closed: make(chan struct{}, 1)}).startSurvey, WatchSamples: noSamples,
 			Watch: func(receive func(string, []byte, string)) (func(), error) {
 				receivers = append(receivers, receive)
 				return func() { stopped++ }, nil

@@ -44,7 +44,7 @@ func findingsOf(v *View, h *history) []Finding {
 	}
 	for _, s := range v.Servers {
 		slow := 0
-		for _, p := range h.after("server/"+s.Name, since)["slow"] {
+		for _, p := range h.pointsAfter("server/"+s.Name, since)["slow"] {
 			slow += int(p[1])
 		}
 		if slow > 0 {
@@ -60,9 +60,9 @@ func findingsOf(v *View, h *history) []Finding {
 				fmt.Sprintf("%d KB pending between %s and %s", l.Pending>>10, v.Servers[l.From].Name, v.Servers[l.To].Name))
 		}
 	}
-	backlogs := h.after("streams", since)
+	backlogs := h.pointsAfter("streams", since)
 	for _, s := range v.Streams {
-		if growth := steadyGrowth(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
+		if growth := growthSinceLastDecrease(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
 			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing",
 				fmt.Sprintf("Consumer %q is %d messages behind", s.Consumers[0].Name, s.Consumers[0].backlog()))
 		}
@@ -101,8 +101,8 @@ func (f *findings) addDrops(all []DropView, since time.Time) {
 	}
 }
 
-// steadyGrowth returns by how much a series has risen since it last fell.
-func steadyGrowth(points []point) (growth float64) {
+// growthSinceLastDecrease returns by how much a series has risen since it last fell.
+func growthSinceLastDecrease(points []point) (growth float64) {
 	for i := len(points) - 1; i > 0 && points[i][1] >= points[i-1][1]; i-- {
 		growth += points[i][1] - points[i-1][1]
 	}

@@ -32,7 +32,7 @@ func TestStreamsAndFindings(t *testing.T) {
 	if len(v.Streams) != 1 || v.Streams[0].Waiting != 120 || !slices.Equal(v.Streams[0].Replicas, []ReplicaView{{"a", replicaLeader, 0}, {"b", replicaBehind, 700}}) {
 		t.Errorf("streams %+v", v.Streams)
 	}
-	if got := p.history.after("stream/A/S", 0)["consumer/c"]; len(got) != 3 || got[1][1] != 60 {
+	if got := p.history.pointsAfter("stream/A/S", 0)["consumer/c"]; len(got) != 3 || got[1][1] != 60 {
 		t.Errorf("the consumer's backlog over time is %v", got)
 	}
 	expect("1 slow consumer on b", "A replica of S is behind", "The backlog of S is growing", "Messages are dropped")

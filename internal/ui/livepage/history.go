@@ -125,9 +125,9 @@ func pointsAfter(points []point, t float64) []point {
 	return points[sort.Search(len(points), func(i int) bool { return points[i][0] > t }):]
 }
 
-// after returns the points of a group's series that are later than t, in Unix milliseconds. Points never change, so the
-// caller may read them without the lock.
-func (h *history) after(group string, t int64) map[string][]point {
+// pointsAfter returns the points of a group's series that are later than t, in Unix milliseconds. Points never change,
+// so the caller may read them without the lock.
+func (h *history) pointsAfter(group string, t int64) map[string][]point {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	found := make(map[string][]point)
@@ -141,7 +141,7 @@ func (h *history) after(group string, t int64) map[string][]point {
 
 // serveHistory responds with the series of one group. The query parameter "of" names the group, and "after" restricts
 // the response to the points after that time.
-func (h *hub) serveHistory(w http.ResponseWriter, r *http.Request) {
+func (h *viewBroadcaster) serveHistory(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	after, err := strconv.ParseInt(query.Get("after"), 10, 64)
 	if err != nil && query.Has("after") {
@@ -150,7 +150,7 @@ func (h *hub) serveHistory(w http.ResponseWriter, r *http.Request) {
 	}
 	series := map[string][]point{}
 	if kept := h.records.Load(); kept != nil {
-		series = kept.state.history.after(query.Get("of"), after)
+		series = kept.state.history.pointsAfter(query.Get("of"), after)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(series) //nolint:errcheck // the requester has gone

@@ -46,7 +46,7 @@ func TestHistoryHasTenMinutesOfRates(t *testing.T) {
 		{"system", "in"}: 20, {"system", "bytesIn"}: 2000, {"system", "drops"}: 3, {"system", "behind"}: 1, {"server/a", "in"}: 10,
 		{"drops", "no_interest"}: 3, {"link/route/a/b", "forward"}: 1, {"link/route/a/b", "back"}: 4,
 	} {
-		if points := p.history.after(series[0], 0)[series[1]]; len(points) != 300 || slices.ContainsFunc(points, func(p point) bool { return p[1] != want }) {
+		if points := p.history.pointsAfter(series[0], 0)[series[1]]; len(points) != 300 || slices.ContainsFunc(points, func(p point) bool { return p[1] != want }) {
 			t.Errorf("%v is %v, want 300 points of %v", series, points, want)
 		}
 	}
@@ -55,7 +55,7 @@ func TestHistoryHasTenMinutesOfRates(t *testing.T) {
 	}
 	// A restart resets the counters and changes the ID. That must neither spoil the charts nor leave a silent twin.
 	v = p.poll(`a' STATSZ {"received": {"msgs": 1}}`, `b STATSZ {"received": {"msgs": 6400}}`)
-	if got := p.history.after("system", v.Time-1)["in"]; len(v.Servers) != 2 || len(got) != 1 || got[0][1] != 10 {
+	if got := p.history.pointsAfter("system", v.Time-1)["in"]; len(v.Servers) != 2 || len(got) != 1 || got[0][1] != 10 {
 		t.Errorf("after a restart the rate is %v, with servers %+v", got, v.Servers)
 	}
 }
@@ -66,7 +66,7 @@ func TestHistoryIsBounded(t *testing.T) {
 	for i := range maxSeries + 1 {
 		v.Drops = append(v.Drops, DropView{Reason: fmt.Sprint(i)})
 	}
-	if h.record(v, time.Time{}); len(h.after("drops", 0)) != maxSeries {
+	if h.record(v, time.Time{}); len(h.pointsAfter("drops", 0)) != maxSeries {
 		t.Errorf("%d series are kept", h.numSeries)
 	}
 	if h.record(&View{Time: 1 + historySpan.Milliseconds()}, time.Time{}); h.numSeries != 0 {
@@ -79,7 +79,7 @@ func TestClosedPageCostsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeSystem{closed: make(chan struct{}, 2), responses: map[string][]string{"STATSZ": {`{"server": {"id": "A"}, "statsz": {}}`}}}
 		watches := 0
-		h := &hub{system: System{StartSurvey: s.startSurvey, Watch: noopWatcher, WatchSamples: func(func([]byte)) (func(), error) {
+		h := &viewBroadcaster{system: System{StartSurvey: s.startSurvey, Watch: noopWatcher, WatchSamples: func(func([]byte)) (func(), error) {
 			watches++
 			return func() { watches-- }, nil
 		}}}
@@ -90,7 +90,7 @@ func TestClosedPageCostsNothing(t *testing.T) {
 			}
 			defer h.removeListener(l)
 			time.Sleep(10 * time.Second)
-			return len(l.state.history.after("system", 0)["clients"])
+			return len(l.state.history.pointsAfter("system", 0)["clients"])
 		}
 		if first, second := visit(), visit(); first == 0 || second != 2*first {
 			t.Errorf("%d points before a reload, and %d after it", first, second)

@@ -25,9 +25,9 @@ const (
 
 var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: close one", maxListeners)
 
-// hub shares one polling loop among all listeners, which are the browsers that have the page open. The loop runs only
-// while there is at least one listener.
-type hub struct {
+// viewBroadcaster shares one polling loop among all listeners, which are the browsers that have the page open. The loop
+// runs only while there is at least one listener.
+type viewBroadcaster struct {
 	system System
 
 	mu        sync.Mutex // guards the fields below; held while a loop starts or stops, so that only one uses the records
@@ -35,21 +35,21 @@ type hub struct {
 	loop      *pollLoop   // nil while there are no listeners
 	expiry    *time.Timer // releases the records after the last listener has left
 
-	records atomic.Pointer[records] // nil if the page has not been open lately
+	records atomic.Pointer[collectedData] // nil if the page has not been open lately
 }
 
-// records holds the data that polling has collected. It is kept for historySpan after the polling loop stops, so that
-// reloading the page or switching tabs does not clear the charts and the list of traces.
-type records struct {
+// collectedData holds the data that polling has collected. It is kept for historySpan after the polling loop stops, so
+// that reloading the page or switching tabs does not clear the charts and the list of traces.
+type collectedData struct {
 	state  *systemState
 	traces traceStore
 }
 
 // pollLoop polls the servers and builds the views that are sent to all listeners.
 type pollLoop struct {
-	*records
+	*collectedData
 	survey       Survey
-	destinations destinations
+	destinations traceDestSubscriptions
 	closers      []func() // end the survey and the subscriptions to traces
 	stop         chan struct{}
 	goroutines   group.Group
@@ -61,24 +61,24 @@ type pollLoop struct {
 }
 
 // addListener registers a listener and returns the polling loop, which it starts if this is the first listener.
-func (h *hub) addListener() (*pollLoop, error) {
+func (h *viewBroadcaster) addListener() (*pollLoop, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.listeners == maxListeners {
 		return nil, errTooManyListeners
 	}
 	if h.loop == nil {
-		l := &pollLoop{records: h.records.Load(), stop: make(chan struct{}), viewChanged: make(chan struct{})}
-		if l.records == nil {
+		l := &pollLoop{collectedData: h.records.Load(), stop: make(chan struct{}), viewChanged: make(chan struct{})}
+		if l.collectedData == nil {
 			// Trace IDs count up from the current time, so that the URL of a discarded trace never refers to a newer
 			// trace.
-			l.records = &records{state: newSystemState(), traces: traceStore{lastID: time.Now().UnixMilli()}}
+			l.collectedData = &collectedData{state: newSystemState(), traces: traceStore{lastID: time.Now().UnixMilli()}}
 		}
 		if err := l.subscribe(h.system); err != nil {
 			l.unsubscribe()
 			return nil, err
 		}
-		h.records.Store(l.records)
+		h.records.Store(l.collectedData)
 		l.goroutines.Go("live page", l.run)
 		h.loop = l
 	}
@@ -88,7 +88,7 @@ func (h *hub) addListener() (*pollLoop, error) {
 
 // removeListener unregisters a listener. If it was the last listener, removeListener stops the polling loop and waits
 // for it to exit.
-func (h *hub) removeListener(l *pollLoop) {
+func (h *viewBroadcaster) removeListener(l *pollLoop) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.listeners--; h.listeners > 0 {

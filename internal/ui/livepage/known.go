@@ -18,13 +18,13 @@ type server struct {
 	firstHeard, lastHeard time.Time     // when its first and its last response arrived
 	silence               time.Duration // time since lastHeard, or 0 if the server is responding
 
-	statsz   polled[serverStats]
-	routez   polled[routez]
-	gatewayz polled[gatewayz]
-	leafz    polled[leafz]
-	connz    polled[connz]
-	jsz      polled[jsz]
-	dropz    polled[dropz]
+	statsz   lastTwoResponses[serverStats]
+	routez   lastTwoResponses[routez]
+	gatewayz lastTwoResponses[gatewayz]
+	leafz    lastTwoResponses[leafz]
+	connz    lastTwoResponses[connz]
+	jsz      lastTwoResponses[jsz]
+	dropz    lastTwoResponses[dropz]
 }
 
 // systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with the

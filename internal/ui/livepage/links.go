@@ -114,7 +114,7 @@ func (l *linkBuilder) addLinksOf(index int, s *server) {
 
 // addLinks merges one server's report into the links of one kind. The find function returns the index of the server at
 // the other end.
-func addLinks[T interface{ ends() linkEnds }](l *linkBuilder, from int, kind string, report *polled[T], find func(string) (int, bool)) {
+func addLinks[T interface{ ends() linkEnds }](l *linkBuilder, from int, kind string, report *lastTwoResponses[T], find func(string) (int, bool)) {
 	latest, previous := report.latest.ends(), report.previous.ends()
 	for _, remote := range slices.SortedFunc(maps.Keys(latest), compareNames) {
 		to, ok := find(remote)

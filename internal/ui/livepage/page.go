@@ -51,7 +51,7 @@ const sendTimeout = 10 * time.Second
 // Handlers returns the page's HTTP handlers, keyed by URL path. The host argument is the address that the server
 // listens on.
 func Handlers(host string, s System) map[string]http.Handler {
-	h := &hub{system: s}
+	h := &viewBroadcaster{system: s}
 	handlers := map[string]http.Handler{
 		"/ui":         &requestGuard{host: host, next: http.HandlerFunc(redirectWithSlash)},
 		"/ui/events":  &requestGuard{host: host, next: http.HandlerFunc(h.serveEvents)},
@@ -80,7 +80,7 @@ func redirectWithSlash(w http.ResponseWriter, _ *http.Request) {
 }
 
 // serveEvents streams each new view to a browser as a server-sent event, until the browser disconnects.
-func (h *hub) serveEvents(w http.ResponseWriter, r *http.Request) {
+func (h *viewBroadcaster) serveEvents(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return
 	}

@@ -238,7 +238,7 @@ func TestAllListenersShareOneView(t *testing.T) {
 // At most maxListeners pages may be open. If the survey cannot be started, the server responds with status 503.
 func TestListenersAreLimited(t *testing.T) {
 	s := &fakeSystem{closed: make(chan struct{}, 1)}
-	h := &hub{system: System{StartSurvey: s.startSurvey, Watch: noopWatcher, WatchSamples: noSamples}}
+	h := &viewBroadcaster{system: System{StartSurvey: s.startSurvey, Watch: noopWatcher, WatchSamples: noSamples}}
 	var open []*pollLoop
 	for range maxListeners {
 		l, err := h.addListener()

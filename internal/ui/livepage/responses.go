@@ -205,15 +205,16 @@ type envelope struct {
 // unknown is the value of a rate that cannot be computed yet.
 const unknown = -1
 
-// polled holds a server's last two responses from one monitoring endpoint, so that counters can be turned into rates.
-type polled[T any] struct {
+// lastTwoResponses holds a server's last two responses from one monitoring endpoint, so that counters can be turned
+// into rates.
+type lastTwoResponses[T any] struct {
 	latest, previous T
 	at, previousAt   time.Time // arrival times of the two responses; zero for a response that has not arrived
 }
 
 // set stores a response as the latest one. If it closely follows the last response, as in the first few polls,
 // p.previous is kept, because a rate over such a short interval would fluctuate.
-func (p *polled[T]) set(page T, at time.Time) {
+func (p *lastTwoResponses[T]) set(page T, at time.Time) {
 	if p.previousAt.IsZero() || at.Sub(p.at) > defaultInterval/2 {
 		p.previous, p.previousAt = p.latest, p.at
 	}
@@ -221,7 +222,7 @@ func (p *polled[T]) set(page T, at time.Time) {
 }
 
 // decode is like set, but takes JSON. It ignores invalid data.
-func (p *polled[T]) decode(data []byte, at time.Time) {
+func (p *lastTwoResponses[T]) decode(data []byte, at time.Time) {
 	var page T
 	if json.Unmarshal(data, &page) == nil {
 		p.set(page, at)
@@ -230,7 +231,7 @@ func (p *polled[T]) decode(data []byte, at time.Time) {
 
 // rate returns the growth per second of a counter with the given values in the two responses. It returns unknown if
 // there is only one response, or if the counter was reset.
-func (p *polled[T]) rate(previous, latest int64) float64 {
+func (p *lastTwoResponses[T]) rate(previous, latest int64) float64 {
 	if p.previousAt.IsZero() || !p.at.After(p.previousAt) || latest < previous {
 		return unknown
 	}

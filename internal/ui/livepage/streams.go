@@ -59,8 +59,8 @@ type streamReport struct {
 	server *server
 }
 
-// leads reports whether the server responds, and is the stream's leader or its only server.
-func (r streamReport) leads() bool {
+// isFromLeader reports whether the server responds, and is the stream's leader or its only server.
+func (r streamReport) isFromLeader() bool {
 	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0)
 }
 
@@ -105,9 +105,9 @@ func (s *server) jetStreamSystem() string { return cmp.Or(s.Cluster, s.Name) }
 func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 	best := slices.MaxFunc(reports, func(a, b streamReport) int {
 		switch {
-		case a.leads() == b.leads():
+		case a.isFromLeader() == b.isFromLeader():
 			return a.server.jsz.at.Compare(b.server.jsz.at)
-		case a.leads():
+		case a.isFromLeader():
 			return 1
 		}
 		return -1
@@ -135,7 +135,7 @@ func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 // replicas returns the stream's replicas in the order of their names.
 func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 	leader := r.Cluster.Leader
-	if r.leads() {
+	if r.isFromLeader() {
 		leader = r.server.Name
 	}
 	var list []ReplicaView
@@ -148,7 +148,7 @@ func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 			v.State = replicaLeader
 		case leader == "" || silent[leader]:
 			v.State = replicaWaiting
-		case !current && lag >= toleratedLag && r.leads(): // only the leader knows a replica's lag
+		case !current && lag >= toleratedLag && r.isFromLeader(): // only the leader knows a replica's lag
 			v.State = replicaBehind
 		}
 		if !slices.ContainsFunc(list, func(o ReplicaView) bool { return o.Server == v.Server }) {

@@ -83,10 +83,10 @@ type tracedMessage struct {
 	view                 *TraceView                // nil until the traces of all servers have arrived
 }
 
-// awaits reports whether p is one of the traces that this message still lacks. A matching traceparent is not enough,
-// because an application may reuse it for several messages. The preceding server's trace must also say that it
+// isMissingPart reports whether p is one of the traces that this message still lacks. A matching traceparent is not
+// enough, because an application may reuse it for several messages. The preceding server's trace must also say that it
 // forwarded the message under the hop ID of p.
-func (m *tracedMessage) awaits(p *tracePart) bool {
+func (m *tracedMessage) isMissingPart(p *tracePart) bool {
 	hop := p.message.Hop()
 	if m.traceparent != p.traceparent || m.account != p.account || m.parts[hop] != nil {
 		return false
@@ -161,7 +161,7 @@ func (t *traceStore) addPart(p *tracePart) bool {
 		t.addMessage(m)
 		return true
 	}
-	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return m.awaits(p) })
+	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return m.isMissingPart(p) })
 	if i >= 0 {
 		t.messages[i].addTrace(p)
 	}
@@ -252,14 +252,14 @@ func (m *tracedMessage) summarize() *TraceView {
 	})
 	return &TraceView{
 		Source: "account", Client: tracepage.Clean(r.Root.Message.Ingress().Name), Duration: float64(took) / float64(time.Millisecond),
-		Time: encodable(r.Published), Account: tracepage.Clean(m.account), Subject: tracepage.Clean(r.Subject),
+		Time: jsonSafeTime(r.Published), Account: tracepage.Clean(m.account), Subject: tracepage.Clean(r.Subject),
 		Server: serverName(r.Root.Message.Server.Name), Text: c.Text, Lost: c.Lost, Errors: c.Errors, Servers: c.Servers,
 	}
 }
 
-// encodable returns t, or the zero time if JSON cannot represent t. Otherwise any client could make the encoding of the
-// whole view fail, by forging a trace with such a time.
-func encodable(t time.Time) time.Time {
+// jsonSafeTime returns t, or the zero time if JSON cannot represent t. Otherwise any client could make the encoding of
+// the whole view fail, by forging a trace with such a time.
+func jsonSafeTime(t time.Time) time.Time {
 	if _, err := t.MarshalJSON(); err != nil {
 		return time.Time{}
 	}
@@ -292,7 +292,7 @@ func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 }
 
 // serveTrace serves the trace page of one traced message, which the live page shows in an iframe.
-func (h *hub) serveTrace(w http.ResponseWriter, r *http.Request) {
+func (h *viewBroadcaster) serveTrace(w http.ResponseWriter, r *http.Request) {
 	var page bytes.Buffer
 	err := errTraceEvicted
 	if kept := h.records.Load(); kept != nil {

@@ -21,25 +21,25 @@ type arrival struct {
 	timeKnown bool
 }
 
-// clocks maps the timestamps of all servers onto one timeline. Differences between timestamps of the same server are
-// reliable. Between two servers only the order is certain: a message arrives after it was sent, and before its trace
-// is received.
-type clocks struct {
+// commonTimeline maps the timestamps of all servers onto one timeline. Differences between timestamps of the same
+// server are reliable. Between two servers only the order is certain: a message arrives after it was sent, and before
+// its trace is received.
+type commonTimeline struct {
 	start         time.Time                // arrival time at the first server
 	returnTimes   map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
 	arrivals      map[*link.Node]arrival
 	skewedServers []*link.Node // servers whose clocks disagree with the first server's
 }
 
-// newClocks places the message's arrival at each server of the tree on the common timeline.
-func newClocks(root *link.Node, returned map[string]time.Duration) *clocks {
-	c := &clocks{start: root.Message.Ingress().Time, returnTimes: returned, arrivals: make(map[*link.Node]arrival)}
+// newCommonTimeline places the message's arrival at each server of the tree on the common timeline.
+func newCommonTimeline(root *link.Node, returned map[string]time.Duration) *commonTimeline {
+	c := &commonTimeline{start: root.Message.Ingress().Time, returnTimes: returned, arrivals: make(map[*link.Node]arrival)}
 	root.Walk(c.recordArrival) // Walk visits parents before their children
 	return c
 }
 
 // recordArrival records when the message reached a server.
-func (c *clocks) recordArrival(n *link.Node) {
+func (c *commonTimeline) recordArrival(n *link.Node) {
 	var a arrival
 	if n.Parent == nil {
 		a.timeKnown = !c.start.IsZero()
@@ -64,7 +64,7 @@ func (c *clocks) recordArrival(n *link.Node) {
 }
 
 // eventTime returns the time of the event e at server n, on the common timeline.
-func (c *clocks) eventTime(n *link.Node, e *trace.Event) time.Duration {
+func (c *commonTimeline) eventTime(n *link.Node, e *trace.Event) time.Duration {
 	return c.arrivals[n].at + sinceArrival(n, e)
 }
 

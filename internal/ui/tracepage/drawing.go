@@ -292,7 +292,7 @@ func arrowheadPath(end diagram.Point, down bool) string {
 }
 
 // plainText returns a phrase as plain text, with its words joined by spaces.
-func plainText(phrase []word) string {
+func plainText(phrase []phrasePart) string {
 	var parts []string
 	for _, w := range phrase {
 		if w.Text != "" {

@@ -9,15 +9,16 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// fault describes why a message was not delivered, forwarded or stored. It uses the same terms as midge explain.
-type fault struct {
+// deliveryFailure describes why a message was not delivered, forwarded or stored. It uses the same terms as midge
+// explain.
+type deliveryFailure struct {
 	Rule  explain.Rule // the kind of rule responsible, or "" if no rule was the cause
 	Short string       // short label for the drawing
 	Text  string       // full explanation
 }
 
 // faults maps the known error texts in trace events, from servers and streams, to their explanations. [T-31]
-var faults = map[string]fault{
+var faults = map[string]deliveryFailure{
 	trace.NotDeliveredSubscriptionDenied:    {explain.ByPermission, "not permitted", explain.MayNotReceive},
 	trace.NotDeliveredPublishDenied:         {explain.ByPermission, "not permitted", "the connection to this server may not have the subject"},
 	trace.NotDeliveredNoEcho:                {"", "no echo", "it sent the message itself, and wants only those of others"},
@@ -36,9 +37,9 @@ var faults = map[string]fault{
 	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},
 }
 
-// faultOf returns the fault that corresponds to an event's error, or nil if there is none. An error that only says
-// that the next server is too old to support tracing is not a fault.
-func faultOf(e *trace.Event) *fault {
+// deliveryFailureOf returns the fault that corresponds to an event's error, or nil if there is none. An error that only
+// says that the next server is too old to support tracing is not a fault.
+func deliveryFailureOf(e *trace.Event) *deliveryFailure {
 	if e.Error == "" || trace.IsWarning(e.Error) || e.Error == link.Missing {
 		return nil
 	}
@@ -47,8 +48,8 @@ func faultOf(e *trace.Event) *fault {
 	}
 	if quoted, ok := strings.CutPrefix(e.Error, "Permissions Violation for Publish to "); ok {
 		if subject, err := strconv.Unquote(quoted); err == nil {
-			return &fault{explain.ByPermission, "not permitted", "its sender may not publish to " + strconv.Quote(Clean(subject))}
+			return &deliveryFailure{explain.ByPermission, "not permitted", "its sender may not publish to " + strconv.Quote(Clean(subject))}
 		}
 	}
-	return &fault{"", e.Error, Clean(e.Error)} // an unknown error from a stream or a newer server
+	return &deliveryFailure{"", e.Error, Clean(e.Error)} // an unknown error from a stream or a newer server
 }

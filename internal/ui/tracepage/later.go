@@ -22,9 +22,9 @@ type StreamEvent struct {
 // streamEventRow is the table row that shows one stream event.
 type streamEventRow struct {
 	At      string // formatted time of day
-	Phrase  []word
-	Message []word // identifies the message by sequence, stream and server
-	Bad     bool   // the message expired, was terminated, or reached its delivery limit
+	Phrase  []phrasePart
+	Message []phrasePart // identifies the message by sequence, stream and server
+	Bad     bool         // the message expired, was terminated, or reached its delivery limit
 }
 
 // streamEventRows returns the table rows for the stream events in list, and the number of events omitted because they
@@ -42,7 +42,7 @@ func streamEventRows(list []StreamEvent) (steps []streamEventRow, more int) {
 }
 
 // phrase returns the description of the event that the page shows.
-func (l *StreamEvent) phrase() []word {
+func (l *StreamEvent) phrase() []phrasePart {
 	switch l.Type {
 	case "deliver":
 		return makePhrase("delivered to consumer", l.Consumer)

@@ -82,7 +82,7 @@ func HTML(w io.Writer, r *Report) error {
 	p := &page{
 		Mark: Mark, Style: template.CSS(Style()), Script: template.JS(pageJS),
 		Policy: Policy(),
-		Title:  Clean(r.Subject), About: describeMessage(r), Verdict: f.conclude(r), Notes: f.notes(r),
+		Title:  Clean(r.Subject), About: describeMessage(r), Verdict: f.buildVerdict(r), Notes: f.notes(r),
 		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
 	}
 	if !r.InIframe {
@@ -102,7 +102,7 @@ func HTML(w io.Writer, r *Report) error {
 		d.Title, d.Linked = p.Verdict.Text, true
 		p.Drawings = append(p.Drawings, d)
 	}
-	return execute(w, "page", p)
+	return renderTemplate(w, "page", p)
 }
 
 // programVersion returns "midge", followed by the build version if it is known.
@@ -124,7 +124,7 @@ type Conclusion struct {
 // Conclude returns the outcome of the traced message. All strings in the result have been sanitized with Clean.
 func Conclude(r *Report) Conclusion {
 	w := newWaterfall(r)
-	v := w.conclude(r)
+	v := w.buildVerdict(r)
 	c := Conclusion{Text: v.Text, Lost: v.Class != "good", Errors: []string{}}
 	for _, s := range w.steps {
 		if s.Fault != nil {
@@ -153,7 +153,7 @@ func describeMessage(r *Report) string {
 // legend returns an entry for each kind of line and mark in the drawing.
 func (w *waterfall) legend() (list []legendEntry) {
 	for _, k := range []trace.Kind{trace.Route, trace.Gateway, trace.Leaf} {
-		if slices.ContainsFunc(w.visits, func(v visit) bool { return v.via != nil && v.via.Kind == k }) {
+		if slices.ContainsFunc(w.visits, func(v serverVisit) bool { return v.via != nil && v.via.Kind == k }) {
 			list = append(list, legendEntry{Class: "hop " + k.String(), Way: "M-11 0h22", Text: k.String()})
 		}
 	}
@@ -175,16 +175,16 @@ func SVG(w io.Writer, r *Report) error {
 	}
 	f := newWaterfall(r)
 	d := f.draw(r, wideLayout)
-	d.Title = fmt.Sprintf("The path of a message on %s. %s", Clean(r.Subject), f.conclude(r).Text)
-	return execute(w, "drawing", struct {
+	d.Title = fmt.Sprintf("The path of a message on %s. %s", Clean(r.Subject), f.buildVerdict(r).Text)
+	return renderTemplate(w, "drawing", struct {
 		*drawing
 		Mark  string
 		Style template.CSS
 	}{d, Mark, template.CSS(drawingCSS)})
 }
 
-// execute renders the named template to w. If rendering fails, nothing is written.
-func execute(w io.Writer, name string, data any) error {
+// renderTemplate renders the named template to w. If rendering fails, nothing is written.
+func renderTemplate(w io.Writer, name string, data any) error {
 	var b bytes.Buffer
 	if err := templates.ExecuteTemplate(&b, name, data); err != nil {
 		return fmt.Errorf("make the %s: %w", name, err)

@@ -11,21 +11,21 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// word is a part of a phrase: the page's own text, or a name from the trace.
-type word struct {
+// phrasePart is a part of a phrase: the page's own text, or a name from the trace.
+type phrasePart struct {
 	Text string
 	Name bool // Text is a name from the trace
 }
 
 // makePhrase builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with fixed
 // text. If a name is empty, the fixed text before it is omitted too.
-func makePhrase(parts ...string) (phrase []word) {
+func makePhrase(parts ...string) (phrase []phrasePart) {
 	for i := 0; i < len(parts); i += 2 {
 		if i+1 == len(parts) {
-			return append(phrase, word{Text: parts[i]})
+			return append(phrase, phrasePart{Text: parts[i]})
 		}
 		if parts[i+1] != "" {
-			phrase = append(phrase, word{Text: parts[i]}, word{Clean(parts[i+1]), true})
+			phrase = append(phrase, phrasePart{Text: parts[i]}, phrasePart{Clean(parts[i+1]), true})
 		}
 	}
 	return phrase
@@ -39,16 +39,16 @@ type bar struct {
 
 // step is one row of the waterfall chart.
 type step struct {
-	Visit   int    // index of the server visit, in waterfall.visits, during which the step happened
-	Arrival bool   // the step is the message's arrival at a server
-	Icon    string // kind of step, such as "client" or "stream"
-	Label   string // short form of Phrase, for the drawing
-	Phrase  []word // description of the step
-	Fault   *fault // why the step failed, or nil
-	Warning string // why the trace ends although the message went on
-	Depth   int    // nesting level, for indentation
-	Hop     string // transit time from the previous server
-	At      string // time since the message entered the first server
+	Visit   int              // index of the server visit, in waterfall.visits, during which the step happened
+	Arrival bool             // the step is the message's arrival at a server
+	Icon    string           // kind of step, such as "client" or "stream"
+	Label   string           // short form of Phrase, for the drawing
+	Phrase  []phrasePart     // description of the step
+	Fault   *deliveryFailure // why the step failed, or nil
+	Warning string           // why the trace ends although the message went on
+	Depth   int              // nesting level, for indentation
+	Hop     string           // transit time from the previous server
+	At      string           // time since the message entered the first server
 	Bars    []bar
 
 	endsUnseen         bool // the trace ends here without showing whether anybody got the message
@@ -70,8 +70,8 @@ func (s *step) iconClass() string {
 // waterfall is the timeline chart of a trace. It has a step for each arrival at a server and for each event on that
 // server.
 type waterfall struct {
-	*clocks
-	visits      []visit
+	*commonTimeline
+	visits      []serverVisit
 	end         time.Duration // time of the last event
 	traceOnly   bool
 	explanation *explain.Answer
@@ -79,8 +79,8 @@ type waterfall struct {
 }
 
 func newWaterfall(r *Report) *waterfall {
-	w := &waterfall{clocks: newClocks(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
-	w.visits = collectVisits(r.Root, w.clocks)
+	w := &waterfall{commonTimeline: newCommonTimeline(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
+	w.visits = collectVisits(r.Root, w.commonTimeline)
 	for _, v := range w.visits {
 		w.end = max(w.end, v.at)
 		if v.node != nil {
@@ -144,11 +144,11 @@ func (w *waterfall) addEnding(i int) {
 	case link.InAccount:
 		s.Label, s.Phrase = "no receiver shown", makePhrase("account", name, "has no receiver, or does not show it (allow_trace)")
 	case link.NoInterest:
-		s.Fault = &fault{explain.ByInterest, "no interest", explain.NobodySubscribes}
+		s.Fault = &deliveryFailure{explain.ByInterest, "no interest", explain.NobodySubscribes}
 	}
 	// Prefer the reason given by midge explain, which has more information than the trace.
 	if why := w.explanation; why != nil && why.Because != nil && (ending == link.NoInterest || ending == link.InAccount) {
-		s.Fault = &fault{why.Rule, string(why.Rule), Clean(why.Because.Text)}
+		s.Fault = &deliveryFailure{why.Rule, string(why.Rule), Clean(why.Because.Text)}
 	}
 	if s.Fault != nil {
 		s.Icon, s.Label, s.Phrase = "fault", "goes nowhere", makePhrase("went no further")
@@ -180,16 +180,16 @@ func (w *waterfall) addArrival(i int) {
 	case v.node == nil && v.via.Error != trace.DeliveredNoSupport && trace.IsWarning(v.via.Error):
 		s.Warning = v.via.Error
 	case v.node == nil:
-		s.Phrase = append(s.Phrase, word{Text: "(it cannot trace: what it did is not known)"})
+		s.Phrase = append(s.Phrase, phrasePart{Text: "(it cannot trace: what it did is not known)"})
 	case v.node.Missing:
-		s.Phrase = append(s.Phrase, word{Text: "(no trace came from it)"})
+		s.Phrase = append(s.Phrase, phrasePart{Text: "(no trace came from it)"})
 	default:
-		if s.Fault = faultOf(v.node.Message.Ingress()); s.Fault != nil {
-			s.Phrase = append(s.Phrase, word{Text: "refused the message"})
+		if s.Fault = deliveryFailureOf(v.node.Message.Ingress()); s.Fault != nil {
+			s.Phrase = append(s.Phrase, phrasePart{Text: "refused the message"})
 		}
 	}
 	if (v.isOpaque() || v.isGap()) && w.timeInDomain(v) != "" {
-		s.Phrase = append(s.Phrase, word{Text: "(" + w.timeInDomain(v) + ")"})
+		s.Phrase = append(s.Phrase, phrasePart{Text: "(" + w.timeInDomain(v) + ")"})
 	}
 	if d, ok := v.transitTime(); ok {
 		s.Hop = formatDuration(d)
@@ -208,7 +208,7 @@ func (w *waterfall) addArrival(i int) {
 
 // timeText formats the time of an event during visit v. If the server's clock is wrong, the time is shown relative to
 // the message's arrival at that server, and the arrival time is shown as an upper bound.
-func (w *waterfall) timeText(v *visit, at time.Duration) string {
+func (w *waterfall) timeText(v *serverVisit, at time.Duration) string {
 	if v.timeKnown {
 		return formatDuration(at)
 	}
@@ -238,7 +238,7 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 
 // eventStep returns the step for an event. The event must not be a forward to another server.
 func (w *waterfall) eventStep(e *trace.Event) step {
-	s := step{Fault: faultOf(e)}
+	s := step{Fault: deliveryFailureOf(e)}
 	switch e.Type {
 	case trace.MappingType:
 		s.Icon, s.Label, s.Phrase = "mapping", e.To, makePhrase("mapped to", e.To)
@@ -254,7 +254,7 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 }
 
 // storedPhrase describes what a stream did with the message.
-func (w *waterfall) storedPhrase(e *trace.Event) []word {
+func (w *waterfall) storedPhrase(e *trace.Event) []phrasePart {
 	switch {
 	case e.Error != "":
 		return makePhrase("not stored in stream", e.Stream)

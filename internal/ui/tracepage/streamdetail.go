@@ -9,7 +9,7 @@ import (
 
 // detailPhrase describes the sequence at which a stream stored the message, and how long each stage of storing took.
 // [D-30]
-func detailPhrase(e *trace.Event) (phrase []word) {
+func detailPhrase(e *trace.Event) (phrase []phrasePart) {
 	d := &e.StreamDetail
 	switch seq := strconv.FormatUint(d.Seq, 10); {
 	case d.Duplicate:
@@ -31,7 +31,7 @@ func detailPhrase(e *trace.Event) (phrase []word) {
 		waits = append(waits, formatDuration(d.MajorityWait)+" for a majority")
 	}
 	if len(waits) > 0 {
-		phrase = append(phrase, word{Text: "after waiting " + strings.Join(waits, ", ")})
+		phrase = append(phrase, phrasePart{Text: "after waiting " + strings.Join(waits, ", ")})
 	}
 	return append(phrase, makePhrase("formed by", strings.Join(d.Replicas.List(), ", "))...)
 }

@@ -20,8 +20,8 @@ type verdict struct {
 	At    string // position of the responsible rule in the configuration file
 }
 
-// conclude returns the verdict: how many clients and streams received the message, or why none did.
-func (w *waterfall) conclude(r *Report) verdict {
+// buildVerdict returns the verdict: how many clients and streams received the message, or why none did.
+func (w *waterfall) buildVerdict(r *Report) verdict {
 	clients, streams, lost := 0, 0, 0
 	var others []string // receivers that cannot be counted
 	for _, s := range w.steps {

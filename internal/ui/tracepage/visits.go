@@ -7,26 +7,26 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// visit is the message's arrival at one server, whether or not that server sent a trace. A message can visit a server
-// more than once.
-type visit struct {
+// serverVisit is the message's arrival at one server, whether or not that server sent a trace. A message can visit a
+// server more than once.
+type serverVisit struct {
 	node          *link.Node   // nil if no trace is expected from this server
 	via           *trace.Event // the previous server's egress event; nil at the first server
 	previousVisit int          // index of the previous visit; -1 at the first server
 	depth         int          // number of hops from the first server
 	arrival
-	fault   *fault // why the message did not reach the server, or nil
-	cluster string // "" for a server that is not in a cluster
+	fault   *deliveryFailure // why the message did not reach the server, or nil
+	cluster string           // "" for a server that is not in a cluster
 }
 
 // collectVisits returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
 // the message to it.
-func collectVisits(root *link.Node, c *clocks) []visit {
-	var all []visit
+func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
+	var all []serverVisit
 	var add func(n *link.Node, from, depth int)
 	add = func(n *link.Node, from, depth int) {
 		me := len(all)
-		all = append(all, visit{node: n, via: n.Via, previousVisit: from, depth: depth, arrival: c.arrivals[n]})
+		all = append(all, serverVisit{node: n, via: n.Via, previousVisit: from, depth: depth, arrival: c.arrivals[n]})
 		all[me].cluster = clusterOf(all, &all[me])
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
@@ -40,7 +40,7 @@ func collectVisits(root *link.Node, c *clocks) []visit {
 				continue
 			}
 			sent := c.eventTime(n, e)
-			v := visit{via: e, previousVisit: me, depth: depth + 1, arrival: arrival{sentAt: sent, at: sent}, fault: faultOf(e)}
+			v := serverVisit{via: e, previousVisit: me, depth: depth + 1, arrival: arrival{sentAt: sent, at: sent}, fault: deliveryFailureOf(e)}
 			v.cluster = clusterOf(all, &v)
 			all = append(all, v)
 		}
@@ -50,7 +50,7 @@ func collectVisits(root *link.Node, c *clocks) []visit {
 }
 
 // server returns the name of the server or tracing domain.
-func (v *visit) server() string {
+func (v *serverVisit) server() string {
 	if v.isGap() {
 		return "gap"
 	}
@@ -61,13 +61,13 @@ func (v *visit) server() string {
 }
 
 // isOpaque reports whether the visit is to a tracing domain that shows only where the message entered and left it. [D-5]
-func (v *visit) isOpaque() bool { return v.node != nil && v.node.Domain() != "" }
+func (v *serverVisit) isOpaque() bool { return v.node != nil && v.node.Domain() != "" }
 
 // isGap reports whether the visit is to a tracing domain that sent no trace. [D-10]
-func (v *visit) isGap() bool { return v.node != nil && v.node.IsGap() }
+func (v *serverVisit) isGap() bool { return v.node != nil && v.node.IsGap() }
 
 // timeInDomain describes how long the message was in a tracing domain. It returns "" if that is unknown.
-func (w *waterfall) timeInDomain(v *visit) string {
+func (w *waterfall) timeInDomain(v *serverVisit) string {
 	d, ok := v.node.TimeSpent()
 	switch {
 	case ok && v.isOpaque():
@@ -81,7 +81,7 @@ func (w *waterfall) timeInDomain(v *visit) string {
 // clusterOf returns the cluster of a visited server, or "" if it has none. A cluster name equal to the server name
 // counts as none, because a standalone server may report itself that way. If the server sent no trace but was reached
 // over a route, it is in the same cluster as the previous server.
-func clusterOf(all []visit, v *visit) string {
+func clusterOf(all []serverVisit, v *serverVisit) string {
 	if v.isOpaque() || v.isGap() {
 		return ""
 	}
@@ -96,10 +96,10 @@ func clusterOf(all []visit, v *visit) string {
 }
 
 // sentNoTrace reports whether the server got the message but sent no trace.
-func (v *visit) sentNoTrace() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
+func (v *serverVisit) sentNoTrace() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
 
 // transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
 // computing that time.
-func (v *visit) transitTime() (time.Duration, bool) {
+func (v *serverVisit) transitTime() (time.Duration, bool) {
 	return v.at - v.sentAt, v.via != nil && v.timeKnown && !v.node.Parent.IsGap()
 }

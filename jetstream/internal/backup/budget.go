@@ -47,14 +47,14 @@ var (
 		"back up the stream without its consumers, or copy it with a mirror", memoryAllowance>>20)
 )
 
-// budget decompresses an archive, and enforces the limits on the decompressed size and on the memory used for
-// reading. It implements natsstore.Memory.
-type budget struct {
+// limitedDecompressor decompresses an archive, and enforces the limits on the decompressed size and on the memory used
+// for reading. It implements natsstore.Memory.
+type limitedDecompressor struct {
 	compressed        countingReader
 	decompressor      *s2.Reader
 	decompressedBytes int64 // decompressed bytes, excluding those of messages and accepted consumers
 
-	share           *Share
+	share           *MemoryReservation
 	countStoredMsgs func() uint64 // returns the number of messages stored so far
 	declaredMsgs    uint64        // message count that the archive declares, checked against the storage limits
 
@@ -62,19 +62,19 @@ type budget struct {
 	retainedMemory memoryUsage // held for the whole restore: the S2 reader and the consumers read so far
 }
 
-// memoryUsage is the memory that a restore uses, in bytes. All of it (total) counts against the memory Pool of the
+// memoryUsage is the memory that a restore uses, in bytes. All of it (total) counts against the MemoryPool of the
 // server. A part of it (limited) also counts against memoryAllowance, the limit for one restore's metadata.
 type memoryUsage struct{ total, limited int64 }
 
-func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
-	b := &budget{compressed: countingReader{from: packed}, share: share, countStoredMsgs: stored, retainedMemory: memoryUsage{total: decompressorBytes}}
+func newLimitedDecompressor(packed io.Reader, share *MemoryReservation, stored func() uint64) *limitedDecompressor {
+	b := &limitedDecompressor{compressed: countingReader{from: packed}, share: share, countStoredMsgs: stored, retainedMemory: memoryUsage{total: decompressorBytes}}
 	b.decompressor = s2.NewReader(&b.compressed, s2.ReaderMaxBlockSize(4<<20))
 	return b
 }
 
 // Read implements io.Reader. It returns the decompressed archive, or ErrTooLarge once the decompression limit is
 // exceeded.
-func (b *budget) Read(p []byte) (int, error) {
+func (b *limitedDecompressor) Read(p []byte) (int, error) {
 	if b.decompressedBytes > decompressionAllowance+maxCompressionRatio*b.compressed.bytes {
 		return 0, ErrTooLarge
 	}
@@ -84,14 +84,14 @@ func (b *budget) Read(p []byte) (int, error) {
 }
 
 // exemptMessage exempts a message's bytes from the decompression limit.
-func (b *budget) exemptMessage(m *store.Record) {
+func (b *limitedDecompressor) exemptMessage(m *store.Record) {
 	b.decompressedBytes -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
 // reserveDecodedConsumer updates the budget after a consumer has been read and validated. It releases
 // the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. The config
 // argument is the consumer's configuration as JSON.
-func (b *budget) reserveDecodedConsumer(config []byte, state *store.ConsumerState) error {
+func (b *limitedDecompressor) reserveDecodedConsumer(config []byte, state *store.ConsumerState) error {
 	var entries int64
 	if state != nil {
 		entries = int64(state.NumPending() + len(state.Redelivered))
@@ -113,30 +113,34 @@ func configMemory(text []byte) int {
 
 // messageCount returns the number of messages stored so far or the number that the archive declares, whichever is
 // larger. No consumer can have more pending messages than that.
-func (b *budget) messageCount() int64 { return int64(max(b.countStoredMsgs(), b.declaredMsgs)) }
+func (b *limitedDecompressor) messageCount() int64 {
+	return int64(max(b.countStoredMsgs(), b.declaredMsgs))
+}
 
 // Reserve implements natsstore.Memory.
-func (b *budget) Reserve(n int) error { return b.addUsage(int64(n), int64(n)) }
+func (b *limitedDecompressor) Reserve(n int) error { return b.addUsage(int64(n), int64(n)) }
 
 // ReserveBuffer implements natsstore.Memory.
-func (b *budget) ReserveBuffer(n int) error { return b.addUsage(int64(n), 0) }
+func (b *limitedDecompressor) ReserveBuffer(n int) error { return b.addUsage(int64(n), 0) }
 
 // ReservePending implements natsstore.Memory.
-func (b *budget) ReservePending(n int) error { return b.reserveState(int64(n), natsstore.PendingBytes) }
+func (b *limitedDecompressor) ReservePending(n int) error {
+	return b.reserveState(int64(n), natsstore.PendingBytes)
+}
 
 // reserveState reserves n bytes for a consumer's state. The state may take perMessage bytes for each message in the
 // stream; only the excess counts against memoryAllowance.
-func (b *budget) reserveState(n, perMessage int64) error {
+func (b *limitedDecompressor) reserveState(n, perMessage int64) error {
 	return b.addUsage(n, max(n-perMessage*b.messageCount(), 0))
 }
 
 // Release implements natsstore.Memory. The memory is returned to the pool only at the next reservation.
-func (b *budget) Release() { b.entryMemory = memoryUsage{} }
+func (b *limitedDecompressor) Release() { b.entryMemory = memoryUsage{} }
 
-// addUsage reserves memory from the server's Pool for the file or entry being read. The total argument is the number of
-// bytes to add. The limited argument says how many of them also count against the restore's memoryAllowance. addUsage
-// returns an error if the allowance or the pool is exhausted.
-func (b *budget) addUsage(total, limited int64) error {
+// addUsage reserves memory from the server's MemoryPool for the file or entry being read. The total argument is the
+// number of bytes to add. The limited argument says how many of them also count against the restore's memoryAllowance.
+// addUsage returns an error if the allowance or the pool is exhausted.
+func (b *limitedDecompressor) addUsage(total, limited int64) error {
 	b.entryMemory.total += total
 	b.entryMemory.limited += limited
 	if over := b.entryMemory.limited + b.retainedMemory.limited - memoryAllowance; over > 0 && over > allowancePerMessage*int64(b.countStoredMsgs()) {

@@ -12,22 +12,22 @@ const PoolBytes = 1 << 30
 var ErrNoMemory = fmt.Errorf("the restores on this server need more than %d MiB of memory together: "+
 	"retry when the others have ended, or back up the stream without its consumers", PoolBytes>>20)
 
-// Pool tracks the memory that the restores on a server use. The zero value is an empty pool, and is safe for
+// MemoryPool tracks the memory that the restores on a server use. The zero value is an empty pool, and is safe for
 // concurrent use.
-type Pool struct{ bytes atomic.Int64 }
+type MemoryPool struct{ bytes atomic.Int64 }
 
-// Share is the memory that one restore has reserved from a Pool.
-type Share struct {
-	pool  *Pool
+// MemoryReservation is the memory that one restore has reserved from a MemoryPool.
+type MemoryReservation struct {
+	pool  *MemoryPool
 	bytes int64
 }
 
 // NewShare returns an empty share, which the caller must release.
-func (p *Pool) NewShare() *Share { return &Share{pool: p} }
+func (p *MemoryPool) NewShare() *MemoryReservation { return &MemoryReservation{pool: p} }
 
 // Resize sets the size of the share in bytes. If the pool would exceed PoolBytes, it returns ErrNoMemory and leaves
 // the share unchanged.
-func (s *Share) Resize(bytes int64) error {
+func (s *MemoryReservation) Resize(bytes int64) error {
 	for {
 		used, more := s.pool.bytes.Load(), bytes-s.bytes
 		if more > PoolBytes-used {
@@ -41,7 +41,7 @@ func (s *Share) Resize(bytes int64) error {
 }
 
 // Release returns all of the share to the pool.
-func (s *Share) Release() {
+func (s *MemoryReservation) Release() {
 	s.pool.bytes.Add(-s.bytes)
 	s.bytes = 0
 }

@@ -54,9 +54,9 @@ type Visitor struct {
 }
 
 // Read reads a whole archive in any supported format, passes its contents to v, and returns the last sequence of the
-// archived stream. The memory for reading and for the decoded consumers is reserved from the given Share.
-func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
-	rd := &reader{Visitor: v, budget: newBudget(from, share, v.CountStored)}
+// archived stream. The memory for reading and for the decoded consumers is reserved from the given MemoryReservation.
+func Read(from io.Reader, share *MemoryReservation, v *Visitor) (last uint64, err error) {
+	rd := &reader{Visitor: v, budget: newLimitedDecompressor(from, share, v.CountStored)}
 	if err := share.Resize(decompressorBytes); err != nil {
 		return 0, err
 	}
@@ -82,7 +82,7 @@ func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 // reader holds the state of one call of Read.
 type reader struct {
 	*Visitor
-	budget  *budget
+	budget  *limitedDecompressor
 	lastSeq uint64
 }
 

@@ -93,12 +93,12 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, writeArchive func()
 	if err == nil && len(sn.buf) > 0 {
 		p.PublishToUserSubject(acc, sn.deliverSubject, nil, nil, nil, sn.buf)
 	}
-	p.PublishToUserSubject(acc, sn.deliverSubject, nil, nil, sn.status(err), nil)
+	p.PublishToUserSubject(acc, sn.deliverSubject, nil, nil, sn.finalStatusHeader(err), nil)
 	return err
 }
 
-// status returns the header block of the final message.
-func (sn *Sender) status(err error) []byte {
+// finalStatusHeader returns the header block of the final message.
+func (sn *Sender) finalStatusHeader(err error) []byte {
 	switch {
 	case errors.Is(err, errNoInterest) || errors.Is(err, errChunkAckTimeout) || errors.Is(err, errInterrupted):
 		return fmt.Appendf(nil, "NATS/1.0 %v\r\n\r\n", err)

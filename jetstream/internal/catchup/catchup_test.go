@@ -376,7 +376,7 @@ func (s *server) start() error {
 	if err != nil || len(s.host.SavedGroups()) == 0 {
 		return err
 	}
-	_, err = s.host.Restart(group, m)
+	_, err = s.host.RestartGroup(group, m)
 	return err
 }
 
@@ -425,7 +425,7 @@ func (w *world) step() error {
 			s.host.FinishWrite(b, b.Write())
 		}
 	case k < 900:
-		if g != nil && g.Leads() && (!w.faultsPaused || s.machine.hasStagedChanges) {
+		if g != nil && g.IsLeader() && (!w.faultsPaused || s.machine.hasStagedChanges) {
 			err = s.proposeRandomChange(g)
 		}
 	case k < 920: // compact the log up to the entry that the store has applied

@@ -18,17 +18,17 @@ type Request struct {
 	Seq    uint64 `json:"seq"`
 	Offset int    `json:"offset,omitempty"` // where the requested piece begins in the whole response, in bytes
 
-	// ComparedAtIndex, if not zero, asks whether the receiver's Totals matched the leader's at this log index. Each
-	// replica made that comparison on reaching the index.
+	// ComparedAtIndex, if not zero, asks whether the receiver's ReplicaTotals matched the leader's at this log index.
+	// Each replica made that comparison on reaching the index.
 	ComparedAtIndex uint64 `json:"compared,omitempty"`
 	// Diverged tells the receiver that its replica differs from the majority. It is sent to the server that was the
-	// leader when the replicas compared their Totals.
+	// leader when the replicas compared their ReplicaTotals.
 	Diverged bool `json:"wrong,omitempty"`
 
 	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
 	// treat the request as one for sequence 0, and respond that they have no such message.
-	Forwarding *Forwarding `json:"relay,omitempty"`
-	Pulls      *Pulls      `json:"pulls,omitempty"`
+	Forwarding *ForwardingMessage `json:"relay,omitempty"`
+	Pulls      *WaitingPulls      `json:"pulls,omitempty"`
 }
 
 // Response is the response to a Request. For a fetch it contains the requested message and some of the messages that
@@ -39,8 +39,8 @@ type Response struct {
 	Removed bool   `json:"removed,omitempty"` // the message was removed from the stream
 	Lost    bool   `json:"lost,omitempty"`    // the message is damaged on the responding replica too
 
-	Compared        bool    `json:"compared,omitempty"` // the responding replica has done the requested comparison
-	DifferingTotals *Totals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
+	Compared        bool           `json:"compared,omitempty"` // the responding replica has done the requested comparison
+	DifferingTotals *ReplicaTotals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
 
 	Accepted          bool     `json:"accepted,omitempty"` // the responder agrees to the step in Request.Forwarding
 	PullReplySubjects [][]byte `json:"replies,omitempty"`  // reply subjects of waiting pull requests, if Pulls.Collect was set

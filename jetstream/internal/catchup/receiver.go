@@ -28,7 +28,7 @@ func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, 
 	if first {
 		*t = Receiver{}
 	}
-	if len(part) < 2 || phase(part[0]) != t.request.phase || part[1] > 1 {
+	if len(part) < 2 || snapshotPhase(part[0]) != t.request.phase || part[1] > 1 {
 		return nil, errMalformedResponse
 	}
 	t.response = append(t.response, part[2:]...)

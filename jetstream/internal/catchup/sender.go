@@ -15,20 +15,20 @@ const (
 	maxPieceBytes = 1 << 20
 )
 
-// phase is a stage in the transfer of a snapshot. Each phase sends a different kind of data.
-type phase byte
+// snapshotPhase is a stage in the transfer of a snapshot. Each phase sends a different kind of data.
+type snapshotPhase byte
 
 const (
-	phaseBegin    phase = iota // sends the stream's next sequence
-	phaseRemoved               // sends the sequences of removed messages
-	phaseMessages              // sends the messages that the replica lacks
-	phaseEnd                   // sends the consumers
+	phaseBegin    snapshotPhase = iota // sends the stream's next sequence
+	phaseRemoved                       // sends the sequences of removed messages
+	phaseMessages                      // sends the messages that the replica lacks
+	phaseEnd                           // sends the consumers
 	numPhases
 )
 
 // snapshotRequest asks for a part of a snapshot.
 type snapshotRequest struct {
-	phase       phase
+	phase       snapshotPhase
 	from, below uint64 // the requested stream sequences: from <= seq < below
 	offset      uint64 // where in the response the requested piece begins
 }
@@ -64,7 +64,7 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, request []byte) ([]byt
 		*s = Sender{snapshot: snapshot, index: index}
 	} else {
 		v := store.Varints{Rest: request}
-		q = snapshotRequest{phase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
+		q = snapshotRequest{snapshotPhase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
 		if v.Bad || len(v.Rest) > 0 || q.phase >= numPhases {
 			return nil, errMalformedRequest
 		}

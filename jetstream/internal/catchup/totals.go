@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Totals summarizes the content of a replica. All replicas of a stream that have applied the same entries must have
-// equal Totals.
-type Totals struct {
+// ReplicaTotals summarizes the content of a replica. All replicas of a stream that have applied the same entries must
+// have equal ReplicaTotals.
+type ReplicaTotals struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
 	FirstSeq uint64 `json:"first"`
@@ -23,9 +23,9 @@ type Totals struct {
 
 // TotalsOf returns the totals of a replica. The result ok is false if the totals must not be compared with those of
 // other replicas, for example when the replica has damaged messages that have not been repaired yet.
-func TotalsOf(s store.Stream) (t Totals, ok bool) {
+func TotalsOf(s store.Stream) (t ReplicaTotals, ok bool) {
 	st := s.State()
-	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq, Subjects: uint64(st.Subjects)}
+	t = ReplicaTotals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq, Subjects: uint64(st.Subjects)}
 	names := s.Consumers()
 	slices.Sort(names)
 	sum := crc32.NewIEEE()
@@ -43,6 +43,6 @@ func TotalsOf(s store.Stream) (t Totals, ok bool) {
 }
 
 // String formats the totals for the log.
-func (t Totals) String() string {
+func (t ReplicaTotals) String() string {
 	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x", t.Messages, t.FirstSeq, t.LastSeq, t.Bytes, t.Subjects, t.ConsumersChecksum)
 }

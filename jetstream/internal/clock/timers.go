@@ -12,8 +12,8 @@ type Timer struct {
 	heapPos int   // index in the heap + 1; 0 while the timer is stopped
 }
 
-// Set makes t fire at the given time, whether or not t was already set.
-func (c *Clock) Set(t *Timer, at int64) {
+// SetTimer makes t fire at the given time, whether or not t was already set.
+func (c *Clock) SetTimer(t *Timer, at int64) {
 	t.at = at
 	if t.heapPos > 0 {
 		heap.Fix(&c.timers, t.heapPos-1)
@@ -22,10 +22,10 @@ func (c *Clock) Set(t *Timer, at int64) {
 	heap.Push(&c.timers, t)
 }
 
-// SetIfEarlier makes t fire at the given time, unless it is set to fire earlier.
-func (c *Clock) SetIfEarlier(t *Timer, at int64) {
+// SetTimerIfEarlier makes t fire at the given time, unless it is set to fire earlier.
+func (c *Clock) SetTimerIfEarlier(t *Timer, at int64) {
 	if t.heapPos == 0 || t.at > at {
-		c.Set(t, at)
+		c.SetTimer(t, at)
 	}
 }
 
@@ -36,8 +36,8 @@ func (c *Clock) Stop(t *Timer) {
 	}
 }
 
-// StopAll stops all timers.
-func (c *Clock) StopAll() {
+// StopAllTimers stops all timers.
+func (c *Clock) StopAllTimers() {
 	for _, t := range c.timers {
 		t.heapPos = 0
 	}

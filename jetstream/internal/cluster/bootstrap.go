@@ -51,23 +51,25 @@ func mayBootstrap(self *Peer, others []*Peer) bool {
 	return votes >= majority(self.ClusterSize)
 }
 
-// mayJoin reports whether a server without a meta group may join the named meta group. The group must either be in
-// use, or be the group of the bootstrap server that this server has chosen.
-func mayJoin(self *Peer, others []*Peer, group string) bool {
+// mayJoinMetaGroup reports whether a server without a meta group may join the named meta group. The group must either
+// be in use, or be the group of the bootstrap server that this server has chosen.
+func mayJoinMetaGroup(self *Peer, others []*Peer, group string) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaGroup == group && (o.MetaUsable || o.Server == self.BootstrapServer)
 	})
 }
 
-// isUsable reports whether a new meta group has enough voters to come into use: a majority of the expected number of
-// servers, which is given by size.
-func isUsable(size int, members []raft.Member) bool { return countVoters(members) >= majority(size) }
+// hasEnoughVoters reports whether a new meta group has enough voters to come into use: a majority of the expected
+// number of servers, which is given by size.
+func hasEnoughVoters(size int, members []raft.Member) bool {
+	return countVoters(members) >= majority(size)
+}
 
 // isUsedByOthers reports whether another server announces that this server's meta group is in use (accepts
 // assignments). An announcement is ignored if it reports more voters than this server knows of.
 //
-// This check complements isUsable, which only counts voters. After servers were removed, a working group may have fewer
-// voters than a majority of the configured cluster size.
+// This check complements hasEnoughVoters, which only counts voters. After servers were removed, a working group may
+// have fewer voters than a majority of the configured cluster size.
 func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
@@ -148,16 +150,16 @@ const metaGroupPrefix = "list-"
 func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaGroupPrefix) }
 
 const (
-	// metaPollInterval is how often AwaitMeta checks the state of the meta group.
+	// metaPollInterval is how often AwaitMetaLeader checks the state of the meta group.
 	metaPollInterval = time.Second / 10
-	// metaTimeout is the longest time that AwaitMeta waits when it is given a server name.
+	// metaTimeout is the longest time that AwaitMetaLeader waits when it is given a server name.
 	metaTimeout = time.Minute
 )
 
-// AwaitMeta waits until the meta group has a leader. Given a server name, it also waits for that server to be online
-// for a few seconds, so that the server's streams can be assigned. AwaitMeta gives up after a timeout, but still
-// returns true. It returns false only if stop is closed.
-func (node *Node) AwaitMeta(server string, stop <-chan struct{}) bool {
+// AwaitMetaLeader waits until the meta group has a leader. Given a server name, it also waits for that server to be
+// online for a few seconds, so that the server's streams can be assigned. AwaitMetaLeader gives up after a timeout, but
+// still returns true. It returns false only if stop is closed.
+func (node *Node) AwaitMetaLeader(server string, stop <-chan struct{}) bool {
 	tick := time.NewTicker(metaPollInterval)
 	defer tick.Stop()
 	enough, timeout := 30, metaTimeout

@@ -35,8 +35,8 @@ const (
 // errStopped means that the groups of this server have stopped.
 var errStopped = errors.New("the groups of this server have ended")
 
-// driverOptions configure a driver.
-type driverOptions struct {
+// raftDriverOptions configure a driver.
+type raftDriverOptions struct {
 	server  string
 	journal *journal.Journal
 	// boot identifies the current boot of the operating system, or is 0 if that is unknown.
@@ -57,12 +57,12 @@ type driverOptions struct {
 	logf      func(format string, v ...any) // logs a warning
 }
 
-// driver runs the Raft groups of a server, and writes their journal on a separate goroutine. A goroutine that has work
-// for the groups runs them itself, unless another goroutine is already running them. This is faster than a handoff:
-// waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups. "The
-// groups' goroutine" therefore means whichever goroutine holds runMu.
-type driver struct {
-	opt   driverOptions
+// raftDriver runs the Raft groups of a server, and writes their journal on a separate goroutine. A goroutine that has
+// work for the groups runs them itself, unless another goroutine is already running them. This is faster than a
+// handoff: waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
+// "The groups' goroutine" therefore means whichever goroutine holds runMu.
+type raftDriver struct {
+	opt   raftDriverOptions
 	runID uint64 // random ID of this run of the server
 	host  *raft.Host
 
@@ -76,17 +76,17 @@ type driver struct {
 
 	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
-	flows          map[string]*flowControl // flow control state, by server name
-	message        []byte                  // reusable buffer for the next outgoing message
-	batch          []func()                // reusable buffer for the events taken from the queue
-	toWake         []raft.AsyncMachine     // state machines to wake when the current round of work ends
-	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
+	flows          map[string]*flowControl  // flow control state, by server name
+	message        []byte                   // reusable buffer for the next outgoing message
+	batch          []func()                 // reusable buffer for the events taken from the queue
+	toWake         []raft.AsyncStateMachine // state machines to wake when the current round of work ends
+	ticksPerWakeup int                      // the number of Raft ticks to run each time the ticker fires
 	stopped        bool
 }
 
-// newDriver creates a driver and opens its raft.Host. Call start to run it.
-func newDriver(opt driverOptions) (*driver, error) {
-	d := &driver{
+// newRaftDriver creates a driver and opens its raft.Host. Call start to run it.
+func newRaftDriver(opt raftDriverOptions) (*raftDriver, error) {
+	d := &raftDriver{
 		opt: opt, runID: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
 		stop: make(chan struct{}), flows: make(map[string]*flowControl), ticker: time.NewTicker(raft.TickInterval), ticksPerWakeup: 1,
 	}
@@ -97,14 +97,14 @@ func newDriver(opt driverOptions) (*driver, error) {
 	return d, err
 }
 
-func (d *driver) start() {
+func (d *raftDriver) start() {
 	d.workers.Go("groups", d.loop)
 	d.workers.Go("groups' journal", d.writeBatches)
 	d.workers.Go("groups' maintenance", func() { group.Every(maintainInterval, d.stop, d.maintainJournal) })
 }
 
 // maintainJournal frees the disk space of compacted log entries.
-func (d *driver) maintainJournal() {
+func (d *raftDriver) maintainJournal() {
 	err := d.opt.journal.Maintain()
 	// Do not log a full disk here, because writeBatch reports it.
 	if err != nil && !d.maintenanceFailing && !errors.Is(err, store.ErrFull) {
@@ -114,7 +114,7 @@ func (d *driver) maintainJournal() {
 }
 
 // close stops the groups on this server. Everything that they have acknowledged is already on disk.
-func (d *driver) close() {
+func (d *raftDriver) close() {
 	close(d.stop)
 	d.events.Close()
 	d.runMu.Lock()
@@ -125,7 +125,7 @@ func (d *driver) close() {
 }
 
 // Send implements raft.Transport.
-func (d *driver) Send(server string, frame []byte) {
+func (d *raftDriver) Send(server string, frame []byte) {
 	m := d.flowControlFor(server).wrapFrame(d.message[:0], d.opt.server, d.runID, frame)
 	if m == nil {
 		return
@@ -135,7 +135,7 @@ func (d *driver) Send(server string, frame []byte) {
 	}
 }
 
-func (d *driver) flowControlFor(server string) *flowControl {
+func (d *raftDriver) flowControlFor(server string) *flowControl {
 	w := d.flows[server]
 	if w == nil {
 		w = new(flowControl)
@@ -146,14 +146,14 @@ func (d *driver) flowControlFor(server string) *flowControl {
 
 // receive queues a message from another server, and takes ownership of the slice. By setting willCallWork, the caller
 // promises to process the queue soon by calling Work. That saves waking another goroutine.
-func (d *driver) receive(message []byte, willCallWork bool) error {
+func (d *raftDriver) receive(message []byte, willCallWork bool) error {
 	h, frame, err := parseMessage(message)
-	if err != nil || d.isOverrun() {
+	if err != nil || d.isEventQueueFull() {
 		return err
 	}
 	add := d.events.Push
 	if willCallWork && len(frame) <= maxInlineFrameBytes {
-		add = d.events.PushQuietly
+		add = d.events.PushWithoutSignal
 	}
 	add(func() {
 		d.flowControlFor(h.server).applyHeader(&h, d.runID)
@@ -164,12 +164,12 @@ func (d *driver) receive(message []byte, willCallWork bool) error {
 	return nil
 }
 
-// isOverrun reports whether the event queue is too long to accept Raft messages from other servers. Dropping those
-// messages is safe, because the senders retransmit them.
-func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
+// isEventQueueFull reports whether the event queue is too long to accept Raft messages from other servers. Dropping
+// those messages is safe, because the senders retransmit them.
+func (d *raftDriver) isEventQueueFull() bool { return d.events.Len() >= maxEvents }
 
 // call runs f on the calling goroutine, with exclusive access to the Raft groups. f must not block.
-func (d *driver) call(f func()) error {
+func (d *raftDriver) call(f func()) error {
 	defer exitOnPanic()
 	d.runMu.Lock()
 	if d.stopped {
@@ -179,13 +179,13 @@ func (d *driver) call(f func()) error {
 	// Run the queued events first, so that f keeps its place in the order of events.
 	d.runEvents()
 	f()
-	d.processAndUnlock(raft.AsyncMachine.Notify)
+	d.processAndUnlock(raft.AsyncStateMachine.Notify)
 	return nil
 }
 
 // Work implements core.Worker. It processes the queued Raft messages on the calling goroutine, unless another goroutine
 // is running the groups.
-func (d *driver) Work() {
+func (d *raftDriver) Work() {
 	if !d.runMu.TryLock() {
 		// Another goroutine is running the groups, and will process the new messages too.
 		return
@@ -194,12 +194,12 @@ func (d *driver) Work() {
 		d.runMu.Unlock()
 		return
 	}
-	d.processAndUnlock(raft.AsyncMachine.Work)
+	d.processAndUnlock(raft.AsyncStateMachine.Work)
 }
 
 // loop runs on a background goroutine. It drives the groups' clock, and processes any queued events that no other
 // goroutine has processed.
-func (d *driver) loop() {
+func (d *raftDriver) loop() {
 	defer d.ticker.Stop()
 	for {
 		ticks := false
@@ -218,13 +218,13 @@ func (d *driver) loop() {
 		if ticks {
 			d.tickGroups()
 		}
-		d.processAndUnlock(raft.AsyncMachine.Notify)
+		d.processAndUnlock(raft.AsyncStateMachine.Notify)
 	}
 }
 
 // tickGroups advances the groups' clock. It slows the ticker when all groups are quiesced, because timer wake-ups are
 // most of an idle server's work.
-func (d *driver) tickGroups() {
+func (d *raftDriver) tickGroups() {
 	for range d.ticksPerWakeup {
 		d.host.Tick()
 		d.opt.tick()
@@ -237,14 +237,14 @@ func (d *driver) tickGroups() {
 	d.setTicksPerWakeup(raft.QuiescedTicks)
 }
 
-func (d *driver) setTicksPerWakeup(ticks int) {
+func (d *raftDriver) setTicksPerWakeup(ticks int) {
 	if d.ticksPerWakeup != ticks {
 		d.ticksPerWakeup = ticks
 		d.ticker.Reset(time.Duration(ticks) * raft.TickInterval)
 	}
 }
 
-func (d *driver) runEvents() {
+func (d *raftDriver) runEvents() {
 	d.batch = d.events.PopAll(d.batch)
 	for _, f := range d.batch {
 		f()
@@ -253,9 +253,9 @@ func (d *driver) runEvents() {
 
 // processAndUnlock lets the Raft groups process everything that is pending, and releases runMu. It then calls the wake function
 // for each state machine that was passed to scheduleWake.
-func (d *driver) processAndUnlock(wake func(raft.AsyncMachine)) {
+func (d *raftDriver) processAndUnlock(wake func(raft.AsyncStateMachine)) {
 	b := d.workOnGroups()
-	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
+	for n := 0; n < maxInlineWrites && b != nil && b.CanWriteInline(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
 			// The disk is full. Leave the batch to the journal's goroutine, which can afford to wait for space.
@@ -272,7 +272,7 @@ func (d *driver) processAndUnlock(wake func(raft.AsyncMachine)) {
 
 // workOnGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
 // there is nothing to write or another batch is still being written.
-func (d *driver) workOnGroups() *raft.Batch {
+func (d *raftDriver) workOnGroups() *raft.Batch {
 	d.runEvents()
 	b := d.host.Work()
 	d.opt.afterWork()
@@ -282,11 +282,11 @@ func (d *driver) workOnGroups() *raft.Batch {
 	return b
 }
 
-func (d *driver) unlockAndWake(wake func(raft.AsyncMachine)) {
+func (d *raftDriver) unlockAndWake(wake func(raft.AsyncStateMachine)) {
 	listeners := d.toWake
 	d.toWake = nil
 	d.runMu.Unlock()
-	// Wake the goroutine in driver.loop, in case events were queued while runMu was held.
+	// Wake the goroutine in raftDriver.loop, in case events were queued while runMu was held.
 	d.events.Signal()
 	for _, l := range listeners {
 		wake(l)
@@ -294,7 +294,7 @@ func (d *driver) unlockAndWake(wake func(raft.AsyncMachine)) {
 }
 
 // scheduleWake schedules a state machine to be woken when the groups finish their current round of work.
-func (d *driver) scheduleWake(l raft.AsyncMachine) {
+func (d *raftDriver) scheduleWake(l raft.AsyncStateMachine) {
 	if n := len(d.toWake); n == 0 || d.toWake[n-1] != l {
 		d.toWake = append(d.toWake, l)
 	}
@@ -302,7 +302,7 @@ func (d *driver) scheduleWake(l raft.AsyncMachine) {
 
 // writeBatches is the journal's goroutine. It writes each batch that it receives on d.writes. After each write it runs
 // the groups, and also writes their next batch if they have one.
-func (d *driver) writeBatches() {
+func (d *raftDriver) writeBatches() {
 	for b := range d.writes {
 		for b != nil {
 			err := d.writeBatch(b)
@@ -312,11 +312,11 @@ func (d *driver) writeBatches() {
 				d.runMu.Unlock()
 				return
 			}
-			wake := raft.AsyncMachine.Work
+			wake := raft.AsyncStateMachine.Work
 			if b = d.workOnGroups(); b != nil {
 				// This goroutine has another batch to write, so it has no time to run the state machines itself. Signal
 				// their own goroutines instead.
-				wake = raft.AsyncMachine.Notify
+				wake = raft.AsyncStateMachine.Notify
 			}
 			d.unlockAndWake(wake)
 		}
@@ -325,7 +325,7 @@ func (d *driver) writeBatches() {
 
 // writeBatch writes a batch. If the disk is full, it retries until there is space or the driver stops; the groups
 // wait meanwhile.
-func (d *driver) writeBatch(b *raft.Batch) error {
+func (d *raftDriver) writeBatch(b *raft.Batch) error {
 	err := b.Write()
 	if errors.Is(err, store.ErrFull) {
 		// Retry once immediately. After a failure the store allocates only the space that it needs, so the retry may

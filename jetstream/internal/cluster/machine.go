@@ -5,9 +5,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// metaMachine is the meta group's state machine. It tracks the commit index, and completes pending changes and reads
-// when the group commits or confirms them.
-type metaMachine struct {
+// metaStateMachine is the meta group's state machine. It tracks the commit index, and completes pending changes and
+// reads when the group commits or confirms them.
+type metaStateMachine struct {
 	*meta.StateMachine
 	node *Node
 
@@ -17,18 +17,18 @@ type metaMachine struct {
 // Package raft finds optional interfaces by type assertion, so without these compile-time checks a method with the
 // wrong signature would go unnoticed.
 var (
-	_ raft.StateMachine = (*metaMachine)(nil)
-	_ raft.ReadIndexer  = (*metaMachine)(nil)
+	_ raft.StateMachine = (*metaStateMachine)(nil)
+	_ raft.ReadIndexer  = (*metaStateMachine)(nil)
 )
 
 // Apply implements raft.StateMachine.
-func (sm *metaMachine) Apply(index uint64, entry []byte) error {
+func (sm *metaStateMachine) Apply(index uint64, entry []byte) error {
 	defer sm.node.metaApplied.Store(index)
 	return sm.StateMachine.Apply(index, entry)
 }
 
 // Committed implements raft.StateMachine.
-func (sm *metaMachine) Committed(index uint64) error {
+func (sm *metaStateMachine) Committed(index uint64) error {
 	err := sm.StateMachine.Committed(index)
 	sm.node.metaApplied.Store(index)
 	sm.node.finishChanges(index, err)
@@ -36,14 +36,14 @@ func (sm *metaMachine) Committed(index uint64) error {
 }
 
 // Follow implements raft.StateMachine.
-func (sm *metaMachine) Follow(leader string) {
+func (sm *metaStateMachine) Follow(leader string) {
 	sm.StateMachine.Follow(leader)
 	sm.finishReads(^uint64(0), ErrNoLeader)
 	sm.node.finishChanges(^uint64(0), ErrNoLeader)
 }
 
 // InstallSnapshot implements raft.StateMachine.
-func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
+func (sm *metaStateMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
 	if nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && nextRequest == nil {
 		sm.node.metaApplied.Store(index)
 	}
@@ -51,4 +51,4 @@ func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (n
 }
 
 // GroupEnded implements raft.StateMachine.
-func (sm *metaMachine) GroupEnded(err error) { sm.node.handleMetaEnded(sm, err) }
+func (sm *metaStateMachine) GroupEnded(err error) { sm.node.handleMetaEnded(sm, err) }

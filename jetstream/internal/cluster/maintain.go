@@ -28,7 +28,7 @@ func (node *Node) tick() {
 // often during startup.
 func (node *Node) checkMeta() {
 	if !node.self.MetaUsable {
-		node.countServers()
+		node.updateExpectedServers()
 	}
 	others := node.otherServers.present(time.Now())
 	if node.meta == nil {
@@ -75,7 +75,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.leaderlessSeconds++
 		node.secondsSinceSync++
 	}
-	if node.group != nil && (node.group.Leads() || node.group.Leader() != "") {
+	if node.group != nil && (node.group.IsLeader() || node.group.Leader() != "") {
 		node.leaderlessSeconds = 0
 	}
 	var members []raft.Member
@@ -102,7 +102,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.secondsSinceSync = 0
 		node.syncMeta()
 	}
-	if node.group != nil && node.group.Leads() && !node.self.MetaUsable {
+	if node.group != nil && node.group.IsLeader() && !node.self.MetaUsable {
 		// Until the meta group accepts assignments, its leader announces itself as the bootstrap server. Setting the
 		// field here ensures that it is set again after a restart.
 		node.self.BootstrapServer = node.opt.Server
@@ -155,12 +155,12 @@ var (
 func (node *Node) leaveMeta(why error) {
 	name := node.self.MetaGroup
 	node.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	// Host.Forget stops the group on this server. The group's state machine then calls handleMetaEnded.
-	node.driver.host.Forget(name)
+	// Host.RemoveGroupLog stops the group on this server. The group's state machine then calls handleMetaEnded.
+	node.driver.host.RemoveGroupLog(name)
 }
 
 // handleMetaEnded is called when the meta group has stopped running on this server.
-func (node *Node) handleMetaEnded(sm *metaMachine, err error) {
+func (node *Node) handleMetaEnded(sm *metaStateMachine, err error) {
 	if node.meta != sm {
 		return
 	}
@@ -195,7 +195,7 @@ func (node *Node) ScheduleSync() error {
 
 // syncMeta syncs the meta store on a background goroutine, so that the Raft log can be compacted.
 func (node *Node) syncMeta() {
-	sm, g, at := node.meta, node.group, node.MetaApplied()
+	sm, g, at := node.meta, node.group, node.MetaAppliedIndex()
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
 			// The error can be ignored, because the next periodic sync tries again.

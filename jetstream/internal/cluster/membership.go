@@ -59,7 +59,7 @@ func (node *Node) handleCommitted(k meta.Key, st *meta.Record) {
 // Remove records in the meta group that a server is removed. This server must be the meta leader. The removed server
 // loses its vote soon after. Renaming the server does not undo the removal; only readmission or a new disk does.
 func (node *Node) Remove(server string) error {
-	return node.Change(func(sm *meta.StateMachine) error {
+	return node.CommitMetaChange(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[server]
 		voters, online := 0, 0
 		for _, m := range node.group.Members() {
@@ -87,7 +87,7 @@ func (node *Node) Remove(server string) error {
 
 // ReadmitServer undoes the removal of a server. This server must lead the meta group.
 func (node *Node) ReadmitServer(server string) error {
-	return node.Change(func(sm *meta.StateMachine) error {
+	return node.CommitMetaChange(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[node.memberships.CurrentName(server)]
 		if !known {
 			return ErrNotMember
@@ -106,7 +106,7 @@ func (node *Node) manageMembers() {
 	var voters, observers []string
 	// Only the leader computes the voters and observers. On a follower they stay empty, because they would be outdated
 	// by the time the follower became the leader.
-	if node.group.Leads() {
+	if node.group.IsLeader() {
 		present := node.presentMemberships()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
 		node.recordMembers(present)
@@ -192,8 +192,8 @@ func (node *Node) listMembers() []raft.Member {
 	})
 }
 
-// listAdmitted returns the other servers that are present and have not been removed.
-func (node *Node) listAdmitted() []*Peer {
+// listAdmittedServers returns the other servers that are present and have not been removed.
+func (node *Node) listAdmittedServers() []*Peer {
 	return slices.DeleteFunc(node.otherServers.present(time.Now()), func(o *Peer) bool { return node.memberships[o.Server].Removed })
 }
 

@@ -242,7 +242,7 @@ func TestPlacementOnMemberOfflineSinceStartup(t *testing.T) {
 		n.stopAll()
 		n.start("N1", "N2")
 		st := n.nodes[n.expectMembers("N1", "N2", "N3")].State()
-		servers, err := new(Placer).Choose(st, meta.Key{Account: "A", Stream: "S"}, &api.StreamConfig{Replicas: 3}, "C")
+		servers, err := new(Placer).ChooseServers(st, meta.Key{Account: "A", Stream: "S"}, &api.StreamConfig{Replicas: 3}, "C")
 		if err != nil || len(servers) != 3 || servers[0] == "N3" {
 			t.Errorf("the stream is placed on %q: %v", servers, err)
 		}

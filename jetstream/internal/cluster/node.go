@@ -63,7 +63,7 @@ type Options struct {
 type Node struct {
 	opt             Options
 	journal         *journal.Journal
-	driver          *driver
+	driver          *raftDriver
 	startedWithMeta bool // whether Open found a meta group that is in use; immutable afterwards
 	state           atomic.Pointer[State]
 	metaApplied     atomic.Uint64 // the index of the last committed entry that the meta state machine contains
@@ -71,13 +71,13 @@ type Node struct {
 	// Owned by the groups' goroutine.
 	self               Peer
 	otherServers       peers
-	meta               *metaMachine    // nil without a meta group
-	group              *raft.Group     // the meta group; nil until this server has one
-	ticks              int             // Raft ticks since the node was opened
-	leaderlessSeconds  int             // seconds without a meta leader
-	joinWaitSeconds    int             // seconds that this server has waited to join a meta group that has no leader
-	secondsSinceSync   int             // seconds since the meta store was synced
-	sizeMismatchLogged map[string]bool // servers that were already logged for having a different cluster_size
+	meta               *metaStateMachine // nil without a meta group
+	group              *raft.Group       // the meta group; nil until this server has one
+	ticks              int               // Raft ticks since the node was opened
+	leaderlessSeconds  int               // seconds without a meta leader
+	joinWaitSeconds    int               // seconds that this server has waited to join a meta group that has no leader
+	secondsSinceSync   int               // seconds since the meta store was synced
+	sizeMismatchLogged map[string]bool   // servers that were already logged for having a different cluster_size
 	pendingChanges     []*pendingChange
 	stateIsStale       bool // the published State is outdated and must be rebuilt
 	closingOldMeta     bool // the store of a meta group that this server has left is still open
@@ -132,7 +132,7 @@ func Open(opt Options) (*Node, error) {
 		opt: opt, otherServers: make(peers), sizeMismatchLogged: make(map[string]bool),
 		self: Peer{Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), SupportsCompare: true, SupportsForming: true, ProtocolLevel: protocolLevel},
 	}
-	node.countServers()
+	node.updateExpectedServers()
 	node.state.Store(&State{})
 	if err := node.openJournal(); err != nil {
 		return nil, fmt.Errorf("open the meta store: %w", err)
@@ -171,7 +171,7 @@ func (node *Node) restartMeta(name string) error {
 		return errors.Join(node.journal.Close(), node.markJournalReverted(), node.openJournal())
 	}
 	if err == nil {
-		node.group, err = node.driver.host.Restart(name, sm)
+		node.group, err = node.driver.host.RestartGroup(name, sm)
 	}
 	if err != nil {
 		return err
@@ -181,8 +181,8 @@ func (node *Node) restartMeta(name string) error {
 	return nil
 }
 
-// countServers updates the expected number of servers, unless Options.ClusterSize sets it.
-func (node *Node) countServers() {
+// updateExpectedServers updates the expected number of servers, unless Options.ClusterSize sets it.
+func (node *Node) updateExpectedServers() {
 	if node.opt.ClusterSize > 0 || node.opt.CountServers == nil {
 		return
 	}
@@ -274,7 +274,7 @@ func (node *Node) openJournal() error {
 			return err
 		}
 		node.journal = j
-		node.driver, err = newDriver(driverOptions{
+		node.driver, err = newRaftDriver(raftDriverOptions{
 			server: node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, peersUpToDate: func() bool { return node.State().peersUpToDate() },
 			join: node.joinGroup, send: node.opt.Send, tick: node.tick, afterWork: node.publishState, logf: node.opt.Log.Warnf,
 		})
@@ -288,7 +288,7 @@ func (node *Node) openJournal() error {
 	}
 }
 
-func (node *Node) openMeta(group string) (*metaMachine, error) {
+func (node *Node) openMeta(group string) (*metaStateMachine, error) {
 	o := node.opt.Store
 	o.Dir = path.Join(o.Dir, group)
 	node.memberships = nil
@@ -297,7 +297,7 @@ func (node *Node) openMeta(group string) (*metaMachine, error) {
 		return nil, err
 	}
 	node.metaApplied.Store(sm.Applied())
-	return &metaMachine{StateMachine: sm, node: node}, nil
+	return &metaStateMachine{StateMachine: sm, node: node}, nil
 }
 
 // Close stops the node. If it is the meta leader, it transfers leadership first.
@@ -305,7 +305,7 @@ func (node *Node) Close() error {
 	_ = node.driver.call(func() {
 		node.self.Leaving = true
 		node.announceSelf()
-		if node.group != nil && node.group.Leads() {
+		if node.group != nil && node.group.IsLeader() {
 			// The error can be ignored: the transfer fails if there is no other member.
 			_ = node.group.TransferLeadership("")
 		}
@@ -332,7 +332,7 @@ func (node *Node) Close() error {
 	if node.meta != nil {
 		err = node.meta.Close()
 	}
-	return errors.Join(err, node.driver.host.EndRun(), node.journal.Close())
+	return errors.Join(err, node.driver.host.RecordCleanShutdown(), node.journal.Close())
 }
 
 // Receive queues a message from another server, and takes ownership of the slice. By setting willCallWork, the caller
@@ -350,7 +350,7 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 	if err := json.Unmarshal(message, peer); err != nil {
 		return fmt.Errorf("JetStream cluster: %w", err)
 	}
-	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isOverrun() {
+	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isEventQueueFull() {
 		node.driver.events.Push(func() {
 			if node.otherServers.update(peer, time.Now()) {
 				// The peer has just started or reconnected. Respond right away, so that it need not wait up to a
@@ -381,7 +381,7 @@ func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
 // ScheduleWake schedules the given state machine to be woken when the groups finish their current round of work. Only the
 // groups' goroutine may call it.
-func (node *Node) ScheduleWake(l raft.AsyncMachine) { node.driver.scheduleWake(l) }
+func (node *Node) ScheduleWake(l raft.AsyncStateMachine) { node.driver.scheduleWake(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
 func (node *Node) Host() *raft.Host { return node.driver.host }
@@ -389,9 +389,9 @@ func (node *Node) Host() *raft.Host { return node.driver.host }
 // State returns the current view of the meta group.
 func (node *Node) State() *State { return node.state.Load() }
 
-// Change calls f to change the meta group's state, and returns when the change is committed. This server must
+// CommitMetaChange calls f to change the meta group's state, and returns when the change is committed. This server must
 // be the meta leader. f must change nothing if it returns an error, and must not block.
-func (node *Node) Change(f func(sm *meta.StateMachine) error) error {
+func (node *Node) CommitMetaChange(f func(sm *meta.StateMachine) error) error {
 	c := &pendingChange{do: f, result: make(chan error, 1)}
 	if err := node.driver.call(func() { node.pendingChanges = append(node.pendingChanges, c); node.proposePending() }); err != nil {
 		return err
@@ -424,8 +424,8 @@ func (node *Node) proposePending() {
 			continue
 		}
 		err := ErrNoLeader
-		if node.group != nil && node.self.MetaUsable && node.group.Leads() {
-			err = node.proposeOne(c)
+		if node.group != nil && node.self.MetaUsable && node.group.IsLeader() {
+			err = node.proposeChange(c)
 		}
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
 			// Leave the remaining changes for later: this function runs again when earlier changes are committed.
@@ -438,14 +438,14 @@ func (node *Node) proposePending() {
 	}
 }
 
-// proposeOne proposes a change and sets its index, which stays 0 if nothing changed.
-func (node *Node) proposeOne(c *pendingChange) error {
+// proposeChange proposes a change and sets its index, which stays 0 if nothing changed.
+func (node *Node) proposeChange(c *pendingChange) error {
 	var failed error
 	err := node.group.Propose(func(index uint64) (entry []byte) {
 		if failed = c.do(node.meta.StateMachine); failed != nil {
 			return nil
 		}
-		if entry, failed = node.meta.Changes(index); entry != nil {
+		if entry, failed = node.meta.TakeChanges(index); entry != nil {
 			c.index = index
 		}
 		return entry
@@ -478,7 +478,7 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 	if !isMetaGroup(group) && node.opt.Join != nil {
 		return node.opt.Join(group)
 	}
-	if !isMetaGroup(group) || node.meta != nil || node.closingOldMeta || !mayJoin(&node.self, node.otherServers.present(time.Now()), group) {
+	if !isMetaGroup(group) || node.meta != nil || node.closingOldMeta || !mayJoinMetaGroup(&node.self, node.otherServers.present(time.Now()), group) {
 		return nil
 	}
 	sm, err := node.openMeta(group)
@@ -508,7 +508,7 @@ func (node *Node) publishState() {
 	}
 	old := node.State()
 	caughtUp := node.group != nil && (old.CaughtUp || node.group.IsCurrent())
-	if !node.stateIsStale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.Leads() && old.Usable) == old.Leads) {
+	if !node.stateIsStale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.IsLeader() && old.Usable) == old.Leads) {
 		return
 	}
 	node.stateIsStale = false
@@ -517,15 +517,15 @@ func (node *Node) publishState() {
 		node.opt.Log.Errorf("JetStream cluster: %v", next.NameConflict)
 	}
 	if node.group != nil {
-		list, others := node.listMembers(), node.listAdmitted()
+		list, others := node.listMembers(), node.listAdmittedServers()
 		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
 		// three servers could not survive the loss of one.
-		if !node.self.MetaUsable && (isUsable(node.self.ClusterSize, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
+		if !node.self.MetaUsable && (hasEnoughVoters(node.self.ClusterSize, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
 			node.self.MetaUsable = true
 			node.markMetaUsable()
 		}
 		next.Usable = node.self.MetaUsable
-		next.Leads, next.Leader = next.Usable && node.group.Leads(), node.group.Leader()
+		next.Leads, next.Leader = next.Usable && node.group.IsLeader(), node.group.Leader()
 		for _, m := range list {
 			next.Members = append(next.Members, m.Server)
 		}

@@ -177,7 +177,7 @@ func (n *network) leader(names ...string) string {
 
 // assignStream assigns a stream, with server as the meta leader.
 func (n *network) assignStream(server, stream string) error {
-	return n.nodes[server].Change(func(sm *meta.StateMachine) error {
+	return n.nodes[server].CommitMetaChange(func(sm *meta.StateMachine) error {
 		return sm.Put(meta.Key{Account: "A", Stream: stream}, &meta.Record{ID: "id of " + stream})
 	})
 }
@@ -440,7 +440,7 @@ func TestChangeFinishesDuringAProposal(t *testing.T) {
 		node, calls := n.nodes["A"], 0
 		earlier := make(chan error, 1)
 		n.failOnError(node.Call(func() { node.pendingChanges = append(node.pendingChanges, &pendingChange{index: 1, result: earlier}) }))
-		n.failOnError(node.Change(func(sm *meta.StateMachine) error {
+		n.failOnError(node.CommitMetaChange(func(sm *meta.StateMachine) error {
 			calls++
 			node.finishChanges(1, nil)
 			return sm.Put(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1"})

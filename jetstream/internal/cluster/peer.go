@@ -61,12 +61,12 @@ type PlacementInfo struct {
 	// Draining is set while the server is in lame duck mode. It is then not chosen for new replicas or as a leader.
 	Draining bool `json:"draining,omitempty"`
 	// Obstacles explains why the server has not opened replicas that are assigned to it. The list may be incomplete.
-	Obstacles []Obstacle `json:"obstacles,omitempty"`
+	Obstacles []MissingReplicaReason `json:"obstacles,omitempty"`
 }
 
-// Obstacle is the reason why a server lacks its replica of a stream. If Stream is "", the reason applies to all
-// streams of the account.
-type Obstacle struct {
+// MissingReplicaReason is the reason why a server lacks its replica of a stream. If Stream is "", the reason applies to
+// all streams of the account.
+type MissingReplicaReason struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream,omitempty"`
 	Why     string `json:"why"`

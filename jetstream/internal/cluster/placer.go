@@ -44,13 +44,13 @@ func placementNeedsOf(c *api.StreamConfig) placementNeeds {
 // placementTTL is how long the servers chosen for a new stream are remembered, and so how long its creation may take.
 const placementTTL = 3 * time.Second
 
-// Choose returns the servers for a new stream; the first of them is to create the stream. clientCluster is the name of
-// the cluster that the client is connected to.
+// ChooseServers returns the servers for a new stream; the first of them is to create the stream. clientCluster is the
+// name of the cluster that the client is connected to.
 //
-// A client may send its request twice, so Choose returns the same servers again for a stream that is already being
-// created. It chooses new servers only if the creating server has gone offline, or if the placement requirements have
-// changed.
-func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, clientCluster string) ([]string, *api.Error) {
+// A client may send its request twice, so ChooseServers returns the same servers again for a stream that is already
+// being created. It chooses new servers only if the creating server has gone offline, or if the placement requirements
+// have changed.
+func (p *Placer) ChooseServers(st *State, k meta.Key, c *api.StreamConfig, clientCluster string) ([]string, *api.Error) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,7 +66,9 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, clientCluste
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(chosen, func(a, b string) int { return cmp.Compare(p.countLedLocked(st, a), p.countLedLocked(st, b)) })
+	slices.SortStableFunc(chosen, func(a, b string) int {
+		return cmp.Compare(p.countLedStreamsLocked(st, a), p.countLedStreamsLocked(st, b))
+	})
 	first := max(slices.IndexFunc(chosen, st.isOnline), 0)
 	chosen[0], chosen[first] = chosen[first], chosen[0]
 	if p.pending == nil {
@@ -76,9 +78,9 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, clientCluste
 	return chosen, nil
 }
 
-// Forget drops the servers chosen for a stream that was deleted, so that the next stream of that name is
+// ForgetPlacement drops the servers chosen for a stream that was deleted, so that the next stream of that name is
 // placed afresh.
-func (p *Placer) Forget(k meta.Key) {
+func (p *Placer) ForgetPlacement(k meta.Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.pending, k)
@@ -126,8 +128,8 @@ func (s *State) newCandidate(server string, p PlacementInfo) meta.Server {
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
 
-// countLedLocked returns how many replicated streams a server leads, or is about to lead.
-func (p *Placer) countLedLocked(st *State, server string) (n int) {
+// countLedStreamsLocked returns how many replicated streams a server leads, or is about to lead.
+func (p *Placer) countLedStreamsLocked(st *State, server string) (n int) {
 	for _, x := range p.pending {
 		if x.servers[0] == server {
 			n++
@@ -165,15 +167,15 @@ func (s *State) peersUpToDate() bool {
 	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
 }
 
-// CanCompare reports whether all present servers can compare a follower's replica with the leader's to detect
-// divergence.
-func (s *State) CanCompare() bool {
+// SupportsReplicaComparison reports whether all present servers can compare a follower's replica with the leader's to
+// detect divergence.
+func (s *State) SupportsReplicaComparison() bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsCompare })
 }
 
-// CheckPreferred returns an error if this server, named ownName, cannot transfer leadership to preferredServer. An
-// empty preferredServer means no preference, which is always valid. [JC-41]
-func (s *State) CheckPreferred(ownName, preferredServer string) *api.Error {
+// CheckPreferredLeader returns an error if this server, named ownName, cannot transfer leadership to preferredServer.
+// An empty preferredServer means no preference, which is always valid. [JC-41]
+func (s *State) CheckPreferredLeader(ownName, preferredServer string) *api.Error {
 	switch {
 	case preferredServer == "":
 		return nil
@@ -212,7 +214,7 @@ func (s *State) NextServerToTry(own string, members []string) string {
 // StepDown transfers the leadership of the meta group to a server that the request allows.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred
-	if err := st.CheckPreferred(own, preferred); err != nil {
+	if err := st.CheckPreferredLeader(own, preferred); err != nil {
 		return err
 	}
 	for _, peer := range st.Present {
@@ -249,10 +251,10 @@ func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, isLeaving func(serv
 	return p.placeAmong(p.Candidates(st), st, a, isLeaving)
 }
 
-// replaceLeaving returns a new list of servers for a stream, or nil if there are no replacements. It replaces the
-// servers that satisfy isLeaving. Unlike PlaceWithout, it keeps offline servers: it runs on the meta leader, which does
-// not know which replicas have the data.
-func (p *Placer) replaceLeaving(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
+// replaceLeavingServers returns a new list of servers for a stream, or nil if there are no replacements. It replaces
+// the servers that satisfy isLeaving. Unlike PlaceWithout, it keeps offline servers: it runs on the meta leader, which
+// does not know which replicas have the data.
+func (p *Placer) replaceLeavingServers(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listOfflineLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 	p.mu.Unlock()

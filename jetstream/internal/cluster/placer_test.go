@@ -33,13 +33,13 @@ func TestRepeatedCreateGetsSameServers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var p Placer
-			if got, err := p.Choose(both, key, &api.StreamConfig{Replicas: 1}, "EAST"); err != nil || !slices.Equal(got, []string{"A"}) {
+			if got, err := p.ChooseServers(both, key, &api.StreamConfig{Replicas: 1}, "EAST"); err != nil || !slices.Equal(got, []string{"A"}) {
 				t.Fatalf("a client in EAST gets %q: %v", got, err)
 			}
 			if c.deleted {
-				p.Forget(key)
+				p.ForgetPlacement(key)
 			}
-			got, err := p.Choose(c.state, key, &api.StreamConfig{Replicas: 1, Placement: c.place}, "WEST")
+			got, err := p.ChooseServers(c.state, key, &api.StreamConfig{Replicas: 1, Placement: c.place}, "WEST")
 			if err != nil || !slices.Equal(got, []string{c.want}) {
 				t.Errorf("then a client in WEST gets %q, want %s: %v", got, c.want, err)
 			}
@@ -168,7 +168,7 @@ func TestMetaGroupListsServersDroppedByRescue(t *testing.T) {
 	st := newState("BCDE", "", "C")
 	st.Members = []string{"A"}
 	st.Memberships["D"] = meta.Membership{Server: "D", RenamedTo: "E"}
-	g := st.MetaGroup("A", "")
+	g := st.DescribeMetaGroup("A", "")
 	var offline []string
 	for _, r := range g.Replicas {
 		if r.Offline {
@@ -184,10 +184,10 @@ func TestMetaGroupListsServersDroppedByRescue(t *testing.T) {
 func TestRemovalExcludesAServerOnlyWhileItLasts(t *testing.T) {
 	var p Placer
 	key, config := meta.Key{Account: "APP", Stream: "S"}, &api.StreamConfig{Replicas: 5}
-	if servers, err := p.Choose(newState("", "", "E"), key, config, ""); err == nil {
+	if servers, err := p.ChooseServers(newState("", "", "E"), key, config, ""); err == nil {
 		t.Errorf("E is removed, and the stream is placed on %q", servers)
 	}
-	if _, err := p.Choose(newState("E", "", ""), key, config, ""); err != nil {
+	if _, err := p.ChooseServers(newState("E", "", ""), key, config, ""); err != nil {
 		t.Errorf("E is admitted and offline: %v", err)
 	}
 }

@@ -49,10 +49,10 @@ func (node *Node) requestReadIndex(result chan error) {
 }
 
 // ReadIndexConfirmed implements raft.ReadIndexer.
-func (sm *metaMachine) ReadIndexConfirmed(id uint64) { sm.finishReads(id, nil) }
+func (sm *metaStateMachine) ReadIndexConfirmed(id uint64) { sm.finishReads(id, nil) }
 
 // finishReads completes the pending reads whose request ID is at most id. Their waiting callers receive err.
-func (sm *metaMachine) finishReads(id uint64, err error) {
+func (sm *metaStateMachine) finishReads(id uint64, err error) {
 	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingRead) bool {
 		if c.id <= id {
 			c.result <- err

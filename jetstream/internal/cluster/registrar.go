@@ -23,7 +23,7 @@ const ElectionTimeout = 2 * time.Second
 const (
 	AssignMethod     = "list"   // carries an assignRequest
 	UnassignMethod   = "strike" // carries an unassignRequest
-	EndFormingMethod = "formed" // carries an endFormingRequest; see meta.Record.Forming
+	EndFormingMethod = "formed" // carries an resolveProvisionalRequest; see meta.Record.Forming
 )
 
 // Registrar lets any server create, change and remove the assignments of streams. It sends each change to the meta
@@ -35,7 +35,7 @@ type Registrar struct {
 	Streams *meta.Assignments
 	RPC     *rpc.Endpoint
 	Placer  *Placer
-	Dedupe  *rpc.Dedupe
+	Dedupe  *rpc.RequestDeduplicator
 	Log     core.Logger
 	// BlockedByMigration reports whether a new stream must be refused because a stream with the same name is being migrated from
 	// a nats-server cluster.
@@ -175,7 +175,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 			return r.assignFromDisk(q, older)
 		}
 	}
-	if a := r.Streams.Live(q.Account, q.Stream); a != nil {
+	if a := r.Streams.GetLive(q.Account, q.Stream); a != nil {
 		if a.ID != q.Record.ID || q.FoundOnDisk && (!slices.Equal(a.Members, q.Record.Members) || q.Record.Migrated != nil && a.BootstrapServer != q.Record.BootstrapServer) {
 			return api.ErrStreamNameExist
 		}
@@ -195,17 +195,17 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 			return err
 		}
 	}
-	if r.Streams.Overlaps(q.Account, config) {
+	if r.Streams.HasSubjectOverlap(q.Account, config) {
 		return api.ErrStreamSubjectOverlap
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Record) }))
+	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Record) }))
 }
 
 // assignRecreated replaces the assignment of a memory stream whose data was lost with that of a new, empty stream. It
 // fails if the old stream has been deleted or moved in the meantime. [JC-59]
 func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
-	switch a := r.Streams.Live(q.Account, q.Stream); {
+	switch a := r.Streams.GetLive(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
 	case a != nil && a.ID == q.Record.ID: // a retry of a request that has already succeeded
@@ -215,7 +215,7 @@ func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
 	}
 	q.Record.Precondition = meta.Precondition{}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Record) }))
+	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Record) }))
 }
 
 // checkRetriedChange handles a change whose base revision is not the current one. The change may be a retry after a
@@ -235,11 +235,11 @@ func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error 
 // conflict with it.
 func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	if r.Streams.Live(k.Account, k.Stream) == nil && r.BlockedByMigration(k, q.Record.ID) {
+	if r.Streams.GetLive(k.Account, k.Stream) == nil && r.BlockedByMigration(k, q.Record.ID) {
 		return api.ErrClusterNotAvail
 	}
 	q.Record.FoundOnDiskAt = time.Now().UTC()
-	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error {
+	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error {
 		if err := sm.Put(k, &q.Record); err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *
 			if o.StreamConfig.Name == q.Stream {
 				continue
 			}
-			if err := sm.Withdraw(meta.Key{Account: q.Account, Stream: o.StreamConfig.Name}, q.Record.ID); err != nil {
+			if err := sm.UnassignSuperseded(meta.Key{Account: q.Account, Stream: o.StreamConfig.Name}, q.Record.ID); err != nil {
 				// Only log the error: the Put above is already staged and has to be proposed, so this function must
 				// not fail.
 				r.Log.Warnf("JetStream: %v", err)
@@ -261,7 +261,7 @@ func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *
 func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	r.assignMu.Lock()
 	defer r.assignMu.Unlock()
-	switch a := r.Streams.Live(q.Account, q.Stream); {
+	switch a := r.Streams.GetLive(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
 	case a != nil && a.RecordsDeletionOf(q.ID) && q.Reply != "":
@@ -274,7 +274,7 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	// deletion. It must not respond with "not found" in that case.
 	r.Dedupe.Admit(q.Reply, q.Stream, false, time.Time{})
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
+	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }
 
 func (r *Registrar) toAPIError(err error) *api.Error {
@@ -291,15 +291,15 @@ func (r *Registrar) toAPIError(err error) *api.Error {
 func (r *Registrar) Serve(c *rpc.Request) *api.Error {
 	switch c.Method {
 	case AssignMethod:
-		return serveWith(c, r.assignStream)
+		return decodeAndHandle(c, r.assignStream)
 	case EndFormingMethod:
-		return serveWith(c, r.endForming)
+		return decodeAndHandle(c, r.resolveProvisionalAssignment)
 	}
-	return serveWith(c, r.unassignStream)
+	return decodeAndHandle(c, r.unassignStream)
 }
 
-// serveWith decodes the body of a request and passes it to handle.
-func serveWith[Q any](c *rpc.Request, handle func(q *Q) *api.Error) *api.Error {
+// decodeAndHandle decodes the body of a request and passes it to handle.
+func decodeAndHandle[Q any](c *rpc.Request, handle func(q *Q) *api.Error) *api.Error {
 	q := new(Q)
 	if err := c.Decode(q); err != nil {
 		return err

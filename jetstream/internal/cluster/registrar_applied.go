@@ -9,15 +9,15 @@ import (
 // A change of an assignment is acknowledged as soon as it is committed, and some servers apply it later. The client's
 // next request may reach such a server first. The methods in this file close that gap. [JC-24]
 
-// AppliedMethod is the RPC method that returns a server's Node.MetaApplied.
+// AppliedMethod is the RPC method that returns a server's Node.MetaAppliedIndex.
 const AppliedMethod = "applied"
 
 // applyTimeout bounds the wait for a server to apply committed changes. The request then proceeds anyway, because a
 // server with a full disk may apply nothing, and the meta leader checks names, subjects and limits again.
 const applyTimeout = time.Second
 
-// MetaApplied returns the index of the last committed meta group entry that this server has applied.
-func (node *Node) MetaApplied() uint64 { return node.metaApplied.Load() }
+// MetaAppliedIndex returns the index of the last committed meta group entry that this server has applied.
+func (node *Node) MetaAppliedIndex() uint64 { return node.metaApplied.Load() }
 
 // AwaitApplied waits until the given servers have applied the changes that were committed before the call. It skips
 // servers that are offline or run an earlier version. It fails only if there is no meta leader.
@@ -25,7 +25,7 @@ func (r *Registrar) AwaitApplied(servers ...string) *api.Error {
 	var index uint64
 	err := r.callLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
 		err := r.Node.ReadIndex() // a server that was paused may wrongly believe that it still leads
-		index = r.Node.MetaApplied()
+		index = r.Node.MetaAppliedIndex()
 		return r.toAPIError(err)
 	})
 	if err != nil && err.ErrCode != api.ErrBadRequest.ErrCode { // earlier versions do not know the method
@@ -35,7 +35,7 @@ func (r *Registrar) AwaitApplied(servers ...string) *api.Error {
 	timedOut := func() bool { return time.Now().After(deadline) }
 	r.RPC.CallAll(servers, func(server string) error {
 		for r.Node.State().IsPresent(server) && !timedOut() {
-			if applied, err := r.fetchApplied(server, timedOut); err != nil || applied >= index {
+			if applied, err := r.fetchMetaAppliedIndex(server, timedOut); err != nil || applied >= index {
 				return err
 			}
 			<-time.After(time.Millisecond)
@@ -45,10 +45,10 @@ func (r *Registrar) AwaitApplied(servers ...string) *api.Error {
 	return nil
 }
 
-// fetchApplied returns the Node.MetaApplied of this or another server.
-func (r *Registrar) fetchApplied(server string, canceled func() bool) (index uint64, err error) {
+// fetchMetaAppliedIndex returns the Node.MetaAppliedIndex of this or another server.
+func (r *Registrar) fetchMetaAppliedIndex(server string, canceled func() bool) (index uint64, err error) {
 	if server == r.Server {
-		return r.Node.MetaApplied(), nil
+		return r.Node.MetaAppliedIndex(), nil
 	}
 	err = r.RPC.Call(server, AppliedMethod, struct{}{}, &index, canceled)
 	return index, err

@@ -12,8 +12,9 @@ import (
 // confirms the assignment before it serves the stream. Alternatively, another server withdraws (deletes) the
 // assignment. The meta leader accepts whichever request arrives first.
 
-// endFormingRequest asks the meta leader to confirm or delete the provisional ("forming") assignment of a new stream.
-type endFormingRequest struct {
+// resolveProvisionalRequest asks the meta leader to confirm or delete the provisional ("forming") assignment of a new
+// stream.
+type resolveProvisionalRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
@@ -21,11 +22,11 @@ type endFormingRequest struct {
 	Withdraw bool `json:"failed,omitempty"`
 }
 
-// SupportsForming reports whether a new stream on these servers may get a provisional assignment (meta.Record.Forming).
-// An earlier version of midge would serve the stream without confirming the assignment. So the result is false if any
-// present server runs such a version. It is also false if one of the given servers is offline, because its version is
-// unknown.
-func (s *State) SupportsForming(servers []string) bool {
+// SupportsProvisionalAssignment reports whether a new stream on these servers may get a provisional assignment
+// (meta.Record.Forming). An earlier version of midge would serve the stream without confirming the assignment. So the
+// result is false if any present server runs such a version. It is also false if one of the given servers is offline,
+// because its version is unknown.
+func (s *State) SupportsProvisionalAssignment(servers []string) bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsForming }) &&
 		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
@@ -33,27 +34,27 @@ func (s *State) SupportsForming(servers []string) bool {
 // ConfirmCreated makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It fails if
 // the stream with the given ID was withdrawn or deleted.
 func (r *Registrar) ConfirmCreated(k meta.Key, id string) *api.Error {
-	if a := r.Streams.Live(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
+	if a := r.Streams.GetLive(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
 	}
-	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id})
+	return r.requestResolveProvisional(&resolveProvisionalRequest{Account: k.Account, Stream: k.Stream, ID: id})
 }
 
 // DeleteHalfCreated deletes the half-created stream with the given ID. It does nothing once ConfirmCreated has recorded that the
 // creation is complete.
 func (r *Registrar) DeleteHalfCreated(k meta.Key, id string) *api.Error {
-	return r.requestEndForming(&endFormingRequest{Account: k.Account, Stream: k.Stream, ID: id, Withdraw: true})
+	return r.requestResolveProvisional(&resolveProvisionalRequest{Account: k.Account, Stream: k.Stream, ID: id, Withdraw: true})
 }
 
-// requestEndForming asks the meta leader to confirm or withdraw the assignment of a new stream.
-func (r *Registrar) requestEndForming(q *endFormingRequest) *api.Error {
-	return r.callLeader(EndFormingMethod, q, nil, func() *api.Error { return r.endForming(q) })
+// requestResolveProvisional asks the meta leader to confirm or withdraw the assignment of a new stream.
+func (r *Registrar) requestResolveProvisional(q *resolveProvisionalRequest) *api.Error {
+	return r.callLeader(EndFormingMethod, q, nil, func() *api.Error { return r.resolveProvisionalAssignment(q) })
 }
 
-// endForming runs on the meta leader, and confirms or withdraws the assignment of a new stream. A confirmation takes no
-// lock, so several confirmations can be committed together. That is safe because the record is checked inside
-// Node.Change, where uncommitted changes are visible.
-func (r *Registrar) endForming(q *endFormingRequest) *api.Error {
+// resolveProvisionalAssignment runs on the meta leader, and confirms or withdraws the assignment of a new stream. A
+// confirmation takes no lock, so several confirmations can be committed together. That is safe because the record is
+// checked inside Node.CommitMetaChange, where uncommitted changes are visible.
+func (r *Registrar) resolveProvisionalAssignment(q *resolveProvisionalRequest) *api.Error {
 	if q.Withdraw {
 		// Keep assignStream from running concurrently. It could otherwise read the assignment before the deletion, and
 		// write it back afterwards.
@@ -61,7 +62,7 @@ func (r *Registrar) endForming(q *endFormingRequest) *api.Error {
 		defer r.assignMu.Unlock()
 	}
 	var refused *api.Error
-	err := r.Node.Change(func(sm *meta.StateMachine) error {
+	err := r.Node.CommitMetaChange(func(sm *meta.StateMachine) error {
 		k := meta.Key{Account: q.Account, Stream: q.Stream}
 		rec := sm.Get(k)
 		switch gone := rec == nil || rec.ID != q.ID; {

@@ -90,7 +90,7 @@ func (r *Registrar) reassignAll() {
 	defer r.assignMu.Unlock()
 	for k, a := range r.Streams.All() {
 		entry := r.reassign(r.Node.State(), k, a)
-		if entry != nil && r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, entry) })) != nil {
+		if entry != nil && r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Put(k, entry) })) != nil {
 			return
 		}
 	}
@@ -107,7 +107,7 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	entry := *a.Record
 	entry.Members, entry.BootstrapServer = st.Memberships.CurrentNames(a.Members), st.Memberships.CurrentName(a.BootstrapServer)
 	if a.Group != "" && slices.ContainsFunc(entry.Members, st.IsPresent) && slices.ContainsFunc(entry.Members, leaves) {
-		if servers := r.Placer.replaceLeaving(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves); servers != nil {
+		if servers := r.Placer.replaceLeavingServers(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves); servers != nil {
 			entry.Members = servers
 		} else if stay := slices.DeleteFunc(slices.Clone(entry.Members), leaves); len(stay) > 0 {
 			entry.Members = stay
@@ -117,28 +117,28 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	if a.Group != "" && a.FoundOnDiskAt.IsZero() && a.Migrated == nil {
 		// Replace the servers that never joined the meta group. Streams that were found on disk or migrated are exempt,
 		// because they are older than this meta group.
-		entry.Members = r.replaceUnknown(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
+		entry.Members = r.replaceUnknownServers(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
 	}
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {
 		return nil
 	}
 	if o := a.PlacementBeforeMove; o != nil {
-		entry.PlacementBeforeMove = &meta.Origin{Members: st.Memberships.CurrentNames(o.Members), Placement: o.Placement}
+		entry.PlacementBeforeMove = &meta.PreviousPlacement{Members: st.Memberships.CurrentNames(o.Members), Placement: o.Placement}
 	}
 	entry.Revision++
 	return &entry
 }
 
-// replaceUnknown returns the members of an assignment, with unknown servers replaced if replacements are available. An
-// unknown server is one that went offline before it joined the meta group. It has no replica, an operator cannot remove
-// it, and it would not be recognized if it returned under a new name.
-func (r *Registrar) replaceUnknown(st *State, a *meta.Assignment) []string {
+// replaceUnknownServers returns the members of an assignment, with unknown servers replaced if replacements are
+// available. An unknown server is one that went offline before it joined the meta group. It has no replica, an operator
+// cannot remove it, and it would not be recognized if it returned under a new name.
+func (r *Registrar) replaceUnknownServers(st *State, a *meta.Assignment) []string {
 	isUnknown := func(server string) bool {
 		_, recorded := st.Memberships[server]
 		return !recorded && !slices.Contains(st.Members, server) && !st.IsPresent(server) && server != a.BootstrapServer
 	}
 	if slices.ContainsFunc(a.Members, isUnknown) {
-		if servers := r.Placer.replaceLeaving(st, a, isUnknown); servers != nil {
+		if servers := r.Placer.replaceLeavingServers(st, a, isUnknown); servers != nil {
 			return servers
 		}
 	}
@@ -157,5 +157,5 @@ func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 		}
 		deleted++
 	}
-	return deleted, r.toAPIError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.RecordPurge(account) }))
+	return deleted, r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.RecordPurge(account) }))
 }

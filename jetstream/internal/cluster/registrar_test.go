@@ -24,14 +24,14 @@ func TestFormingEndsOnce(t *testing.T) {
 		k := meta.Key{Account: "APP", Stream: "S"}
 		put := func(id string) {
 			t.Helper()
-			if err := r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &meta.Record{ID: id, Forming: true}) }); err != nil {
+			if err := r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Put(k, &meta.Record{ID: id, Forming: true}) }); err != nil {
 				t.Fatal(err)
 			}
 		}
 		expect := func(what string, got, want *api.Error, assigned string) {
 			t.Helper()
 			id := ""
-			err := r.Node.Change(func(sm *meta.StateMachine) error {
+			err := r.Node.CommitMetaChange(func(sm *meta.StateMachine) error {
 				if rec := sm.Get(k); rec != nil {
 					id = rec.ID
 				}
@@ -61,7 +61,7 @@ func startRegistrar(t *testing.T) (*Registrar, *api.StreamConfig) {
 	t.Cleanup(func() { n.stop("A") })
 	time.Sleep(10 * time.Second)
 	r := &Registrar{
-		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
+		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.RequestDeduplicator), Log: n.logs["A"],
 		BlockedByMigration: func(meta.Key, string) bool { return false }, CheckLimits: func(string, *api.StreamConfig) *api.Error { return nil },
 	}
 	n.failOnError(r.Node.driver.call(func() { r.Node.opt.OnCommitted = r.Streams.Apply }))
@@ -82,7 +82,7 @@ func TestRecreateDoesNotUndoADeletion(t *testing.T) {
 		expect := func(what string, got, want *api.Error, assigned string) {
 			t.Helper()
 			id := ""
-			if a := r.Streams.Live("APP", "S"); a != nil {
+			if a := r.Streams.GetLive("APP", "S"); a != nil {
 				id = a.ID + a.Recreates
 			}
 			if got != want || id != assigned {
@@ -110,7 +110,7 @@ func TestOutdatedChangesAreRefused(t *testing.T) {
 		}
 		expect := func(what string, got, want *api.Error, server string) {
 			t.Helper()
-			if a := r.Streams.Live("APP", "S"); got != want || a == nil || a.Members[0] != server {
+			if a := r.Streams.GetLive("APP", "S"); got != want || a == nil || a.Members[0] != server {
 				t.Fatalf("%s: error %v and assignment %+v, want %v and server %s", what, got, a, want, server)
 			}
 		}
@@ -178,10 +178,10 @@ func TestDeletedStreamFoundOnDiskIsNotAssigned(t *testing.T) {
 
 func TestSupportsForming(t *testing.T) {
 	st := &State{Present: []Peer{{Server: "A", SupportsForming: true}, {Server: "B", SupportsForming: true}}}
-	if !st.SupportsForming([]string{"A", "B"}) || st.SupportsForming([]string{"A", "B", "C"}) {
+	if !st.SupportsProvisionalAssignment([]string{"A", "B"}) || st.SupportsProvisionalAssignment([]string{"A", "B", "C"}) {
 		t.Error("a stream is forming exactly if its servers are online")
 	}
-	if st.Present = append(st.Present, Peer{Server: "C"}); st.SupportsForming([]string{"A", "B"}) {
+	if st.Present = append(st.Present, Peer{Server: "C"}); st.SupportsProvisionalAssignment([]string{"A", "B"}) {
 		t.Error("a stream is forming although an earlier version may become the meta leader")
 	}
 }

@@ -69,8 +69,8 @@ func (node *Node) checkOwnName(hasStreams bool) error {
 	return node.memberships.checkName(node.opt.Server, disk, hasStreams)
 }
 
-// HadName reports whether the given name is a former name of this server.
-func (node *Node) HadName(server string) (yes bool) {
+// IsFormerName reports whether the given name is a former name of this server.
+func (node *Node) IsFormerName(server string) (yes bool) {
 	_ = node.driver.call(func() { // fails only during shutdown
 		disk, _ := node.driver.host.DiskOf(node.opt.Server)
 		yes = server != node.opt.Server && node.memberships[server].Disk == disk

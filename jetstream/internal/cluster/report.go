@@ -20,9 +20,9 @@ func (s *State) OtherServers(ownName string) (list []string) {
 	return list
 }
 
-// MetaGroup describes the meta group for an API or monitoring response. The arguments are the names of this server and
-// of its cluster. [JC-100]
-func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
+// DescribeMetaGroup describes the meta group for an API or monitoring response. The arguments are the names of this
+// server and of its cluster. [JC-100]
+func (s *State) DescribeMetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
 	// The meta group is not usable until a majority of the servers has joined it. Until then, report at least the
 	// cluster size that this server expects. This server is the last element of Present.
@@ -60,9 +60,9 @@ func (s *State) listDroppedByRescue() []string {
 	})
 }
 
-// Replicas describes the other replicas of a stream from this server's view, whether or not this server leads the
-// stream. If includeOwn is true, the list includes this server's own replica.
-func (s *State) Replicas(own string, others []raft.Progress, leader string, includeOwn bool) (list []*api.Replica) {
+// DescribeReplicas describes the other replicas of a stream from this server's view, whether or not this server leads
+// the stream. If includeOwn is true, the list includes this server's own replica.
+func (s *State) DescribeReplicas(own string, others []raft.Progress, leader string, includeOwn bool) (list []*api.Replica) {
 	if includeOwn {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
 	}
@@ -93,8 +93,9 @@ func (s *State) AppendLostReplicas(replicas []*api.Replica, a *meta.Assignment) 
 	return replicas
 }
 
-// Obstacle returns the reason why the named server lacks its replica of a stream, or "" if no reason is known.
-func (s *State) Obstacle(server string, k meta.Key) string {
+// MissingReplicaReason returns the reason why the named server lacks its replica of a stream, or "" if no reason is
+// known.
+func (s *State) MissingReplicaReason(server string, k meta.Key) string {
 	peer := s.findPresent(server)
 	if peer == nil {
 		return "the server is offline"
@@ -115,9 +116,9 @@ func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusT
 	return d
 }
 
-// DescribeOffline returns the entry in a stream list response for a stream whose servers are all offline. It returns
-// nil if any of the stream's servers is present. [JC-49]
-func (p *Placer) DescribeOffline(st *State, a *meta.Assignment) *api.StreamInfo {
+// DescribeOfflineStream returns the entry in a stream list response for a stream whose servers are all offline. It
+// returns nil if any of the stream's servers is present. [JC-49]
+func (p *Placer) DescribeOfflineStream(st *State, a *meta.Assignment) *api.StreamInfo {
 	if a == nil || slices.ContainsFunc(a.Members, st.IsPresent) {
 		return nil
 	}

@@ -43,8 +43,8 @@ func (node *Node) Announce() {
 	})
 }
 
-// StalledFor returns how long the journal has been waiting for disk space, or 0 if it is not waiting.
-func (node *Node) StalledFor() time.Duration {
+// JournalStallDuration returns how long the journal has been waiting for disk space, or 0 if it is not waiting.
+func (node *Node) JournalStallDuration() time.Duration {
 	if since := node.driver.stalledSince.Load(); since != nil {
 		return time.Since(*since)
 	}

@@ -12,7 +12,7 @@ import (
 // other replicas that the request allows, and passes that server's name to the transfer function. [JC-41]
 func (s *State) TransferStreamLeadership(own string, replicas []raft.Progress, q *api.StepDownRequest, transfer func(server string) error) *api.Error {
 	preferred := q.Placement.Preferred
-	if err := s.CheckPreferred(own, preferred); err != nil {
+	if err := s.CheckPreferredLeader(own, preferred); err != nil {
 		return err
 	}
 	if preferred != "" && !slices.ContainsFunc(replicas, func(c raft.Progress) bool { return c.Server == preferred }) {

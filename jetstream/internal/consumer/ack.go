@@ -115,14 +115,14 @@ func (c *Consumer) confirmIfRemoved(seq uint64, reply []byte) {
 	}
 }
 
-// acksAll reports whether an acknowledgement also covers all earlier messages.
-func (c *Consumer) acksAll() bool {
+// acksAreCumulative reports whether an acknowledgement also covers all earlier messages.
+func (c *Consumer) acksAreCumulative() bool {
 	return c.cfg.AckPolicy == api.AckAll || c.cfg.AckPolicy == api.AckFlowControl
 }
 
 // ack acknowledges a message. With AckAll it also acknowledges all earlier messages.
 func (c *Consumer) ack(t AckTokens) {
-	all := c.acksAll()
+	all := c.acksAreCumulative()
 	p, pending := c.state.State().GetPending(t.StreamSeq)
 	count := c.countDeliveries(t.StreamSeq)
 	var released []uint64
@@ -143,7 +143,7 @@ func (c *Consumer) ack(t AckTokens) {
 			c.stream.TraceSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
 		}
 	}
-	if n := c.propose(Change{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
+	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
 		c.ackNotPending(t.StreamSeq)
 		return
 	}
@@ -243,14 +243,14 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 // [jetstream-consumers.md 11]
 func (c *Consumer) handleTerm(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
-		c.adviseTerminated(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
+		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
-		c.propose(Change{Kind: Ack, Seq: t.StreamSeq})
+		c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq})
 		c.ackNotPending(t.StreamSeq)
 		return
 	}
 	c.Terminate(t.StreamSeq, reason)
-	if c.acksAll() {
+	if c.acksAreCumulative() {
 		c.ack(t)
 	}
 }
@@ -264,9 +264,9 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
 	c.stream.TraceSeq(events.Term, seq, c.name, count)
-	c.propose(Change{Kind: Ack, Seq: seq})
+	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
-	c.adviseTerminated(seq, p.ConsumerSeq, count, reason)
+	c.publishTerminatedAdvisory(seq, p.ConsumerSeq, count, reason)
 	if c.stream.Config().Retention != api.LimitsRetention {
 		c.stream.Release(c, seq, nil)
 	}
@@ -275,8 +275,8 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 	}
 }
 
-// adviseTerminated publishes the MSG_TERMINATED advisory, which dead-letter handlers subscribe to.
-func (c *Consumer) adviseTerminated(seq, consumerSeq, count uint64, reason string) {
+// publishTerminatedAdvisory publishes the MSG_TERMINATED advisory, which dead-letter handlers subscribe to.
+func (c *Consumer) publishTerminatedAdvisory(seq, consumerSeq, count uint64, reason string) {
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_TERMINATED."+c.env.Stream+"."+c.name, "advisory.v1.terminated", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: consumerSeq, StreamSeq: seq, Deliveries: count, Reason: reason,

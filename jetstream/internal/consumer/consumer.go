@@ -30,7 +30,7 @@ type Consumer struct {
 	maxAckPending int // maximum number of unacknowledged deliveries, or 0 for no limit
 
 	nextSeq            uint64 // the stream sequence at which the search for the next message starts
-	lastPerSubjectSeqs lastSeqs
+	lastPerSubjectSeqs lastSeqsPerSubject
 	pending            pendingCount // cached number of undelivered messages
 	closed             bool
 	stateInStore       bool // the state is in the stream's store even though mem_storage is set
@@ -73,9 +73,9 @@ func (c *Consumer) Closed() bool { return c.closed }
 // NextSeq returns the stream sequence that follows the last message which was delivered or skipped.
 func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Stream+1, c.startSeq) }
 
-// Rewind resets the consumer to its stored state after a commit was rolled back. Deliveries that
+// ResetToStoredState resets the consumer to its stored state after a commit was rolled back. Deliveries that
 // were rolled back are repeated.
-func (c *Consumer) Rewind() {
+func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
 	c.redelivery.resumeAckWaits(c)
 	c.stream.Wake(c)
@@ -121,9 +121,9 @@ func filtersOrAll(cfg *api.ConsumerConfig) []string {
 	return []string{">"}
 }
 
-// Advise publishes the advisory that the consumer was created or deleted. subjectToken goes into the advisory's
-// subject, for example "DELETED". The action argument goes into its body, for example "delete".
-func (c *Consumer) Advise(subjectToken, action string) {
+// PublishActionAdvisory publishes the advisory that the consumer was created or deleted. subjectToken goes into the
+// advisory's subject, for example "DELETED". The action argument goes into its body, for example "delete".
+func (c *Consumer) PublishActionAdvisory(subjectToken, action string) {
 	if c.cfg.Direct {
 		return
 	}
@@ -144,7 +144,7 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 		NumAckPending: st.NumPending(), NumRedelivered: st.NumRedelivered(), NumWaiting: c.pulls.len(), NumPending: c.numPending(),
 		PushBound: c.push.hasInterest,
 	}
-	if FeedsStream(c.cfg) {
+	if IsForMirrorOrSource(c.cfg) {
 		i.Origin = &api.OriginInfo{Created: c.env.Created, LastSeq: c.env.Messages.State().LastSeq}
 	}
 	if c.Paused() {
@@ -165,5 +165,5 @@ func timeOrNil(t time.Time) *time.Time {
 	return &t
 }
 
-// FeedsStream reports whether a consumer feeds a mirror or source.
-func FeedsStream(c *api.ConsumerConfig) bool { return c.Direct || c.Sourcing }
+// IsForMirrorOrSource reports whether a consumer feeds a mirror or source.
+func IsForMirrorOrSource(c *api.ConsumerConfig) bool { return c.Direct || c.Sourcing }

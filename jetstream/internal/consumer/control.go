@@ -20,8 +20,8 @@ func (c *Consumer) Paused() bool {
 // setPauseTimer sets the timer that ends a pause.
 func (c *Consumer) setPauseTimer() {
 	if c.Paused() {
-		c.env.Clock.Set(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
-		c.advisePause(true)
+		c.env.Clock.SetTimer(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
+		c.publishPauseAdvisory(true)
 		return
 	}
 	c.env.Clock.Stop(&c.pauseTimer)
@@ -31,14 +31,14 @@ func (c *Consumer) setPauseTimer() {
 func (c *Consumer) endPause() {
 	// If the wall clock was set back, the pause is not over yet.
 	if c.Paused() {
-		c.env.Clock.Set(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
+		c.env.Clock.SetTimer(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
 		return
 	}
-	c.advisePause(false)
+	c.publishPauseAdvisory(false)
 	c.stream.Wake(c)
 }
 
-func (c *Consumer) advisePause(paused bool) {
+func (c *Consumer) publishPauseAdvisory(paused bool) {
 	var until time.Time
 	if c.cfg.PauseUntil != nil {
 		until = *c.cfg.PauseUntil
@@ -62,7 +62,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 	}
 	if c.Paused() {
 		c.setPauseTimer()
-		c.pulls.endNoWait(c)
+		c.pulls.endNoWaitPulls(c)
 	} else if changed {
 		c.env.Clock.Stop(&c.pauseTimer)
 		c.endPause()
@@ -93,7 +93,7 @@ func (c *Consumer) resetIdleTimer() {
 	if c.cfg.Push() {
 		jitter = 0
 	}
-	c.env.Clock.Set(&c.idleTimer, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
+	c.env.Clock.SetTimer(&c.idleTimer, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
 }
 
 // deleteIfIdle deletes the consumer if it has been inactive for its inactive threshold. A pull consumer still counts as
@@ -105,7 +105,7 @@ func (c *Consumer) deleteIfIdle() {
 		}
 	} else {
 		if end := store.Later(c.lastUsed, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
-			c.env.Clock.Set(&c.idleTimer, store.Later(end, minIdleJitter))
+			c.env.Clock.SetTimer(&c.idleTimer, store.Later(end, minIdleJitter))
 			return
 		}
 		c.pulls.removeAbandoned(c)
@@ -124,7 +124,7 @@ func (c *Consumer) deleteIfIdle() {
 	}
 	if err := c.stream.Delete(c); err != nil {
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
-		c.env.Clock.Set(&c.idleTimer, store.Later(c.env.Clock.Now(), deleteRetryDelay))
+		c.env.Clock.SetTimer(&c.idleTimer, store.Later(c.env.Clock.Now(), deleteRetryDelay))
 	}
 }
 
@@ -177,7 +177,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}
-	c.restart(seq)
+	c.restartDeliveryAt(seq)
 	if c.stream.Config().Retention == api.InterestRetention {
 		// Remove the messages that the reset has skipped, unless other consumers need them.
 		c.stream.ReleaseAll(c.Filters())
@@ -185,13 +185,13 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	return seq, nil
 }
 
-// restart discards the consumer's delivery state, and makes seq the next sequence to deliver.
-func (c *Consumer) restart(seq uint64) {
+// restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
+func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.resetBefore(seq)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
 	c.redelivery.stop(c)
 	c.redelivery = redeliveryState{}
-	c.redelivery.begin(c)
+	c.redelivery.init(c)
 	c.startSeq = min(c.startSeq, seq)
 	c.resumeFromState()
 	c.stream.Wake(c)
@@ -225,8 +225,8 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if moved || old.DeliverGroup != next.DeliverGroup {
 		c.push.stop()
 		c.push = pushState{}
-		c.push.begin(c)
-		c.push.watch()
+		c.push.init(c)
+		c.push.watchInterest()
 	}
 	if moved {
 		c.redelivery.queueAll(c)
@@ -237,7 +237,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if filtered {
 		// The ReleaseAll call above may have removed unacknowledged messages that only the old filters matched. Stop
 		// waiting for their acknowledgements.
-		c.skipRemoved(0)
+		c.dropRemovedFromPending(0)
 	}
 	c.resetIdleTimer()
 	c.stream.Wake(c)
@@ -248,9 +248,9 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 // next sequence to be delivered.
 func (c *Consumer) RestartFromConfig(cfg *api.ConsumerConfig) (floor, next uint64) {
 	floor, next = c.state.State().AckFloor.Stream, c.findStartSeq(cfg, new(uint64))
-	c.restart(next)
+	c.restartDeliveryAt(next)
 	return floor, next
 }
 
-// Unbind marks the deliver subject as having no subscriber.
-func (c *Consumer) Unbind() { c.push.hasInterest = false }
+// ClearDeliverInterest marks the deliver subject as having no subscriber.
+func (c *Consumer) ClearDeliverInterest() { c.push.hasInterest = false }

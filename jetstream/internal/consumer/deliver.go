@@ -84,7 +84,7 @@ func (c *Consumer) canDeliver() bool {
 	if c.cfg.Push() {
 		return c.push.canSend()
 	}
-	return c.pulls.ready(c)
+	return c.pulls.canServePull(c)
 }
 
 // isAtMaxAckPending reports whether max_ack_pending blocks new deliveries. [J-42]
@@ -116,7 +116,7 @@ func (c *Consumer) loadNext() (delivery, bool) {
 			c.skipTo(seq + 1)
 		default:
 			if !errors.Is(err, store.ErrNotFound) {
-				c.retryRead()
+				c.scheduleReadRetry()
 			}
 			return delivery{}, false
 		}
@@ -126,10 +126,10 @@ func (c *Consumer) loadNext() (delivery, bool) {
 // readRetryDelay is the wait before a failed read is retried.
 const readRetryDelay = time.Second
 
-// retryRead wakes the consumer after readRetryDelay. It is for messages that exist but could not be
+// scheduleReadRetry wakes the consumer after readRetryDelay. It is for messages that exist but could not be
 // read, for example for lack of file descriptors.
-func (c *Consumer) retryRead() {
-	c.env.Clock.SetIfEarlier(&c.readRetryTimer, c.env.Clock.Now()+int64(readRetryDelay))
+func (c *Consumer) scheduleReadRetry() {
+	c.env.Clock.SetTimerIfEarlier(&c.readRetryTimer, c.env.Clock.Now()+int64(readRetryDelay))
 }
 
 // peekNext loads the stream's next message without advancing the consumer.
@@ -170,13 +170,13 @@ func (c *Consumer) skipTo(next uint64) {
 // recordDelivery adds a delivery to the consumer's state, as an uncommitted change, and starts the message's ack wait.
 func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	noAck := c.cfg.AckPolicy == api.AckNone
-	c.propose(Change{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
+	c.propose(StateChange{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
 		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now(), Count: d.count,
 	}})
 	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
 	// Trace nothing here: the mirror or source that receives the message reports its own lifecycle event.
-	case FeedsStream(c.cfg):
+	case IsForMirrorOrSource(c.cfg):
 	case d.count == 1:
 		c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
 	default:
@@ -217,7 +217,7 @@ func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
 // headers_only]
 func (c *Consumer) deliveryHeaderAndPayload() (header, payload []byte) {
 	h := c.record.Header
-	if !FeedsStream(c.cfg) {
+	if !IsForMirrorOrSource(c.cfg) {
 		h = events.StripLifecycleHeaders(h)
 	}
 	if !c.cfg.HeadersOnly {
@@ -252,7 +252,7 @@ func (c *Consumer) handleDrained() {
 		c.push.requestAcks()
 		return
 	}
-	c.pulls.endNoWait(c)
+	c.pulls.endNoWaitPulls(c)
 }
 
 // InvalidatePendingCount invalidates the pending count after messages were removed.

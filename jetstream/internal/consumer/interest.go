@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Interest notifies push consumers when their deliver subjects gain or lose subscribers. All consumers of a server
-// share one Interest. Its zero value is ready to use.
-type Interest struct {
+// InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers. All consumers of a
+// server share one InterestNotifier. Its zero value is ready to use.
+type InterestNotifier struct {
 	mu      sync.RWMutex // guards watched
 	watched map[deliverSubject][]*Consumer
 }
@@ -19,7 +19,7 @@ type deliverSubject struct{ account, subject string }
 
 // watch registers a consumer to be notified when its deliver subject gains or loses subscribers. Calling the returned
 // function ends the notifications.
-func (i *Interest) watch(c *Consumer) (stop func()) {
+func (i *InterestNotifier) watch(c *Consumer) (stop func()) {
 	key := deliverSubject{c.env.Account.Name(), c.cfg.DeliverSubject}
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -41,20 +41,20 @@ func (i *Interest) watch(c *Consumer) (stop func()) {
 }
 
 // SubscriptionChanged is called when a client or another server adds or removes a subscription.
-func (i *Interest) SubscriptionChanged(s *core.Subscription) {
+func (i *InterestNotifier) SubscriptionChanged(s *core.Subscription) {
 	i.RemoteInterestChanged(s.Account().Name(), s.Subject())
 }
 
 // RemoteInterestChanged is called when another cluster gains or loses interest in a subject of an account. An empty
 // subject means that the interest in any subject may have changed.
-func (i *Interest) RemoteInterestChanged(account, subject string) {
+func (i *InterestNotifier) RemoteInterestChanged(account, subject string) {
 	for _, c := range i.consumers(account, subject) {
 		c.stream.Enqueue(c.push.checkInterest)
 	}
 }
 
 // consumers returns an account's push consumers that deliver to subject, or all of them if subject is empty.
-func (i *Interest) consumers(account, subject string) (list []*Consumer) {
+func (i *InterestNotifier) consumers(account, subject string) (list []*Consumer) {
 	i.mu.RLock()
 	defer i.mu.RUnlock()
 	if subject != "" {

@@ -6,24 +6,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// lastSeqs lists the sequence of the last message of each subject. A last_per_subject consumer delivers these
+// lastSeqsPerSubject lists the sequence of the last message of each subject. A last_per_subject consumer delivers these
 // messages before any later message.
-type lastSeqs struct {
+type lastSeqsPerSubject struct {
 	seqs       []uint64 // sorted; removedBit is set in the sequences of removed messages
 	numRemoved int      // number of entries in seqs that have removedBit set
 }
 
-// removedBit marks an entry of lastSeqs.seqs whose message was removed from the stream.
+// removedBit marks an entry of lastSeqsPerSubject.seqs whose message was removed from the stream.
 const removedBit = 1 << 63
 
 // countFrom drops the sequences below firstSeq, and returns how many messages remain to be delivered.
-func (l *lastSeqs) countFrom(firstSeq uint64) uint64 {
+func (l *lastSeqsPerSubject) countFrom(firstSeq uint64) uint64 {
 	l.dropBefore(firstSeq)
 	return uint64(len(l.seqs) - l.numRemoved)
 }
 
 // first returns the next sequence to deliver, or 0 if there is none.
-func (l *lastSeqs) first() uint64 {
+func (l *lastSeqsPerSubject) first() uint64 {
 	for len(l.seqs) > 0 && l.seqs[0]&removedBit != 0 {
 		l.seqs = l.seqs[1:]
 		l.numRemoved--
@@ -35,7 +35,7 @@ func (l *lastSeqs) first() uint64 {
 }
 
 // dropBefore removes all sequences below the given one from the list.
-func (l *lastSeqs) dropBefore(next uint64) {
+func (l *lastSeqsPerSubject) dropBefore(next uint64) {
 	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
 		if l.seqs[0]&removedBit != 0 {
 			l.numRemoved--
@@ -46,7 +46,7 @@ func (l *lastSeqs) dropBefore(next uint64) {
 
 // remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. Deleting the
 // entries instead would be slow: the list may be long, and new publishes may remove its messages one by one.
-func (l *lastSeqs) remove(first, last uint64) (some bool) {
+func (l *lastSeqsPerSubject) remove(first, last uint64) (some bool) {
 	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedBit) - int64(want)) })
 	for ; at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
 		if l.seqs[at]&removedBit == 0 {
@@ -60,15 +60,15 @@ func (l *lastSeqs) remove(first, last uint64) (some bool) {
 
 // findLastSeqs finds the last messages per subject that are still to be delivered.
 func (c *Consumer) findLastSeqs() {
-	c.lastPerSubjectSeqs = lastSeqs{}
+	c.lastPerSubjectSeqs = lastSeqsPerSubject{}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.nextSeq <= c.lastPerSubjectEnd {
 		c.lastPerSubjectSeqs.seqs = c.lastPerSubject(c.filter, c.lastPerSubjectEnd)
 		c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	}
 }
 
-// ForgetDeleted makes a last_per_subject consumer skip the messages that have been deleted from the stream.
-func (c *Consumer) ForgetDeleted() {
+// SkipDeletedMessages makes a last_per_subject consumer skip the messages that have been deleted from the stream.
+func (c *Consumer) SkipDeletedMessages() {
 	if len(c.lastPerSubjectSeqs.seqs) == 0 {
 		return
 	}

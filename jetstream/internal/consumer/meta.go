@@ -21,9 +21,9 @@ func (c *Consumer) IsVolatile() bool {
 	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stateInStore
 }
 
-// StoreState moves the state of a volatile consumer from memory into the stream's store. It is called when the stream
-// is about to be replicated.
-func (c *Consumer) StoreState() error {
+// MoveStateToStore moves the state of a volatile consumer from memory into the stream's store. It is called when the
+// stream is about to be replicated.
+func (c *Consumer) MoveStateToStore() error {
 	if !c.IsVolatile() {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (c *Consumer) StoreState() error {
 // crash between the writes would make the new consumer resume from the old position and skip messages. [J-73]
 func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
-	c.propose(Change{Kind: Reset, State: st})
+	c.propose(StateChange{Kind: Reset, State: st})
 	if c.survivesRestart() {
 		if err := c.stream.SyncReusedName(c.name, found); err != nil {
 			return err
@@ -50,9 +50,9 @@ func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 	return c.saveMeta()
 }
 
-// FitReplicas lowers the consumer's num_replicas if it exceeds the stream's. Interest and work queue streams require
+// ClampReplicas lowers the consumer's num_replicas if it exceeds the stream's. Interest and work queue streams require
 // the two numbers to be equal, so on those streams it also raises a lower value. [JC-33]
-func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
+func (c *Consumer) ClampReplicas(stream *api.StreamConfig) error {
 	fits := c.cfg.Replicas == stream.Replicas || c.cfg.Replicas < stream.Replicas && stream.Retention == api.LimitsRetention
 	if c.cfg.Replicas == 0 || fits {
 		return nil

@@ -1,13 +1,13 @@
 package consumer
 
-// maxNames is the maximum number of names that a NameSet stores.
+// maxNames is the maximum number of names that a ApproximateNameSet stores.
 const maxNames = 1024
 
-// NameSet is an approximate set of consumer names that uses bounded memory. Its zero value is empty.
-type NameSet struct{ set map[string]bool }
+// ApproximateNameSet is an approximate set of consumer names that uses bounded memory. Its zero value is empty.
+type ApproximateNameSet struct{ set map[string]bool }
 
 // Add adds a name.
-func (n *NameSet) Add(name string) {
+func (n *ApproximateNameSet) Add(name string) {
 	if n.set == nil {
 		n.set = make(map[string]bool)
 	}
@@ -17,4 +17,4 @@ func (n *NameSet) Add(name string) {
 }
 
 // MayHave reports whether name may have been added. Once the set is full, it returns true for every name.
-func (n *NameSet) MayHave(name string) bool { return n.set[name] || len(n.set) == maxNames }
+func (n *ApproximateNameSet) MayHave(name string) bool { return n.set[name] || len(n.set) == maxNames }

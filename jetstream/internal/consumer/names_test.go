@@ -7,7 +7,7 @@ import (
 
 // MayHave is true for every name that was added, even after the set is full.
 func TestNameSetHasNoFalseNegatives(t *testing.T) {
-	var names NameSet
+	var names ApproximateNameSet
 	for i := range 2 * maxNames {
 		name := strconv.Itoa(i)
 		if i < maxNames && names.MayHave(name) {

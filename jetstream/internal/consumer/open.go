@@ -24,7 +24,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 	}
 	c.nextSeq = c.startSeq
 	c.findLastSeqs()
-	return c, c.begin()
+	return c, c.startTimersAndSubscribe()
 }
 
 // Open recovers a consumer from its stored metadata and state.
@@ -38,9 +38,9 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 		c.resetBefore(c.startSeq)
 	}
 	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.startSeq-1)) {
-		c.propose(Change{Kind: Reset, State: &clamped})
+		c.propose(StateChange{Kind: Reset, State: &clamped})
 	}
-	return c, c.resumeAndBegin()
+	return c, c.resumeAndStart()
 }
 
 // Restore creates a consumer with a given state, such as one from a backup.
@@ -52,7 +52,7 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 	if err := c.saveInitialState(&st); err != nil {
 		return nil, err
 	}
-	return c, c.resumeAndBegin()
+	return c, c.resumeAndStart()
 }
 
 // configureAndOpenState installs a configuration and opens the consumer's delivery state.
@@ -64,7 +64,9 @@ func (c *Consumer) configureAndOpenState(cfg *api.ConsumerConfig) error {
 }
 
 // resetBefore resets the state so that all messages before seq count as delivered and acknowledged.
-func (c *Consumer) resetBefore(seq uint64) { c.propose(Change{Kind: Reset, State: stateBefore(seq)}) }
+func (c *Consumer) resetBefore(seq uint64) {
+	c.propose(StateChange{Kind: Reset, State: stateBefore(seq)})
+}
 
 // stateBefore returns the initial state of a consumer whose first message is at seq.
 func stateBefore(seq uint64) *store.ConsumerState {
@@ -72,29 +74,29 @@ func stateBefore(seq uint64) *store.ConsumerState {
 	return &store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// resumeAndBegin starts the consumer at the position in its state.
-func (c *Consumer) resumeAndBegin() error {
+// resumeAndStart starts the consumer at the position in its state.
+func (c *Consumer) resumeAndStart() error {
 	c.resumeFromState()
-	if err := c.begin(); err != nil {
+	if err := c.startTimersAndSubscribe(); err != nil {
 		return err
 	}
 	c.redelivery.resumeAckWaits(c)
 	return nil
 }
 
-// begin sets up the consumer's timers and subscriptions, and wakes it.
-func (c *Consumer) begin() error {
+// startTimersAndSubscribe sets up the consumer's timers and subscriptions, and wakes it.
+func (c *Consumer) startTimersAndSubscribe() error {
 	c.idleTimer.Fire = func(int64) { c.deleteIfIdle() }
 	c.pauseTimer.Fire = func(int64) { c.endPause() }
 	c.readRetryTimer.Fire = func(int64) { c.stream.Wake(c) }
-	c.redelivery.begin(c)
-	c.pulls.begin(c)
-	c.push.begin(c)
-	c.replay.begin(c)
+	c.redelivery.init(c)
+	c.pulls.init(c)
+	c.push.init(c)
+	c.replay.init(c)
 	if err := c.subscribe(); err != nil {
 		return err
 	}
-	c.push.watch()
+	c.push.watchInterest()
 	c.setPauseTimer()
 	c.resetIdleTimer()
 	c.stream.Wake(c)

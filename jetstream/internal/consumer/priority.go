@@ -20,7 +20,7 @@ type pinState struct {
 	idleTimer clock.Timer // fires when the pinned client stops pulling
 }
 
-func (n *pinState) begin(c *Consumer) { n.idleTimer.Fire = func(int64) { n.unpin(c, "timeout") } }
+func (n *pinState) init(c *Consumer) { n.idleTimer.Fire = func(int64) { n.unpin(c, "timeout") } }
 
 func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idleTimer) }
 
@@ -29,7 +29,7 @@ const lowestPriority = 9
 
 // rank returns the sort key of a pull request under the prioritized policy; a lower rank is served first. A request
 // whose body is empty or just a number has no group, and ranks after all others.
-func (p *pull) rank() int {
+func (p *waitingPull) rank() int {
 	if p.Group == "" {
 		return lowestPriority + 1
 	}
@@ -60,7 +60,7 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 }
 
 // isEligible reports whether a pull may be served now.
-func (q *pullQueue) isEligible(c *Consumer, p *pull) bool {
+func (q *pullQueue) isEligible(c *Consumer, p *waitingPull) bool {
 	switch c.cfg.PriorityPolicy {
 	case api.PriorityOverflow:
 		if p.MinPending == 0 && p.MinAckPending == 0 {
@@ -75,16 +75,16 @@ func (q *pullQueue) isEligible(c *Consumer, p *pull) bool {
 }
 
 // refreshTimeout restarts the pin's timeout if p is from the pinned client.
-func (n *pinState) refreshTimeout(c *Consumer, p *pull) {
+func (n *pinState) refreshTimeout(c *Consumer, p *waitingPull) {
 	if n.id != "" && p.PinID == n.id && c.cfg.PinnedTTL > 0 {
-		c.env.Clock.Set(&n.idleTimer, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
+		c.env.Clock.SetTimer(&n.idleTimer, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
 	}
 }
 
 // addPinHeader adds the Nats-Pin-Id header to the header block of a delivery, and returns the pin id and the new block.
 // If no client is pinned yet, it generates a new id; pinIfNew pins the client after the delivery. If the delivery needs
 // no pin id, addPinHeader returns "" and the unchanged block.
-func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
+func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
 	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" {
 		return "", header
@@ -100,7 +100,7 @@ func (n *pinState) addPinHeader(c *Consumer, p *pull, header []byte) (id string,
 
 // pinIfNew is called after a delivery to the pull request p. The id argument is the delivery's pin id. If that id is
 // new, pinIfNew pins the client that sent p.
-func (n *pinState) pinIfNew(c *Consumer, p *pull, id string) {
+func (n *pinState) pinIfNew(c *Consumer, p *waitingPull, id string) {
 	if id == n.id {
 		return
 	}

@@ -32,8 +32,8 @@ type pullRequest struct {
 // heartbeat every nanosecond would keep the stream from doing anything else.
 const minPullHeartbeat = 10 * time.Millisecond
 
-// pull is a pull request that is waiting for messages.
-type pull struct {
+// waitingPull is a pull request that is waiting for messages.
+type waitingPull struct {
 	pullRequest
 	reply          []byte
 	msgsLeft       int   // messages still to deliver
@@ -46,15 +46,15 @@ type pull struct {
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
 type pullQueue struct {
-	list        []*pull
+	list        []*waitingPull
 	expiryTimer clock.Timer
 	pin         pinState
 	env         *Env
 }
 
-func (q *pullQueue) begin(c *Consumer) {
+func (q *pullQueue) init(c *Consumer) {
 	q.expiryTimer.Fire = func(now int64) { q.expire(c, now) }
-	q.pin.begin(c)
+	q.pin.init(c)
 	q.env = c.env
 }
 
@@ -112,20 +112,20 @@ func (c *Consumer) handlePull(m *Message) {
 	if r.Heartbeat > 0 {
 		r.Heartbeat = max(r.Heartbeat, minPullHeartbeat)
 	}
-	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
+	p := &waitingPull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
 	if r.Expires != 0 {
 		p.expires = store.Later(now, r.Expires)
-		c.env.Clock.SetIfEarlier(&q.expiryTimer, p.expires)
+		c.env.Clock.SetTimerIfEarlier(&q.expiryTimer, p.expires)
 	}
 	if r.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(now, r.Heartbeat)
-		c.env.Clock.SetIfEarlier(&q.expiryTimer, p.nextHeartbeat)
+		c.env.Clock.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 	}
 	q.list = append(q.list, p)
 	q.notifyPullsChanged()
 	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
-		q.endNoWait(c)
+		q.endNoWaitPulls(c)
 	}
 	c.stream.Wake(c)
 }
@@ -188,17 +188,17 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 
 // finishPull ends a pull request with a status message. The message tells the client how many of the requested messages
 // and bytes were not delivered.
-func (c *Consumer) finishPull(p *pull, line string) {
+func (c *Consumer) finishPull(p *waitingPull, line string) {
 	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
 		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 }
 
-// ready reports whether any waiting pull request can be served. If none can, it ends the no_wait requests.
-func (q *pullQueue) ready(c *Consumer) bool {
+// canServePull reports whether any waiting pull request can be served. If none can, it ends the no_wait requests.
+func (q *pullQueue) canServePull(c *Consumer) bool {
 	if q.nextToServe(c) >= 0 {
 		return true
 	}
-	q.endNoWait(c)
+	q.endNoWaitPulls(c)
 	return false
 }
 
@@ -278,9 +278,9 @@ func (q *pullQueue) remove(i int) {
 	q.list = q.list[:len(q.list)-1]
 }
 
-// endNoWait ends the no_wait pull requests with status 404. A request that has an expiry and has not received a message
-// yet keeps waiting.
-func (q *pullQueue) endNoWait(c *Consumer) {
+// endNoWaitPulls ends the no_wait pull requests with status 404. A request that has an expiry and has not received a
+// message yet keeps waiting.
+func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 	for i := 0; i < len(q.list); {
 		p := q.list[i]
 		if p.NoWait && (p.expires == 0 || p.delivered > 0) {
@@ -332,7 +332,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		i++
 	}
 	if next > 0 {
-		c.env.Clock.Set(&q.expiryTimer, next)
+		c.env.Clock.SetTimer(&q.expiryTimer, next)
 	}
 }
 

@@ -35,15 +35,15 @@ type pushState struct {
 	flowRequestSeq   uint64 // consumer sequence at which the latest flow control request was sent
 }
 
-// begin initializes p for the consumer c.
-func (p *pushState) begin(c *Consumer) {
+// init initializes p for the consumer c.
+func (p *pushState) init(c *Consumer) {
 	p.c, p.subject, p.windowBytes = c, []byte(c.cfg.DeliverSubject), initialWindowBytes
 	p.heartbeatTimer.Fire = func(int64) { p.sendIdleHeartbeat() }
 	p.rateTimer.Fire = func(int64) { c.stream.Wake(c) }
 }
 
-// watch starts to track whether the deliver subject has a subscriber.
-func (p *pushState) watch() {
+// watchInterest starts to track whether the deliver subject has a subscriber.
+func (p *pushState) watchInterest() {
 	if !p.c.cfg.Push() {
 		return
 	}
@@ -84,7 +84,7 @@ func (p *pushState) checkInterest() {
 // armHeartbeat schedules the next heartbeat.
 func (p *pushState) armHeartbeat() {
 	if hb := p.c.cfg.Heartbeat; hb > 0 {
-		p.c.env.Clock.Set(&p.heartbeatTimer, store.Later(p.c.env.Clock.Now(), hb))
+		p.c.env.Clock.SetTimer(&p.heartbeatTimer, store.Later(p.c.env.Clock.Now(), hb))
 	}
 }
 
@@ -136,7 +136,7 @@ func (p *pushState) isRateLimited(size int) bool {
 	}
 	done := max(p.rateUsedUntil, now) + p.sendDuration(int64(size))
 	if at := done - p.sendDuration(p.burstBytes()); p.rateUsedUntil > now && at > now {
-		p.c.env.Clock.SetIfEarlier(&p.rateTimer, at)
+		p.c.env.Clock.SetTimerIfEarlier(&p.rateTimer, at)
 		return true
 	}
 	p.rateUsedUntil = done

@@ -19,8 +19,8 @@ type redeliveryState struct {
 	queued map[uint64]struct{} // the sequences in queue, as a set
 }
 
-// begin initializes r for the consumer c.
-func (r *redeliveryState) begin(c *Consumer) {
+// init initializes r for the consumer c.
+func (r *redeliveryState) init(c *Consumer) {
 	r.timer.Fire = func(now int64) { r.queueExpired(c, now) }
 	r.queued = make(map[uint64]struct{})
 }
@@ -53,7 +53,7 @@ func (c *Consumer) countDeliveries(seq uint64) uint64 {
 // startAckWait makes sure that the redelivery timer fires when the ack wait of delivery d ends.
 func (r *redeliveryState) startAckWait(c *Consumer, d delivery, now int64) {
 	if w := c.ackWait(d.count); w > 0 {
-		c.env.Clock.SetIfEarlier(&r.timer, store.Later(now, w))
+		c.env.Clock.SetTimerIfEarlier(&r.timer, store.Later(now, w))
 	}
 }
 
@@ -61,10 +61,10 @@ func (r *redeliveryState) startAckWait(c *Consumer, d delivery, now int64) {
 // delivery time, so the change survives a restart.
 func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
 	n := c.countDeliveries(seq)
-	c.propose(Change{Kind: Deliver, Delivery: store.Delivery{
+	c.propose(StateChange{Kind: Deliver, Delivery: store.Delivery{
 		ConsumerSeq: c.state.State().Delivered.Consumer, StreamSeq: seq, Time: at - int64(c.ackWait(n)), Count: n,
 	}})
-	c.env.Clock.SetIfEarlier(&r.timer, at)
+	c.env.Clock.SetTimerIfEarlier(&r.timer, at)
 }
 
 // dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
@@ -97,7 +97,7 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 		r.queueOrGiveUp(c, seq)
 	}
 	if next > 0 {
-		c.env.Clock.Set(&r.timer, next)
+		c.env.Clock.SetTimer(&r.timer, next)
 	}
 	if len(due) > 0 {
 		c.stream.Wake(c)
@@ -108,7 +108,7 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 // message instead.
 func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
 	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
-		c.giveUp(seq)
+		c.stopRedelivery(seq)
 		return
 	}
 	if _, ok := r.queued[seq]; ok {
@@ -118,13 +118,13 @@ func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
 	r.queue = append(r.queue, seq)
 }
 
-// giveUp stops the redelivery of a message that has reached max_deliver.
-func (c *Consumer) giveUp(seq uint64) {
+// stopRedelivery stops the redelivery of a message that has reached max_deliver.
+func (c *Consumer) stopRedelivery(seq uint64) {
 	n := c.countDeliveries(seq)
 	// Decide whether to keep the message's delivery count. Interest and work queue streams need it even after a single
 	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.
 	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
-	if c.propose(Change{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
+	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
@@ -148,7 +148,7 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 		case err == nil:
 			return delivery{seq, c.countDeliveries(seq) + 1}, true
 		case errors.Is(err, store.ErrReplicasUnavailable), !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
-			c.retryRead()
+			c.scheduleReadRetry()
 			return delivery{}, false
 		}
 		r.pop()

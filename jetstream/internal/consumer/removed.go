@@ -39,14 +39,14 @@ func (c *Consumer) isCoveredBy(filter string) bool {
 // sequence. [jetstream-api.md 6.3]
 func (c *Consumer) UpdateAfterPurge(filter string, firstMatchSeq, firstSeq uint64) {
 	c.InvalidatePendingCount()
-	c.ForgetDeleted()
+	c.SkipDeletedMessages()
 	switch {
 	case filter == "" || c.isCoveredBy(filter):
-		c.skipRemoved(firstMatchSeq)
+		c.dropRemovedFromPending(firstMatchSeq)
 	case filtersOverlap(filtersOrAll(c.cfg), filter):
-		c.skipRemoved(firstSeq)
+		c.dropRemovedFromPending(firstSeq)
 	default:
-		c.skipRemoved(0)
+		c.dropRemovedFromPending(0)
 	}
 }
 
@@ -55,13 +55,13 @@ func filtersOverlap(filters []string, otherFilter string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, otherFilter) })
 }
 
-// skipRemoved stops waiting for acknowledgements of messages that were removed from the stream. If no message remains
-// pending, it also advances the consumer to firstSeq. The caller must ensure that the stream has no message for this
-// consumer before firstSeq. A firstSeq of 0 leaves the consumer's position unchanged.
-func (c *Consumer) skipRemoved(firstSeq uint64) {
+// dropRemovedFromPending stops waiting for acknowledgements of messages that were removed from the stream. If no
+// message remains pending, it also advances the consumer to firstSeq. The caller must ensure that the stream has no
+// message for this consumer before firstSeq. A firstSeq of 0 leaves the consumer's position unchanged.
+func (c *Consumer) dropRemovedFromPending(firstSeq uint64) {
 	for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 		if c.isRemoved(seq) {
-			c.propose(Change{Kind: Ack, Seq: seq})
+			c.propose(StateChange{Kind: Ack, Seq: seq})
 		}
 	}
 	st := c.state.State()
@@ -69,7 +69,7 @@ func (c *Consumer) skipRemoved(firstSeq uint64) {
 		n := st.Clone()
 		n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
 		n.AckFloor.Consumer = n.Delivered.Consumer
-		c.propose(Change{Kind: Reset, State: &n})
+		c.propose(StateChange{Kind: Reset, State: &n})
 		c.nextSeq = firstSeq
 	}
 	c.stream.Wake(c)
@@ -91,19 +91,19 @@ func (c *Consumer) UpdateAfterRemoval(seq uint64) {
 	if _, pending := st.GetPending(seq); pending {
 		c.Terminate(seq, "Unacknowledged message was deleted")
 	} else if _, given := st.Redelivered[seq]; given {
-		c.propose(Change{Kind: Ack, Seq: seq})
+		c.propose(StateChange{Kind: Ack, Seq: seq})
 	}
 }
 
-// Needs reports whether the stream must keep a message for this consumer. A message that matches the filters is needed
-// in three cases: it is undelivered, it is unacknowledged, or it has reached max_deliver.
-func (c *Consumer) Needs(seq uint64, subj []byte) bool {
-	return c.MatchesSubject(subj) && c.MayNeed(seq)
+// NeedsMessage reports whether the stream must keep a message for this consumer. A message that matches the filters is
+// needed in three cases: it is undelivered, it is unacknowledged, or it has reached max_deliver.
+func (c *Consumer) NeedsMessage(seq uint64, subj []byte) bool {
+	return c.MatchesSubject(subj) && c.MayNeedMessage(seq)
 }
 
-// MayNeed reports whether the stream must keep the message at seq for this consumer, assuming that the message matches
-// the consumer's filters.
-func (c *Consumer) MayNeed(seq uint64) bool {
+// MayNeedMessage reports whether the stream must keep the message at seq for this consumer, assuming that the message
+// matches the consumer's filters.
+func (c *Consumer) MayNeedMessage(seq uint64) bool {
 	st := c.state.State()
 	if seq < c.startSeq {
 		return false
@@ -119,10 +119,10 @@ func (c *Consumer) MayNeed(seq uint64) bool {
 	return gaveUp
 }
 
-// IsDone reports whether the consumer was responsible for a message and no longer needs it. A consumer is responsible
-// for the messages that match its filters, from its start sequence onwards.
-func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
-	return c.MatchesSubject(subj) && seq >= c.startSeq && !c.Needs(seq, subj)
+// IsDoneWithMessage reports whether the consumer was responsible for a message and no longer needs it. A consumer is
+// responsible for the messages that match its filters, from its start sequence onwards.
+func (c *Consumer) IsDoneWithMessage(seq uint64, subj []byte) bool {
+	return c.MatchesSubject(subj) && seq >= c.startSeq && !c.NeedsMessage(seq, subj)
 }
 
 // isRemoved reports whether a message was removed from the stream.

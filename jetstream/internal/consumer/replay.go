@@ -15,7 +15,7 @@ type replayState struct {
 	timer        clock.Timer
 }
 
-func (r *replayState) begin(c *Consumer) {
+func (r *replayState) init(c *Consumer) {
 	r.timer.Fire = func(int64) { c.stream.Wake(c) }
 	if c.cfg.ReplayPolicy == api.ReplayOriginal {
 		r.lastSeq = c.stream.LastSeq()
@@ -33,7 +33,7 @@ func (r *replayState) isDue(c *Consumer) bool {
 	now := c.env.Clock.Now()
 	if r.prevMsgTime != 0 {
 		if at := r.prevSentAt + c.record.Time - r.prevMsgTime; at > now {
-			c.env.Clock.Set(&r.timer, at)
+			c.env.Clock.SetTimer(&r.timer, at)
 			r.isRecordHeld = true
 			return false
 		}

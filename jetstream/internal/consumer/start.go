@@ -15,7 +15,7 @@ func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, lastPerSubjectEnd *uint
 	first, last := max(st.FirstSeq, 1), st.LastSeq
 	switch cfg.DeliverPolicy {
 	case api.DeliverLast:
-		return c.lastMatching(store.NewFilter(cfg.Filters()...), first, last)
+		return c.lastMatchingSeq(store.NewFilter(cfg.Filters()...), first, last)
 	case api.DeliverNew:
 		return last + 1
 	case api.DeliverByStartSequence:
@@ -33,8 +33,8 @@ func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, lastPerSubjectEnd *uint
 	return first
 }
 
-// lastMatching returns the sequence of the last message that matches f, or firstSeq if no message matches.
-func (c *Consumer) lastMatching(f *store.Filter, firstSeq, lastSeq uint64) uint64 {
+// lastMatchingSeq returns the sequence of the last message that matches f, or firstSeq if no message matches.
+func (c *Consumer) lastMatchingSeq(f *store.Filter, firstSeq, lastSeq uint64) uint64 {
 	if len(f.Subjects()) == 0 {
 		return max(lastSeq, firstSeq)
 	}

@@ -25,7 +25,7 @@ type Stream interface {
 
 	// Propose applies a change to a consumer's state, and includes the change in the stream's next commit. It returns 1
 	// if the change is an Ack or GiveUp that affected a pending message, and 0 otherwise.
-	Propose(state store.Consumer, ch Change) (count uint64)
+	Propose(state store.Consumer, ch StateChange) (count uint64)
 	// SyncReusedName is called for a new consumer, which may reuse the name of a deleted consumer. If the deleted
 	// consumer's state may still be on disk, SyncReusedName commits the stream's pending changes and syncs the store.
 	// The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller has seen the old
@@ -79,10 +79,10 @@ type Env struct {
 	Clock           *clock.Clock
 	Log             core.Logger
 	FS              vfs.FS
-	Dir             string    // the stream's directory, or "" for a memory stream
-	Replicated      bool      // the stream is replicated
-	Interest        *Interest // watches the deliver subjects of push consumers for subscribers
-	TracesLifecycle bool      // lifecycle tracing is on; see events.Lifecycle
+	Dir             string            // the stream's directory, or "" for a memory stream
+	Replicated      bool              // the stream is replicated
+	Interest        *InterestNotifier // watches the deliver subjects of push consumers for subscribers
+	TracesLifecycle bool              // lifecycle tracing is on; see events.LifecyclePublisher
 
 	Domain          string // the JetStream domain, or ""
 	FullAckSubjects bool   // acknowledgement subjects include the domain and account
@@ -94,8 +94,8 @@ type Env struct {
 	PullsChanged func()
 }
 
-// Change describes one modification of a consumer's state, such as a delivery or an acknowledgement.
-type Change struct {
+// StateChange describes one modification of a consumer's state, such as a delivery or an acknowledgement.
+type StateChange struct {
 	Kind     ChangeKind
 	Flag     bool                 // an option of the operation; for example, it makes an Ack cumulative
 	Seq      uint64               // the message's stream sequence
@@ -103,25 +103,25 @@ type Change struct {
 	State    *store.ConsumerState // used if Kind is Reset
 }
 
-// ChangeKind selects the operation that a Change performs.
+// ChangeKind selects the operation that a StateChange performs.
 type ChangeKind uint8
 
 // The kinds of changes.
 const (
-	// Deliver records the delivery in Change.Delivery. If Change.Flag is set, no acknowledgement is expected.
+	// Deliver records the delivery in StateChange.Delivery. If StateChange.Flag is set, no acknowledgement is expected.
 	Deliver ChangeKind = iota
-	// Ack acknowledges the message at Change.Seq and, if Change.Flag is set, all earlier messages too.
+	// Ack acknowledges the message at StateChange.Seq and, if StateChange.Flag is set, all earlier messages too.
 	Ack
-	// GiveUp stops the redelivery of the message at Change.Seq. If Change.Flag is set, the message's delivery count is
-	// kept.
+	// GiveUp stops the redelivery of the message at StateChange.Seq. If StateChange.Flag is set, the message's delivery
+	// count is kept.
 	GiveUp
-	// Reset replaces the whole state with Change.State.
+	// Reset replaces the whole state with StateChange.State.
 	Reset
 )
 
 // Apply applies the change to a consumer's state. It returns 1 if the change is an Ack or GiveUp that affected a
 // pending message, and 0 otherwise.
-func (ch *Change) Apply(to store.Consumer) (count uint64) {
+func (ch *StateChange) Apply(to store.Consumer) (count uint64) {
 	done := false
 	switch ch.Kind {
 	case Deliver:
@@ -140,4 +140,4 @@ func (ch *Change) Apply(to store.Consumer) (count uint64) {
 }
 
 // propose applies ch to the consumer's state, and includes it in the stream's next commit; see Stream.Propose.
-func (c *Consumer) propose(ch Change) uint64 { return c.stream.Propose(c.state, ch) }
+func (c *Consumer) propose(ch StateChange) uint64 { return c.stream.Propose(c.state, ch) }

@@ -70,25 +70,25 @@ func StripInsiderHeader(hdr []byte) []byte {
 	return protocol.AppendWithoutHeader(nil, hdr, InsiderHeader)
 }
 
-// Lifecycle publishes the lifecycle events of one stream.
-type Lifecycle struct {
+// LifecyclePublisher publishes the lifecycle events of one stream.
+type LifecyclePublisher struct {
 	Broker    *core.Broker
 	Account   *core.Account
 	Stream    string
 	Publisher *core.Publisher
 }
 
-// Follows reports whether a stored message with the header block hdr may have lifecycle events.
-func (r *Lifecycle) Follows(hdr []byte) bool {
+// MayHaveEvents reports whether a stored message with the header block hdr may have lifecycle events.
+func (r *LifecyclePublisher) MayHaveEvents(hdr []byte) bool {
 	return bytes.Contains(hdr, lifecycleHeaderPrefix) || r.isHidden() && trace.Wanted(hdr, true)
 }
 
 // isHidden reports whether outsiders must not learn what happens to the account's messages. [D-11]
-func (r *Lifecycle) isHidden() bool { return r.Account.OutsiderView() != trace.ViewFull }
+func (r *LifecyclePublisher) isHidden() bool { return r.Account.OutsiderView() != trace.ViewFull }
 
 // Report exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
 // the fields of l that describe the stream and the message.
-func (r *Lifecycle) Report(m *store.Record, l trace.Life) {
+func (r *LifecyclePublisher) Report(m *store.Record, l trace.Life) {
 	l.Account, l.Stream, l.Subject, l.Seq = r.Account.Name(), r.Stream, string(m.Subject), m.Seq
 	r.export(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)

@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// StoreSpan returns the value of the parent span header to store with a message, or "" if its trace is not exported as
-// spans. It names the span in which this server stores the message. Later lifecycle events of the message thus become
-// children of that span, even after a restart or in a mirror. [O-46]
-func StoreSpan(r *trace.Recorder, stored *trace.JetStreamEvent) string {
+// ParentSpanToStore returns the value of the parent span header to store with a message, or "" if its trace is not
+// exported as spans. It names the span in which this server stores the message. Later lifecycle events of the message
+// thus become children of that span, even after a restart or in a mirror. [O-46]
+func ParentSpanToStore(r *trace.Recorder, stored *trace.JetStreamEvent) string {
 	e := r.Export()
 	if e == nil {
 		return ""
@@ -22,7 +22,7 @@ func StoreSpan(r *trace.Recorder, stored *trace.JetStreamEvent) string {
 }
 
 // export exports a lifecycle event of the message m as a span, if the message's own trace was exported. [otel.md 10]
-func (r *Lifecycle) export(m *store.Record, l trace.Life) {
+func (r *LifecyclePublisher) export(m *store.Record, l trace.Life) {
 	stored, ok := trace.ParseAnnouncement(string(protocol.HeaderValue(m.Header, trace.ParentHeader)))
 	if !ok && r.isHidden() {
 		// A domain that hides its inside stores none of its span ids, so the parent is the publisher's span. [D-9]

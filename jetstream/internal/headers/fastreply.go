@@ -17,10 +17,10 @@ const (
 	FastPing          // store nothing, and ask for an acknowledgement
 )
 
-// FastReply is the parsed reply subject of a message in a fast batch:
+// FastBatchReply is the parsed reply subject of a message in a fast batch:
 //
 //	<prefix>.<id>.<flow>.<gap>.<seq>.<op>.$FI
-type FastReply struct {
+type FastBatchReply struct {
 	ID        string
 	Flow      uint64 // the most messages that the client allows between two acknowledgements
 	FailOnGap bool   // the gap mode is "fail": a missing message ends the batch
@@ -29,7 +29,7 @@ type FastReply struct {
 }
 
 // ParseFastReply parses the reply subject of a message in a fast batch.
-func ParseFastReply(reply []byte) (r FastReply, ok bool) {
+func ParseFastReply(reply []byte) (r FastBatchReply, ok bool) {
 	t := bytes.Split(bytes.TrimSuffix(reply, FastSuffix), []byte("."))
 	if len(t) < 6 {
 		return r, false

@@ -85,8 +85,8 @@ func (as *Assignments) Get(account, stream string) *Assignment {
 	return as.accounts[account][stream]
 }
 
-// Live returns the assignment of a stream, or nil if there is none or the stream was deleted.
-func (as *Assignments) Live(account, stream string) *Assignment {
+// GetLive returns the assignment of a stream, or nil if there is none or the stream was deleted.
+func (as *Assignments) GetLive(account, stream string) *Assignment {
 	if a := as.Get(account, stream); a != nil && a.StreamConfig != nil {
 		return a
 	}
@@ -96,7 +96,7 @@ func (as *Assignments) Live(account, stream string) *Assignment {
 // AwaitDeleted waits until a stream's deletion has been applied, for about a second at most.
 func (as *Assignments) AwaitDeleted(k Key, id string) {
 	as.await(func() bool {
-		a := as.Live(k.Account, k.Stream)
+		a := as.GetLive(k.Account, k.Stream)
 		return a == nil || a.ID != id
 	})
 }
@@ -104,7 +104,7 @@ func (as *Assignments) AwaitDeleted(k Key, id string) {
 // AwaitUnreplicated waits until a stream's assignment no longer has a group, for about a second at most.
 func (as *Assignments) AwaitUnreplicated(k Key) {
 	as.await(func() bool {
-		a := as.Live(k.Account, k.Stream)
+		a := as.GetLive(k.Account, k.Stream)
 		return a == nil || a.Group == ""
 	})
 }
@@ -181,8 +181,8 @@ func (a *Assignment) DescribeMove(peerID func(server string) string, typ, text s
 	return d
 }
 
-// Overlaps reports whether another stream of an account has a subject in common with c.
-func (as *Assignments) Overlaps(account string, c *api.StreamConfig) (yes bool) {
+// HasSubjectOverlap reports whether another stream of an account has a subject in common with c.
+func (as *Assignments) HasSubjectOverlap(account string, c *api.StreamConfig) (yes bool) {
 	as.Each(account, func(name string, a *Assignment) bool {
 		yes = name != c.Name && a.StreamConfig.Overlap(c)
 		return !yes

@@ -109,7 +109,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 		if s.Cluster != cluster {
 			continue
 		}
-		if o, tag := s.findObstacle(tags, r); o != noObstacle {
+		if o, tag := s.findRejectionReason(tags, r); o != noObstacle {
 			why.add(o, tag)
 		} else {
 			fit = append(fit, s)
@@ -147,9 +147,9 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 	return nil
 }
 
-// findObstacle returns the first reason why a server cannot have a replica, regardless of which other servers are
-// chosen. If the reason is one of the placement's tags, it returns that tag too.
-func (s *Server) findObstacle(tags []string, r *PlacementRequest) (o obstacle, tag string) {
+// findRejectionReason returns the first reason why a server cannot have a replica, regardless of which other servers
+// are chosen. If the reason is one of the placement's tags, it returns that tag too.
+func (s *Server) findRejectionReason(tags []string, r *PlacementRequest) (o rejectionReason, tag string) {
 	has := slices.Contains(r.CurrentServers, s.Name)
 	if !has && s.hasTag(NoNewReplicasTag) {
 		return serverExcluded, ""
@@ -172,7 +172,7 @@ func (s *Server) findObstacle(tags []string, r *PlacementRequest) (o obstacle, t
 
 // matchTags checks the server's tags against the tags of a placement. It returns the first required tag that the
 // server lacks, or the first excluded tag ("!tag") that the server has.
-func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
+func (s *Server) matchTags(tags []string) (o rejectionReason, tag string) {
 	for _, t := range tags {
 		switch name, unwanted := strings.CutPrefix(t, "!"); {
 		case unwanted && s.hasTag(name):

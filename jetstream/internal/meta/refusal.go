@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// obstacle is a reason why a replica cannot be placed on a server.
-type obstacle uint8
+// rejectionReason is a reason why a replica cannot be placed on a server.
+type rejectionReason uint8
 
-const noObstacle obstacle = 0
+const noObstacle rejectionReason = 0
 
 // Each obstacle is one bit. They are declared in the order in which the error description lists them.
 const (
-	serverOffline  obstacle = 1 << iota
-	serverExcluded          // the server has NoNewReplicasTag
+	serverOffline  rejectionReason = 1 << iota
+	serverExcluded                 // the server has NoNewReplicasTag
 	insufficientStorage
 	tagNotUnique  // another replica's server has the same unique tag
 	tooManyGroups // the server exceeds max_ha_assets
@@ -27,18 +27,18 @@ var obstacleTexts = [...]string{
 
 // placementFailure collects the obstacles of all servers that were considered for a stream.
 type placementFailure struct {
-	obstacles obstacle              // the set of obstacles, one bit each
-	tags      map[obstacle][]string // the placement tags that caused tagMissing or tagUnwanted
+	obstacles rejectionReason              // the set of obstacles, one bit each
+	tags      map[rejectionReason][]string // the placement tags that caused tagMissing or tagUnwanted
 }
 
 // add records the obstacle of one server. tag is used only if o is tagMissing or tagUnwanted.
-func (r *placementFailure) add(o obstacle, tag string) {
+func (r *placementFailure) add(o rejectionReason, tag string) {
 	r.obstacles |= o
 	if o != tagMissing && o != tagUnwanted || slices.Contains(r.tags[o], tag) {
 		return
 	}
 	if r.tags == nil {
-		r.tags = make(map[obstacle][]string)
+		r.tags = make(map[rejectionReason][]string)
 	}
 	r.tags[o] = append(r.tags[o], tag)
 }
@@ -47,7 +47,7 @@ func (r *placementFailure) add(o obstacle, tag string) {
 func (r *placementFailure) String() string {
 	parts := []string{"no suitable peers for placement"}
 	for i, text := range obstacleTexts {
-		o := obstacle(1) << i
+		o := rejectionReason(1) << i
 		if tags := r.tags[o]; len(tags) > 0 {
 			text += " ['" + strings.Join(slices.Sorted(slices.Values(tags)), "', '") + "']"
 		}

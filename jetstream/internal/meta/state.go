@@ -40,7 +40,7 @@ type Record struct {
 	Members []string  `json:"members,omitempty"`
 	Created time.Time `json:"created,omitzero"`
 	// PlacementBeforeMove is the stream's placement before its last move, nil if it was never moved.
-	PlacementBeforeMove *Origin `json:"origin,omitempty"`
+	PlacementBeforeMove *PreviousPlacement `json:"origin,omitempty"`
 	// Group is the name of the stream's Raft group, or "" for an unreplicated stream.
 	Group string `json:"group,omitempty"`
 	// StoreIdentity is the ID that the message stores of all the stream's replicas share, or 0 for an unreplicated stream.
@@ -80,8 +80,8 @@ type Precondition struct {
 	Recreates string `json:"recreates,omitempty"`
 }
 
-// Origin is the placement of a stream before a move.
-type Origin struct {
+// PreviousPlacement is the placement of a stream before a move.
+type PreviousPlacement struct {
 	Members   []string       `json:"members"`
 	Placement *api.Placement `json:"placement,omitempty"`
 }
@@ -211,7 +211,7 @@ var ErrNotLeader = errors.New("this server is not the meta leader")
 
 // Put adds or changes a stream. Only the leader may call it.
 func (sm *StateMachine) Put(k Key, rec *Record) error {
-	return sm.stage(k, rec.inheritDeletions(sm.records[k]))
+	return sm.stageRecord(k, rec.inheritDeletions(sm.records[k]))
 }
 
 // Replace deletes a stream and assigns another of the same name in one change, so that no server sees the name
@@ -221,11 +221,11 @@ func (sm *StateMachine) Replace(k Key, rec *Record) error {
 	if old != nil {
 		old = &Record{ID: old.ID, DeletedIDs: old.DeletedIDs, Deleted: time.Now().UTC()}
 	}
-	return sm.stage(k, rec.inheritDeletions(cmp.Or(old, sm.records[k])))
+	return sm.stageRecord(k, rec.inheritDeletions(cmp.Or(old, sm.records[k])))
 }
 
-// stage stores a record, and adds it to the changes that are proposed next.
-func (sm *StateMachine) stage(k Key, rec *Record) error {
+// stageRecord stores a record, and adds it to the changes that are proposed next.
+func (sm *StateMachine) stageRecord(k Key, rec *Record) error {
 	if !sm.leads {
 		return ErrNotLeader
 	}
@@ -264,9 +264,9 @@ func (sm *StateMachine) Delete(k Key) error {
 	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, FoundOnDiskAt: rec.FoundOnDiskAt, Deleted: now})
 }
 
-// Changes returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there are
-// none. It is called from the group's Propose.
-func (sm *StateMachine) Changes(index uint64) ([]byte, error) {
+// TakeChanges returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there
+// are none. It is called from the group's Propose.
+func (sm *StateMachine) TakeChanges(index uint64) ([]byte, error) {
 	entry, err := sm.store.Changes(index)
 	if err != nil || entry == nil {
 		return nil, err

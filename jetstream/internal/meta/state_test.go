@@ -75,7 +75,7 @@ func (y *testGroup) must(err error) {
 func (y *testGroup) commit(leader *server) {
 	y.t.Helper()
 	index := uint64(len(y.log) + 1)
-	entry, err := leader.Changes(index)
+	entry, err := leader.TakeChanges(index)
 	y.must(err)
 	if entry == nil {
 		return
@@ -207,7 +207,7 @@ func TestFollowerRefusesBadChanges(t *testing.T) {
 	leader := y.servers[0]
 	leader.Lead(1)
 	y.must(leader.Put(Key{"A", "S"}, &Record{ID: strings.Repeat("x", 100)}))
-	entry, err := leader.Changes(1)
+	entry, err := leader.TakeChanges(1)
 	y.must(err)
 	for i := range entry {
 		for _, bad := range [][]byte{entry[:i], slices.Concat(entry[:i], []byte{entry[i] ^ 0x55}, entry[i+1:])} {

@@ -18,9 +18,9 @@ func (rec *Record) IsSupersededBy(otherCreated time.Time) bool {
 	return rec.Created.Before(otherCreated) && otherCreated.Before(rec.FoundOnDiskAt)
 }
 
-// Conflicts returns the streams of an account that have the same name as the configuration c, or a subject in common
-// with c.
-func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*Assignment) {
+// FindConflicts returns the streams of an account that have the same name as the configuration c, or a subject in
+// common with c.
+func (as *Assignments) FindConflicts(account string, c *api.StreamConfig) (list []*Assignment) {
 	as.Each(account, func(name string, a *Assignment) bool {
 		if name == c.Name || a.StreamConfig.Overlap(c) {
 			list = append(list, a)
@@ -35,7 +35,7 @@ func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*A
 // nil and false. A replicated stream gives way only to a stream of the same name, never because of overlapping
 // subjects.
 func (as *Assignments) FindSuperseded(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
-	list = as.Conflicts(account, c)
+	list = as.FindConflicts(account, c)
 	for _, a := range list {
 		if !a.IsSupersededBy(created) || a.Group != "" && a.StreamConfig.Name != c.Name {
 			return nil, false
@@ -48,7 +48,7 @@ func (as *Assignments) FindSuperseded(account string, c *api.StreamConfig, creat
 // creation time. A newer stream with the same name always replaces it. A newer stream with an overlapping subject
 // replaces it only if the newer stream was found on a disk (see Record.FoundOnDiskAt).
 func (as *Assignments) IsSuperseded(account string, c *api.StreamConfig, created time.Time) bool {
-	for _, a := range as.Conflicts(account, c) {
+	for _, a := range as.FindConflicts(account, c) {
 		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.FoundOnDiskAt.IsZero()) {
 			return true
 		}
@@ -56,9 +56,9 @@ func (as *Assignments) IsSuperseded(account string, c *api.StreamConfig, created
 	return false
 }
 
-// Withdraw unassigns a stream in favour of the newer stream with the ID successorID. It writes successorID into the
-// tombstone, in place of the withdrawn stream's ID. The withdrawn stream therefore does not count as deleted, and its
-// data is kept. Only the leader may call Withdraw.
-func (sm *StateMachine) Withdraw(k Key, successorID string) error {
+// UnassignSuperseded unassigns a stream in favour of the newer stream with the ID successorID. It writes successorID
+// into the tombstone, in place of the withdrawn stream's ID. The withdrawn stream therefore does not count as deleted,
+// and its data is kept. Only the leader may call UnassignSuperseded.
+func (sm *StateMachine) UnassignSuperseded(k Key, successorID string) error {
 	return sm.Put(k, &Record{ID: successorID, Deleted: time.Now().UTC()})
 }

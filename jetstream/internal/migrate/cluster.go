@@ -15,8 +15,8 @@ import (
 
 // A server that belonged to a nats-server cluster holds replicas of streams that other servers hold too. Some of these
 // streams may have been deleted while the server was offline. Once the servers have formed a cluster again, they choose
-// for each stream the replica to continue from (see Regrouper). The code in this file saves the information needed for
-// that choice: the log position of each replica, and which streams the cluster had.
+// for each stream the replica to continue from (see ClusterMigrator). The code in this file saves the information
+// needed for that choice: the log position of each replica, and which streams the cluster had.
 
 // natsMeta is the state of a nats-server cluster's meta group, as stored on one of its servers.
 type natsMeta struct {

@@ -24,7 +24,7 @@ func CopyStream(dst, src *stream.Stream) error {
 		if err != nil {
 			return fmt.Errorf("message %d: %w", at, err)
 		}
-		if err := dst.StoreRestored(rec); err != nil {
+		if err := dst.StoreRestoredMessage(rec); err != nil {
 			return err
 		}
 	}
@@ -45,7 +45,7 @@ func CopyStream(dst, src *stream.Stream) error {
 		if err = errors.Join(err, failed); err != nil {
 			return err
 		}
-		dst.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: new(was.State().Clone())})
+		dst.Propose(cursor, consumer.StateChange{Kind: consumer.Reset, State: new(was.State().Clone())})
 	}
 	if err := dst.CommitRestore(); err != nil {
 		return err

@@ -104,7 +104,7 @@ func Import(o Options) (list []Result, err error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}
-	root, dir := o.originals()
+	root, dir := o.natsStoreDir()
 	if root == nil {
 		return nil, nil
 	}
@@ -152,16 +152,16 @@ func Import(o Options) (list []Result, err error) {
 	for i := range list {
 		r := &list[i]
 		if now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream}); r.Done && !r.Before && err == nil && now != r.fingerprint {
-			r.Notes = append(r.Notes, imp.describeChange(r.Stream, time.Now()))
+			r.Notes = append(r.Notes, imp.changedOriginalWarning(r.Stream, time.Now()))
 		}
 	}
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns the directory with nats-server's files, both as a file system and as a path. root is nil if there
-// is no directory to search. dir is "" if the files are not in the operating system's file system. The directory is
-// normally o.Dir plus "jetstream": nats-server appends that name unless store_dir already ends in it.
-func (o *Options) originals() (root fs.FS, dir string) {
+// natsStoreDir returns the directory with nats-server's files, both as a file system and as a path. root is nil if
+// there is no directory to search. dir is "" if the files are not in the operating system's file system. The directory
+// is normally o.Dir plus "jetstream": nats-server appends that name unless store_dir already ends in it.
+func (o *Options) natsStoreDir() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
 	}

@@ -77,7 +77,7 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 // storeLoggedMessage stores m, a message from the Raft log, unless nats-server would have rejected it. leaderChecked is
 // true if the nats-server leader verified Nats-Expected-Last-Subject-Sequence before adding m to the log.
 func (si *streamImport) storeLoggedMessage(m *store.Record, leaderChecked bool) error {
-	if !si.isSourced(m) && (!si.meetsExpectations(m, leaderChecked) || si.isFull(m, leaderChecked)) {
+	if !si.isSourced(m) && (!si.matchesExpectedHeaders(m, leaderChecked) || si.isFull(m, leaderChecked)) {
 		return nil
 	}
 	rec := si.withTTL(*m)
@@ -133,13 +133,13 @@ func (si *streamImport) purgeRolledUp(m *store.Record) error {
 	return nil
 }
 
-// meetsExpectations checks the Nats-Expected headers of m, a message from the Raft log. nats-server makes the same
+// matchesExpectedHeaders checks the Nats-Expected headers of m, a message from the Raft log. nats-server makes the same
 // check when it applies the entry.
 //
 // The expected subject sequence is not checked if the leader has already checked it. Nor is it checked if m has a
 // Nats-Expected-Last-Subject-Sequence-Subject header, because older releases ignore that header and may have stored m
 // unchecked.
-func (si *streamImport) meetsExpectations(m *store.Record, leaderChecked bool) bool {
+func (si *streamImport) matchesExpectedHeaders(m *store.Record, leaderChecked bool) bool {
 	var h headers.Publish
 	h.Parse(m.Header)
 	holds := func(header []byte, have uint64) bool {

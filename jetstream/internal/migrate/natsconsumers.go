@@ -36,8 +36,8 @@ func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 
 // Consumers returns the consumers of a stream that belonged to a nats-server cluster. It reads them from the
 // nats-server files on this server.
-func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err error) {
-	root, _ := s.options.originals()
+func (s *StartupMigrator) Consumers(account, stream string) (list []NATSConsumer, err error) {
+	root, _ := s.options.natsStoreDir()
 	if root == nil {
 		return nil, errNoOriginals
 	}
@@ -73,7 +73,7 @@ var errNoOriginals = errors.New("the files of the nats-server are gone")
 
 // SetConsumers updates the consumers of the migrated replica in dir. The replica must not be open. SetConsumers removes
 // the consumers whose names are in deletedNames, and adds or overwrites the consumers in list.
-func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deletedNames []string) error {
+func (s *StartupMigrator) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deletedNames []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {
 		c := natsstore.Consumer{Name: x.Name, Config: x.Config, Created: x.Created}

@@ -33,7 +33,7 @@ func TestSetConsumersFromOtherServers(t *testing.T) {
 	for name, n := range map[string]uint64{"OLDER": 30, "KEPT": 5, "SINGLE": 40} {
 		list = append(list, NATSConsumer{Name: name, Config: []byte(`{"ack_policy":"explicit"}`), Created: time.Unix(1, 0), State: at(n)})
 	}
-	s := NewStartup(nil, Options{FS: disk, Dir: "/data", Originals: fstest.MapFS{}})
+	s := NewStartupMigrator(nil, Options{FS: disk, Dir: "/data", Originals: fstest.MapFS{}})
 	for range 2 { // a crash before the stream is bootstrapped repeats the call
 		if err := s.SetConsumers("A", ordersDir, &api.StreamConfig{Name: "ORDERS", Retention: api.LimitsRetention}, list, []string{"GONE"}); err != nil {
 			t.Fatal(err)

@@ -76,7 +76,7 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 			return false, err
 		}
 		if rec.Fingerprint != fingerprint {
-			r.Notes = append(r.Notes, imp.describeChange(ref.Name, rec.Time))
+			r.Notes = append(r.Notes, imp.changedOriginalWarning(ref.Name, rec.Time))
 		}
 		r.Before = true
 		return true, nil
@@ -93,8 +93,9 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 	return true, imp.saveRecord(ref, fingerprint)
 }
 
-// describeChange returns a warning for the operator: nats-server has written to the stream since it was migrated.
-func (imp *importer) describeChange(stream string, taken time.Time) string {
+// changedOriginalWarning returns a warning for the operator: nats-server has written to the stream since it was
+// migrated.
+func (imp *importer) changedOriginalWarning(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge migrated it on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" migrates it again", taken.Format(time.DateTime), imp.Dir, stream)
 }
 

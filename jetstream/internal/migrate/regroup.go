@@ -19,8 +19,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// RegroupOptions configure a Regrouper. All are required.
-type RegroupOptions struct {
+// ClusterMigratorOptions configure a ClusterMigrator. All are required.
+type ClusterMigratorOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // the directory of this server's streams
@@ -37,22 +37,22 @@ type RegroupOptions struct {
 	// Reconcile reconciles this server's replica of a stream with its assignment.
 	Reconcile func(k meta.Key)
 	// Ready reports whether this server has finished loading its streams. By then, each of them has been passed to
-	// HoldBack.
+	// WithholdIfWaiting.
 	Ready func() bool
 	// HasReplicaUpTo reports whether this server's new replica of a stream is complete at least up to lastSeq.
 	HasReplicaUpTo func(k meta.Key, lastSeq uint64) bool
 }
 
-// Regrouper reassembles, together with the other servers, the streams of a nats-server cluster from their
+// ClusterMigrator reassembles, together with the other servers, the streams of a nats-server cluster from their
 // migrated replicas. Any goroutine may call its methods.
-type Regrouper struct {
-	opt      RegroupOptions
+type ClusterMigrator struct {
+	opt      ClusterMigratorOptions
 	natsMeta *natsMeta // the nats-server cluster's meta state; nil if this server was in no such cluster
 
 	mu                 sync.Mutex // guards the fields below
 	waiting            map[meta.Key]*MigratedReplica
 	quarantined        []*MigratedReplica
-	loggedUnservedDirs map[string]bool // directories of the replicas that logUnserved has already reported
+	loggedUnservedDirs map[string]bool // directories of the replicas that logUnservedReplica has already reported
 	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It
 	// is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
 	awaitedStreams map[meta.Key]awaitedStream
@@ -65,9 +65,9 @@ type Regrouper struct {
 // awaitedStream holds the ID of a stream that has not been bootstrapped yet, and the reason why it is waiting.
 type awaitedStream struct{ id, why string }
 
-// NewRegrouper returns a Regrouper.
-func NewRegrouper(opt RegroupOptions) *Regrouper {
-	p := &Regrouper{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), loggedUnservedDirs: make(map[string]bool)}
+// NewClusterMigrator returns a ClusterMigrator.
+func NewClusterMigrator(opt ClusterMigratorOptions) *ClusterMigrator {
+	p := &ClusterMigrator{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), loggedUnservedDirs: make(map[string]bool)}
 	var err error
 	if p.natsMeta, err = readNATSMeta(opt.FS, opt.Dir); err != nil {
 		opt.Log.Errorf("JetStream: the meta group of the nats-server cluster cannot be read: %v", err)
@@ -76,15 +76,16 @@ func NewRegrouper(opt RegroupOptions) *Regrouper {
 	return p
 }
 
-// HoldBack reports whether a stream on disk must not be served. That is the case for a migrated replica that is waiting
-// for the other replicas or has been quarantined. The Regrouper starts tracking each replica that it holds back.
-func (p *Regrouper) HoldBack(account, dir string, m *layout.StreamFileMeta) bool {
+// WithholdIfWaiting reports whether a stream on disk must not be served. That is the case for a migrated replica that
+// is waiting for the other replicas or has been quarantined. The ClusterMigrator starts tracking each replica that it
+// holds back.
+func (p *ClusterMigrator) WithholdIfWaiting(account, dir string, m *layout.StreamFileMeta) bool {
 	if m.Migrated == nil {
 		return false
 	}
 	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.StreamID(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
 	quarantined := layout.IsQuarantined(dir)
-	if a := p.opt.Streams.Live(account, m.Name); !quarantined && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
+	if a := p.opt.Streams.GetLive(account, m.Name); !quarantined && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
 		// This replica was chosen to bootstrap the stream, so it can be served.
 		return false
 	}
@@ -98,8 +99,8 @@ func (p *Regrouper) HoldBack(account, dir string, m *layout.StreamFileMeta) bool
 	return true
 }
 
-// RemoveWaiting removes c from the set of waiting replicas.
-func (p *Regrouper) RemoveWaiting(c *MigratedReplica) {
+// RemoveWaitingReplica removes c from the set of waiting replicas.
+func (p *ClusterMigrator) RemoveWaitingReplica(c *MigratedReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.waiting[c.key()] == c {
@@ -107,9 +108,10 @@ func (p *Regrouper) RemoveWaiting(c *MigratedReplica) {
 	}
 }
 
-// CountWaiting returns the number of migrated replicas on this server whose streams have no assignment yet. While a
-// server from a nats-server cluster is still loading its streams, the number is unknown and CountWaiting returns 1.
-func (p *Regrouper) CountWaiting() int {
+// CountWaitingReplicas returns the number of migrated replicas on this server whose streams have no assignment yet.
+// While a server from a nats-server cluster is still loading its streams, the number is unknown and
+// CountWaitingReplicas returns 1.
+func (p *ClusterMigrator) CountWaitingReplicas() int {
 	if p.natsMeta != nil && !p.opt.Ready() {
 		return 1
 	}
@@ -117,16 +119,16 @@ func (p *Regrouper) CountWaiting() int {
 }
 
 // waitingReplicas returns the migrated replicas on this server that are waiting for a replica to be chosen.
-func (p *Regrouper) waitingReplicas() []*MigratedReplica {
+func (p *ClusterMigrator) waitingReplicas() []*MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Values(p.waiting))
 }
 
 // unassignedReplicas returns the waiting replicas whose streams have no assignment.
-func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
+func (p *ClusterMigrator) unassignedReplicas() (list []MigratedReplica) {
 	for _, c := range p.waitingReplicas() {
-		if a := p.opt.Streams.Live(c.Account, c.Stream); a == nil {
+		if a := p.opt.Streams.GetLive(c.Account, c.Stream); a == nil {
 			list = append(list, *c)
 		}
 	}
@@ -135,16 +137,16 @@ func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
 
 // WaitReason returns the reason why a stream has not been bootstrapped yet, or "" if the stream is not known to be
 // waiting. On servers other than the meta leader it always returns "".
-func (p *Regrouper) WaitReason(k meta.Key) string {
+func (p *ClusterMigrator) WaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.awaitedStreams[k].why
 }
 
-// BlocksStream reports whether the creation of a new stream must wait. It must wait while any server has a migrated
-// replica with the same stream name but another ID, and that replica is not served yet. Until this server knows the
-// names of such replicas, any one of them blocks all new streams.
-func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
+// BlocksStreamCreation reports whether the creation of a new stream must wait. It must wait while any server has a
+// migrated replica with the same stream name but another ID, and that replica is not served yet. Until this server
+// knows the names of such replicas, any one of them blocks all new streams.
+func (p *ClusterMigrator) BlocksStreamCreation(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.awaitedStreams == nil {
@@ -157,7 +159,7 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 // HasWaiting reports whether this server has a migrated replica of the stream that is still waiting to be served or
 // replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is assigned,
 // Run also retries a failed bootstrap.
-func (p *Regrouper) HasWaiting(k meta.Key) bool {
+func (p *ClusterMigrator) HasWaiting(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting[k] != nil
@@ -165,7 +167,7 @@ func (p *Regrouper) HasWaiting(k meta.Key) bool {
 
 // Quarantine moves this server's waiting replica of a stream, if there is one, to a quarantine directory. It is
 // called when another server's replica was chosen.
-func (p *Regrouper) Quarantine(k meta.Key) error {
+func (p *ClusterMigrator) Quarantine(k meta.Key) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.waiting[k]
@@ -187,7 +189,7 @@ func (p *Regrouper) Quarantine(k meta.Key) error {
 const regroupInterval = time.Second
 
 // Run reassembles streams until stop is closed.
-func (p *Regrouper) Run(stop <-chan struct{}) {
+func (p *ClusterMigrator) Run(stop <-chan struct{}) {
 	group.Every(regroupInterval, stop, func() {
 		st := p.opt.State()
 		if !st.Usable || st.Leader == "" {
@@ -198,7 +200,7 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 		}
 		p.removeReplaced()
 		if st.Leads {
-			p.planStreams(st)
+			p.bootstrapReadyStreams(st)
 			return
 		}
 		p.setAwaited(nil)
@@ -208,17 +210,17 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 
 // reconcile acts on the assignment of the stream that the waiting replica c belongs to. Depending on that assignment,
 // the replica keeps waiting, bootstraps the stream, is replaced by a new replica, or is removed.
-func (p *Regrouper) reconcile(c *MigratedReplica) {
+func (p *ClusterMigrator) reconcile(c *MigratedReplica) {
 	a := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
 	switch {
 	case a == nil || a.StreamConfig == nil && a.ID != c.ID:
 		return // no replica has been chosen yet
 	case a.StreamConfig == nil:
-		p.RemoveWaiting(c)
+		p.RemoveWaitingReplica(c)
 		err = p.removeReplica(c)
 	case a.ID != c.ID || a.Group == "":
-		p.logUnserved(c, "another server has a stream of its name")
+		p.logUnservedReplica(c, "another server has a stream of its name")
 	case a.BootstrapServer == p.opt.Server && a.Migrated != nil && c.Compare(a.Migrated) == 0:
 		// This replica was chosen, but a crash interrupted the first attempt to bootstrap the stream.
 		err = p.opt.Bootstrap(&BootstrapRequest{Replica: c, Servers: a.Members})
@@ -238,8 +240,8 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	}
 }
 
-// logUnserved logs, once, why a replica is kept but not served.
-func (p *Regrouper) logUnserved(c *MigratedReplica, why string) {
+// logUnservedReplica logs, once, why a replica is kept but not served.
+func (p *ClusterMigrator) logUnservedReplica(c *MigratedReplica, why string) {
 	p.mu.Lock()
 	before := p.loggedUnservedDirs[c.Dir]
 	p.loggedUnservedDirs[c.Dir] = true
@@ -251,7 +253,7 @@ func (p *Regrouper) logUnserved(c *MigratedReplica, why string) {
 
 // removeReplaced deletes the quarantined replicas that are no longer needed. A replica is no longer needed once the
 // stream's new replica on this server has all its messages.
-func (p *Regrouper) removeReplaced() {
+func (p *ClusterMigrator) removeReplaced() {
 	p.mu.Lock()
 	list := slices.Clone(p.quarantined)
 	p.mu.Unlock()
@@ -262,10 +264,10 @@ func (p *Regrouper) removeReplaced() {
 			continue
 		case a.StreamConfig == nil: // the stream was deleted
 		case a.Migrated != nil && a.Migrated.Missing > 0:
-			p.logUnserved(c, "it may have messages that were lost by the replica from which the stream was bootstrapped")
+			p.logUnservedReplica(c, "it may have messages that were lost by the replica from which the stream was bootstrapped")
 			continue
 		case a.Migrated == nil || c.Compare(a.Migrated) > 0 || c.Last > a.Migrated.Last:
-			p.logUnserved(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was bootstrapped", c.Last))
+			p.logUnservedReplica(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was bootstrapped", c.Last))
 			continue
 		case !p.opt.HasReplicaUpTo(c.key(), c.Last):
 			continue
@@ -280,7 +282,7 @@ func (p *Regrouper) removeReplaced() {
 }
 
 // removeReplica deletes the directory of a migrated replica. The original nats-server files are left in place.
-func (p *Regrouper) removeReplica(c *MigratedReplica) error {
+func (p *ClusterMigrator) removeReplica(c *MigratedReplica) error {
 	err := metafile.Rename(p.opt.FS, c.Dir, layout.StreamFile, layout.DeletedFile)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
@@ -288,9 +290,9 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	return layout.ClearStreamDir(p.opt.FS, c.Dir, layout.DeletedFile)
 }
 
-// regroupRequest is a request from the meta leader to a server. A request with no field set asks for the server's
-// offer, which lists its waiting replicas.
-type regroupRequest struct {
+// clusterMigrationRequest is a request from the meta leader to a server. A request with no field set asks for the
+// server's offer, which lists its waiting replicas.
+type clusterMigrationRequest struct {
 	// IDsToCheck lists stream and consumer IDs. The server responds with those that the nats-server cluster had not
 	// deleted, according to the server's saved copy of that cluster's meta state.
 	IDsToCheck []string `json:"listed,omitempty"`
@@ -306,15 +308,15 @@ type regroupRequest struct {
 const RegroupMethod = "regroup"
 
 // Serve handles another server's request.
-func (p *Regrouper) Serve(c *rpc.Request) (any, *api.Error) {
-	var q regroupRequest
+func (p *ClusterMigrator) Serve(c *rpc.Request) (any, *api.Error) {
+	var q clusterMigrationRequest
 	if err := c.Decode(&q); err != nil {
 		return nil, err
 	}
 	return p.serveRequest(&q), nil
 }
 
-func (p *Regrouper) serveRequest(q *regroupRequest) any {
+func (p *ClusterMigrator) serveRequest(q *clusterMigrationRequest) any {
 	switch {
 	case q.IDsToCheck != nil:
 		return slices.DeleteFunc(q.IDsToCheck, func(id string) bool {
@@ -343,7 +345,7 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 		}
 		return nil
 	}
-	o := replicaOffer{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
+	o := replicaReport{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
 	if p.natsMeta != nil {
 		o.Term, o.Index, o.MetaGroupSize = p.natsMeta.Term, p.natsMeta.Index, p.natsMeta.GroupSize
 	}
@@ -351,7 +353,7 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 }
 
 // findReplica returns this server's waiting replica of the same stream as x, or nil if there is none.
-func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
+func (p *ClusterMigrator) findReplica(x *MigratedReplica) *MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c := p.waiting[x.key()]; c != nil && c.ID == x.ID {
@@ -362,12 +364,12 @@ func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 
 // quarantineDeletedReplica quarantines a replica whose stream the nats-server cluster had deleted. The replica is kept on
 // disk but never served.
-func (p *Regrouper) quarantineDeletedReplica(c *MigratedReplica) {
+func (p *ClusterMigrator) quarantineDeletedReplica(c *MigratedReplica) {
 	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {
 		p.opt.Log.Warnf("JetStream stream '%s > %s': %v", c.Account, c.Stream, err)
 		return
 	}
-	p.RemoveWaiting(c)
+	p.RemoveWaitingReplica(c)
 	p.opt.Log.Warnf("JetStream stream '%s > %s' was deleted in the nats-server cluster while this server was away: it is not served, and kept in %s", c.Account, c.Stream, dir)
 }

@@ -27,7 +27,7 @@ type replicaConsumers struct {
 // planBootstrap builds the BootstrapRequest for the chosen replica c. It asks all of the stream's servers for their
 // consumers, to find the newest version of each consumer. newestServer is the server with the newest meta state from
 // the nats-server cluster.
-func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapRequest, error) {
+func (p *ClusterMigrator) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapRequest, error) {
 	b := &BootstrapRequest{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil
@@ -37,7 +37,7 @@ func (p *Regrouper) planBootstrap(c *replicaChoice, newestServer string) (*Boots
 	var ids []string
 	for _, server := range c.servers {
 		var x replicaConsumers
-		if err := p.sendRequest(server, &regroupRequest{ConsumersOf: &c.MigratedReplica}, &x); err != nil {
+		if err := p.sendRequest(server, &clusterMigrationRequest{ConsumersOf: &c.MigratedReplica}, &x); err != nil {
 			return nil, err
 		}
 		if server == c.bootstrapServer {

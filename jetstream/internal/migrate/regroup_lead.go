@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxBootstraps limits the number of streams that one call of planStreams bootstraps.
+	// maxBootstraps limits the number of streams that one call of bootstrapReadyStreams bootstraps.
 	maxBootstraps = 200
 	// gracePeriod is how long a stream waits for its remaining replicas once a majority of them is present. The wait is
 	// needed because servers do not become ready at the same time. A server that is still starting may hold a
@@ -24,9 +24,9 @@ const (
 	waitLogInterval = 5 * time.Minute
 )
 
-// planStreams bootstraps each waiting stream once a majority of its replicas has been reported. It also orders servers
-// to quarantine their replicas of deleted streams. It runs on the meta leader.
-func (p *Regrouper) planStreams(st *cluster.State) {
+// bootstrapReadyStreams bootstraps each waiting stream once a majority of its replicas has been reported. It also
+// orders servers to quarantine their replicas of deleted streams. It runs on the meta leader.
+func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 	if !anyServerHasWaiting(st) {
 		p.setAwaited(map[meta.Key]awaitedStream{})
 		p.waitingSince = time.Time{}
@@ -35,7 +35,7 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	if p.waitingSince.IsZero() {
 		p.waitingSince = time.Now()
 	}
-	offers, whole := p.collectOffers(st)
+	offers, whole := p.collectReplicaReports(st)
 	newest, missing := newestMeta(offers)
 	streams, now := chooseReplicas(offers), make(map[meta.Key]awaitedStream)
 	var ids []string
@@ -70,21 +70,21 @@ func anyServerHasWaiting(st *cluster.State) bool {
 
 // setAwaited replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
 // unknown on this server.
-func (p *Regrouper) setAwaited(now map[meta.Key]awaitedStream) {
+func (p *ClusterMigrator) setAwaited(now map[meta.Key]awaitedStream) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.awaitedStreams = now
 }
 
 // knowsAwaitedStreams reports whether this server knows which streams are waiting to be bootstrapped.
-func (p *Regrouper) knowsAwaitedStreams() bool {
+func (p *ClusterMigrator) knowsAwaitedStreams() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.awaitedStreams != nil
 }
 
 // logAwaitedStreams logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
-func (p *Regrouper) logAwaitedStreams(now map[meta.Key]awaitedStream) {
+func (p *ClusterMigrator) logAwaitedStreams(now map[meta.Key]awaitedStream) {
 	if time.Since(p.waitingSince) < waitLogDelay || time.Since(p.loggedAt) < waitLogInterval {
 		return
 	}
@@ -95,15 +95,15 @@ func (p *Regrouper) logAwaitedStreams(now map[meta.Key]awaitedStream) {
 	}
 }
 
-// collectOffers asks all servers for their waiting replicas. The boolean result is true if every server has responded
-// and has finished loading its streams.
-func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole bool) {
+// collectReplicaReports asks all servers for their waiting replicas. The boolean result is true if every server has
+// responded and has finished loading its streams.
+func (p *ClusterMigrator) collectReplicaReports(st *cluster.State) (list []replicaReport, whole bool) {
 	var mu sync.Mutex
-	own := p.serveRequest(&regroupRequest{}).(replicaOffer)
-	list, whole = []replicaOffer{own}, !own.Partial
+	own := p.serveRequest(&clusterMigrationRequest{}).(replicaReport)
+	list, whole = []replicaReport{own}, !own.Partial
 	p.opt.RPC.CallAll(st.OtherServers(p.opt.Server), func(server string) error {
-		var o replicaOffer
-		err := p.opt.RPC.Call(server, RegroupMethod, &regroupRequest{}, &o, nil)
+		var o replicaReport
+		err := p.opt.RPC.Call(server, RegroupMethod, &clusterMigrationRequest{}, &o, nil)
 		mu.Lock()
 		defer mu.Unlock()
 		if whole = whole && err == nil && !o.Partial; err == nil {
@@ -117,9 +117,9 @@ func (p *Regrouper) collectOffers(st *cluster.State) (list []replicaOffer, whole
 // findExistingIDs returns those of the given stream and consumer IDs that the nats-server cluster had not deleted. It
 // asks the named server, which has saved that cluster's meta state. An empty name means that no server has the meta
 // state; all IDs are then returned.
-func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]bool, error) {
+func (p *ClusterMigrator) findExistingIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
-		q := &regroupRequest{IDsToCheck: slices.Clone(ids)}
+		q := &clusterMigrationRequest{IDsToCheck: slices.Clone(ids)}
 		ids = nil
 		if err := p.sendRequest(server, q, &ids); err != nil {
 			return nil, err
@@ -134,7 +134,7 @@ func (p *Regrouper) findExistingIDs(server string, ids []string) (map[string]boo
 
 // bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. newestServer is the server
 // with the newest meta state from the nats-server cluster.
-func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newestServer string) {
+func (p *ClusterMigrator) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newestServer string) {
 	begun := 0
 	for _, c := range streams {
 		if !assigned[c.ID] || c.reportsNeeded > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {
@@ -146,24 +146,24 @@ func (p *Regrouper) bootstrapStreams(streams map[string]*replicaChoice, assigned
 			p.opt.Log.Debugf("JetStream stream '%s > %s' cannot start yet: %v", c.Account, c.Stream, err)
 			continue
 		}
-		p.sendOrder(c.bootstrapServer, &regroupRequest{Bootstrap: b})
+		p.sendOneWayRequest(c.bootstrapServer, &clusterMigrationRequest{Bootstrap: b})
 	}
 }
 
 // quarantineDeleted orders servers to quarantine their replicas of streams that the nats-server cluster had
 // deleted.
-func (p *Regrouper) quarantineDeleted(offers []replicaOffer, assigned map[string]bool) {
+func (p *ClusterMigrator) quarantineDeleted(offers []replicaReport, assigned map[string]bool) {
 	for _, o := range offers {
 		for i := range o.Replicas {
 			if !assigned[o.Replicas[i].ID] {
-				p.sendOrder(o.Server, &regroupRequest{Quarantine: &o.Replicas[i]})
+				p.sendOneWayRequest(o.Server, &clusterMigrationRequest{Quarantine: &o.Replicas[i]})
 			}
 		}
 	}
 }
 
-// sendOrder sends a request to a server, which may be this one, and expects no response.
-func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
+// sendOneWayRequest sends a request to a server, which may be this one, and expects no response.
+func (p *ClusterMigrator) sendOneWayRequest(server string, q *clusterMigrationRequest) {
 	if server == p.opt.Server {
 		p.serveRequest(q)
 		return
@@ -174,7 +174,7 @@ func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 }
 
 // sendRequest sends a request to a server, which may be this one, and decodes the response.
-func (p *Regrouper) sendRequest(server string, q *regroupRequest, into any) error {
+func (p *ClusterMigrator) sendRequest(server string, q *clusterMigrationRequest, into any) error {
 	if server != p.opt.Server {
 		return p.opt.RPC.Call(server, RegroupMethod, q, into, nil)
 	}

@@ -24,9 +24,9 @@ func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, S
 // countIntact returns the replica's last sequence minus the number of messages that it has lost to damage.
 func (c *MigratedReplica) countIntact() uint64 { return c.Last - min(c.Missing, c.Last) }
 
-// replicaOffer is a server's report to the meta leader. It lists the server's waiting migrated replicas, and tells how
+// replicaReport is a server's report to the meta leader. It lists the server's waiting migrated replicas, and tells how
 // recent the server's state of the nats-server meta group is.
-type replicaOffer struct {
+type replicaReport struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
 	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
@@ -38,15 +38,15 @@ type replicaOffer struct {
 }
 
 // compareMeta returns a positive number if o reports a newer state of the nats-server meta group than x does.
-func (o *replicaOffer) compareMeta(x *replicaOffer) int {
+func (o *replicaReport) compareMeta(x *replicaReport) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
 // newestMeta returns the server that reports the newest state of the nats-server meta group. That choice is final only
 // once a majority of the group has reported; missing is the number of reports still needed. If no server reports any
 // meta state, newestMeta returns "" and 0.
-func newestMeta(offers []replicaOffer) (server string, missing int) {
-	var best replicaOffer
+func newestMeta(offers []replicaReport) (server string, missing int) {
+	var best replicaReport
 	states := 0
 	for _, o := range offers {
 		if o.Index == 0 {
@@ -75,10 +75,10 @@ type replicaChoice struct {
 
 // chooseReplicas chooses the most up-to-date replica of each stream among those that the servers have reported. The
 // result is keyed by stream ID.
-func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
+func chooseReplicas(offers []replicaReport) map[string]*replicaChoice {
 	type held struct {
 		MigratedReplica
-		*replicaOffer
+		*replicaReport
 	}
 	replicas := make(map[string][]held)
 	for i := range offers {
@@ -91,7 +91,7 @@ func chooseReplicas(offers []replicaOffer) map[string]*replicaChoice {
 		slices.SortFunc(list, func(a, b held) int {
 			// Sort the newest log first. In a tie, prefer the server with the newer nats-server meta state: it may have
 			// a newer stream configuration.
-			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.replicaOffer), cmp.Compare(a.Server, b.Server))
+			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.replicaReport), cmp.Compare(a.Server, b.Server))
 		})
 		// If the replica with the newest log has lost messages, prefer the replica that has the most intact messages.
 		if list[0].Missing > 0 {

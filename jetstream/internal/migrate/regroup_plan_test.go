@@ -14,7 +14,7 @@ func TestNewestLogIsChosen(t *testing.T) {
 	replicaOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
 		return MigratedReplica{Account: "A", Stream: id, ID: id, Migrated: layout.Migrated{Replicas: replicas, Term: term, Index: index, Last: last}}
 	}
-	got := chooseReplicas([]replicaOffer{
+	got := chooseReplicas([]replicaReport{
 		{Server: "N1", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 4, 90, 120), replicaOf("ALONE", 3, 1, 5, 5)}},
 		{Server: "N2", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 5, 80, 100), replicaOf("SINGLE", 1, 0, 0, 7)}},
 	})
@@ -32,14 +32,14 @@ func TestNewestLogIsChosen(t *testing.T) {
 // The newest meta state is trusted only once a majority of the nats-server cluster's servers has reported its meta
 // state.
 func TestNewestMetaNeedsAMajority(t *testing.T) {
-	states := []replicaOffer{{Server: "N1", Term: 2, Index: 50, MetaGroupSize: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, MetaGroupSize: 5}}
+	states := []replicaReport{{Server: "N1", Term: 2, Index: 50, MetaGroupSize: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, MetaGroupSize: 5}}
 	if server, missing := newestMeta(states); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta(append(states, replicaOffer{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" || missing != 0 {
+	if server, missing := newestMeta(append(states, replicaReport{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" || missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta([]replicaOffer{{Server: "N1"}}); server != "" || missing != 0 {
+	if server, missing := newestMeta([]replicaReport{{Server: "N1"}}); server != "" || missing != 0 {
 		t.Errorf("without any meta state: that of %q, %d are missing", server, missing)
 	}
 }
@@ -70,10 +70,10 @@ func TestNewestConsumerStatesAreChosen(t *testing.T) {
 // If the newest replica has lost messages to damage, a replica with more intact messages is chosen instead. A replica
 // that is far behind is not.
 func TestIntactReplicaIsPreferredToDamaged(t *testing.T) {
-	on := func(server string, index, last, missing uint64) replicaOffer {
-		return replicaOffer{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+	on := func(server string, index, last, missing uint64) replicaReport {
+		return replicaReport{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
 	}
-	for want, offers := range map[string][]replicaOffer{
+	for want, offers := range map[string][]replicaReport{
 		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},
 		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
 		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},

@@ -18,8 +18,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Limits checks a restore against the limits of the account and the server that the stream is restored into.
-type Limits interface {
+// RestoreLimits checks a restore against the limits of the account and the server that the stream is restored into.
+type RestoreLimits interface {
 	// AdmitBytes returns an error if the stored bytes plus extraBytes would exceed the storage limits. A negative
 	// extraBytes lets the stored bytes exceed the limits by that amount.
 	AdmitBytes(extraBytes int64) error
@@ -43,7 +43,7 @@ const minMessageBytes = 16
 type restore struct {
 	stream              *stream.Stream
 	config              *api.StreamConfig
-	limits              Limits
+	limits              RestoreLimits
 	excessBytesAllowed  int64 // bytes by which the storage limits may be exceeded while reading
 	sources             sourcePositions
 	addConsumerFuncs    []func() error // functions that each add one consumer; called after the messages are stored
@@ -53,7 +53,7 @@ type restore struct {
 // Restore reads an archive into a stream that is not yet visible to clients. The stream's own limits are applied only
 // at the end, because an archive may contain messages that a later part of it marks as deleted. For the same reason
 // the storage limits may be exceeded temporarily, so the caller must check them again afterwards.
-func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Pool) error {
+func Restore(s *stream.Stream, archive io.Reader, limits RestoreLimits, pool *backup.MemoryPool) error {
 	share := pool.NewShare()
 	defer share.Release()
 	r := &restore{stream: s, config: s.Config(), limits: limits}
@@ -87,7 +87,7 @@ func (r *restore) queueConsumer(c *backup.Consumer) error {
 	if err := r.limits.PrepareConsumer(c.Config, r.numVisibleConsumers); err != nil {
 		return fmt.Errorf("consumer %.255q: %w", c.Name, err)
 	}
-	if !consumer.FeedsStream(c.Config) {
+	if !consumer.IsForMirrorOrSource(c.Config) {
 		r.numVisibleConsumers++
 	}
 	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.StartSeq, Resume: c.ResumeSeq, Config: c.Config}
@@ -125,7 +125,7 @@ func (r *restore) finishRestore(lastSeq uint64) error {
 			return err
 		}
 		state := r.sources.resumeState(cfg)
-		s.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: &state})
+		s.Propose(cursor, consumer.StateChange{Kind: consumer.Reset, State: &state})
 	}
 	return s.CommitRestore()
 }
@@ -182,7 +182,7 @@ func (r *restore) addMessage(m *store.Record) error {
 	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil && r.config.AllowMsgTTL {
 		rec.TTL, _ = headers.ParseTTL(v)
 	}
-	return r.stream.StoreRestored(rec)
+	return r.stream.StoreRestoredMessage(rec)
 }
 
 // addNATSConsumer adds a consumer from an archive that nats-server wrote.

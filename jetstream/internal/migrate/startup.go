@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore"
 )
 
-// Startup migrates the streams of a nats-server at startup, before the server serves any stream.
-type Startup struct {
+// StartupMigrator migrates the streams of a nats-server at startup, before the server serves any stream.
+type StartupMigrator struct {
 	broker   *core.Broker
 	options  Options
 	progress atomic.Pointer[string]              // progress text; nil while no migration is running
@@ -25,11 +25,13 @@ type Startup struct {
 	clusterErr  error
 }
 
-// NewStartup returns the startup migration of a server.
-func NewStartup(b *core.Broker, o Options) *Startup { return &Startup{broker: b, options: o} }
+// NewStartupMigrator returns the startup migration of a server.
+func NewStartupMigrator(b *core.Broker, o Options) *StartupMigrator {
+	return &StartupMigrator{broker: b, options: o}
+}
 
 // Progress returns a description of the migration's progress, or "" if no migration is running.
-func (s *Startup) Progress() string {
+func (s *StartupMigrator) Progress() string {
 	if text := s.progress.Load(); text != nil {
 		return *text
 	}
@@ -37,7 +39,7 @@ func (s *Startup) Progress() string {
 }
 
 // HealthProblems returns the streams that are not migrated, and why.
-func (s *Startup) HealthProblems() []api.HealthProblem {
+func (s *StartupMigrator) HealthProblems() []api.HealthProblem {
 	if left := s.problems.Load(); left != nil {
 		return *left
 	}
@@ -47,7 +49,7 @@ func (s *Startup) HealthProblems() []api.HealthProblem {
 // Run migrates all streams and logs the result for each. It returns early if stop is closed, because the server is
 // stopping, or if standBy is closed, because the server has become a standby. It reports whether the migration ran to
 // its end.
-func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
+func (s *StartupMigrator) Run(stop, standBy <-chan struct{}) bool {
 	log, logged := s.broker.Log(), time.Time{}
 	o := s.options
 	o.Stop, o.standBy = stop, standBy
@@ -101,8 +103,8 @@ const (
 // watchOriginals periodically checks whether a nats-server is still writing to the files that were migrated. If so, it
 // logs an error and reports a health problem. The check before the migration can miss a running nats-server: it sees
 // none on another host, and none on macOS.
-func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
-	root, _ := s.options.originals()
+func (s *StartupMigrator) watchOriginals(taken []Result, stop <-chan struct{}) {
+	root, _ := s.options.natsStoreDir()
 	for wait := firstCheckDelay; wait < maxCheckDelay && len(taken) > 0; wait *= 2 {
 		select {
 		case <-stop:
@@ -127,7 +129,7 @@ func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 const logInterval = 5 * time.Second
 
 // logResult logs the result for one stream.
-func (s *Startup) logResult(r *Result) {
+func (s *StartupMigrator) logResult(r *Result) {
 	log := s.broker.Log()
 	switch {
 	case errors.Is(r.Err, errStopped):

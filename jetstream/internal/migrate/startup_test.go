@@ -22,7 +22,7 @@ func TestWritesToOriginalsAreReported(t *testing.T) {
 	before, err := natsstore.Fingerprint(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
 	must(t, err)
 	var log testutil.Log
-	s := NewStartup(core.New(new(group.Group), &log), Options{Originals: root})
+	s := NewStartupMigrator(core.New(new(group.Group), &log), Options{Originals: root})
 	taken := []Result{{Account: "A", Stream: "ORDERS", fingerprint: before}, {Account: "A", Stream: "REMOVED", fingerprint: before}}
 	delete(root, "A/streams/ORDERS/msgs/20.blk")
 	synctest.Test(t, func(*testing.T) { s.watchOriginals(taken, nil) })
@@ -45,7 +45,7 @@ func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 	var log testutil.Log
 	disk := vfs.NewMem()
 	must(t, disk.MkdirAll("/data"))
-	s := NewStartup(core.New(new(group.Group), &log), Options{FS: disk, Dir: "/data", Originals: lockedDir{}})
+	s := NewStartupMigrator(core.New(new(group.Group), &log), Options{FS: disk, Dir: "/data", Originals: lockedDir{}})
 	if !s.Run(nil, nil) {
 		t.Error("the server does not start")
 	}

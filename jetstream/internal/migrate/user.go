@@ -20,7 +20,7 @@ func findProcessUsing(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := findProcessWithOpenFiles(dir); name != "" {
 		return name
 	}
-	if servers, _ := process.StoreUsers("/proc", dir); len(servers) > 0 {
+	if servers, _ := process.FindServersUsingStore("/proc", dir); len(servers) > 0 {
 		return servers[0]
 	}
 	for _, ref := range refs {

@@ -56,7 +56,7 @@ func (g *Group) handleSnapshotOffer(p *peer, m *pb.Message) {
 	c := &g.catchUp
 	switch c.deferredLeader = 0; {
 	case c.installed && c.position.Index+1 >= first && c.position.Index > commit:
-		g.reportInstalled()
+		g.reportSnapshotInstalled()
 	case commit+1 >= first:
 		g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.LogPosition{Index: commit}, &g.members)})
 	case c.fetching:
@@ -220,7 +220,7 @@ func (g *Group) receiveSnapshot(x *framePart) {
 	if first {
 		c.position, c.members = x.logPosition, x.members
 	}
-	if x.logPosition != c.position || x.logPosition.Index < max(g.log.Base().Index, g.applied) {
+	if x.logPosition != c.position || x.logPosition.Index < max(g.log.LastCompacted().Index, g.applied) {
 		// Abandon the transfer: the part belongs to another snapshot, or the log would not continue where the
 		// snapshot ends.
 		c.fetching = false
@@ -229,7 +229,7 @@ func (g *Group) receiveSnapshot(x *framePart) {
 	if !c.needed && x.logPosition.Index <= g.machineIndex {
 		// The state machine already contains everything in the snapshot, so only the log must be reset.
 		c.fetching, c.installed = false, true
-		g.reportInstalled()
+		g.reportSnapshotInstalled()
 		return
 	}
 	c.needed, g.machineIndex = true, 0
@@ -248,7 +248,7 @@ func (g *Group) receiveSnapshot(x *framePart) {
 func (g *Group) writePersistentState() {
 	g.log.SetState(appendPersistentState(nil, &g.saved))
 	if err := g.log.Append(nil); err != nil {
-		g.end(fmt.Errorf("group %s: %w", g.name, err))
+		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
 	}
 }
 
@@ -295,11 +295,11 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 			g.applyCommitted(m)
 		}
 	}
-	g.reportInstalled()
+	g.reportSnapshotInstalled()
 }
 
-// Retry repeats the calls to the state machine that returned ErrPending.
-func (g *Group) Retry() {
+// RetryPendingCalls repeats the calls to the state machine that returned ErrPending.
+func (g *Group) RetryPendingCalls() {
 	list := g.retries
 	g.retries = nil
 	for _, again := range list {
@@ -310,9 +310,9 @@ func (g *Group) Retry() {
 	g.scheduleWork()
 }
 
-// reportInstalled informs etcd/raft that the state machine has installed a snapshot. etcd/raft accepts a snapshot
-// only in a message from the leader, so reportInstalled constructs such a message.
-func (g *Group) reportInstalled() {
+// reportSnapshotInstalled informs etcd/raft that the state machine has installed a snapshot. etcd/raft accepts a
+// snapshot only in a message from the leader, so reportSnapshotInstalled constructs such a message.
+func (g *Group) reportSnapshotInstalled() {
 	if g.err != nil {
 		return
 	}

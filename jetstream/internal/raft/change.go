@@ -26,7 +26,7 @@ func (g *Group) SetDesiredServers(servers []string) {
 		return
 	}
 	g.desiredServers = slices.Clone(servers)
-	g.wake()
+	g.unquiesce()
 	g.scheduleWork()
 }
 
@@ -67,7 +67,7 @@ func (g *Group) advanceMembership() {
 		wanted = append(wanted, m.ID)
 		switch {
 		case m.Role&Learner == 0:
-		case g.isSilent(m):
+		case g.isLearnerUnresponsive(m):
 			absent = true
 		case !g.isCaughtUp(m.ID):
 			// Wait for this learner to catch up before making any further change.
@@ -79,7 +79,7 @@ func (g *Group) advanceMembership() {
 	// Remove no member until all desired servers respond, but promote learners if the group has too few voters.
 	if absent {
 		if len(promote) > 0 && g.members.countVoters() < len(g.desiredServers) {
-			g.proposeVoters(promote, nil)
+			g.proposeVoterChange(promote, nil)
 		}
 		return
 	}
@@ -91,10 +91,10 @@ func (g *Group) advanceMembership() {
 	}
 	switch {
 	case len(promote)+len(remove) > 0:
-		g.proposeVoters(promote, remove)
+		g.proposeVoterChange(promote, remove)
 	// The leader's own server is no longer desired. Transfer leadership, so that the next leader removes this member.
 	case !slices.Contains(wanted, g.id):
-		if r, ok := g.machine.(Transferrer); ok {
+		if r, ok := g.machine.(LeadershipTransferPreparer); ok {
 			r.PrepareTransfer()
 		} else {
 			_ = g.TransferLeadership("")
@@ -107,7 +107,7 @@ func (g *Group) advanceMembership() {
 // Without this call it would stay in the joint configuration.
 func (g *Group) leaveJointConfig() {
 	if g.members.isJoint() && g.applied == g.lastIndex && g.transferTicksLeft == 0 {
-		g.proposeChange(&pb.ConfChangeV2{})
+		g.proposeConfChange(&pb.ConfChangeV2{})
 	}
 }
 
@@ -115,7 +115,7 @@ func (g *Group) leaveJointConfig() {
 // change must wait until they do. If it did not wait, the next change or a lost disk might leave the group unable to
 // elect a leader.
 func (g *Group) votersHaveLastChange() bool {
-	at := g.log.Base().Index
+	at := g.log.LastCompacted().Index
 	if n := len(g.changes); n > 0 {
 		at = g.changes[n-1].index
 	}
@@ -146,9 +146,9 @@ func (g *Group) isCaughtUp(id uint64) (ok bool) {
 // learner can be silent even though its server is up, if the server cannot open the state machine.
 const learnerTimeoutTicks = 10
 
-// isSilent reports whether a learner is unreachable, or has sent nothing for learnerTimeoutTicks. If no message from
-// the learner is on record, the silence is measured from the first call of isSilent.
-func (g *Group) isSilent(m *Member) bool {
+// isLearnerUnresponsive reports whether a learner is unreachable, or has sent nothing for learnerTimeoutTicks. If no
+// message from the learner is on record, the silence is measured from the first call of isLearnerUnresponsive.
+func (g *Group) isLearnerUnresponsive(m *Member) bool {
 	if _, known := g.learnerSeenAt[m.ID]; !known {
 		g.markLearnerSeen(m.ID)
 	}
@@ -166,14 +166,14 @@ func (g *Group) markLearnerSeen(id uint64) {
 // addLearner proposes to add a member as a learner.
 func (g *Group) addLearner(m Member) {
 	added := members{highestID: m.ID, list: []Member{m}}
-	g.proposeChange(&pb.ConfChangeV2{
+	g.proposeConfChange(&pb.ConfChangeV2{
 		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: &m.ID}},
 		Context: appendMembers(nil, &added),
 	})
 }
 
-// proposeVoters proposes to promote some members and to remove others, in one change.
-func (g *Group) proposeVoters(promote, remove []uint64) {
+// proposeVoterChange proposes to promote some members and to remove others, in one change.
+func (g *Group) proposeVoterChange(promote, remove []uint64) {
 	c := &pb.ConfChangeV2{}
 	for _, id := range promote {
 		c.Changes = append(c.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeAddNode.Enum(), NodeId: &id})
@@ -181,18 +181,18 @@ func (g *Group) proposeVoters(promote, remove []uint64) {
 	for _, id := range remove {
 		c.Changes = append(c.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &id})
 	}
-	g.proposeChange(c)
+	g.proposeConfChange(c)
 }
 
-func (g *Group) proposeChange(c *pb.ConfChangeV2) {
+func (g *Group) proposeConfChange(c *pb.ConfChangeV2) {
 	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
 	// The last entry is now the change. If etcd/raft refused the change, it is an empty entry instead.
 	g.proposedChangeIndex = g.lastIndex
 }
 
-// applyChange applies a committed membership change.
-func (g *Group) applyChange(e *pb.Entry) error {
+// applyConfChange applies a committed membership change.
+func (g *Group) applyConfChange(e *pb.Entry) error {
 	var c pb.ConfChangeV2
 	if err := proto.Unmarshal(e.GetData(), &c); err != nil {
 		return fmt.Errorf("change of members: %w", err)
@@ -226,7 +226,7 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	// If the new membership lacks this member, this member was removed. The exception is an ID above highestID: such a
 	// member is new, and the entry that adds it comes later in the log.
 	if m.find(g.id) == nil && g.id <= m.highestID {
-		g.end(ErrRemoved)
+		g.stopLocally(ErrRemoved)
 		return nil
 	}
 	// Persist the commit index. After a restart, etcd/raft derives the membership from the entries that it knows to be
@@ -268,7 +268,7 @@ func (g *Group) TransferLeadership(server string) error {
 	if best == 0 {
 		return fmt.Errorf("group %s: no server to transfer leadership to", g.name)
 	}
-	g.wake()
+	g.unquiesce()
 	g.successor, g.transferTicksLeft, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
 	g.scheduleWork()
 	g.transferIfIdle()

@@ -42,7 +42,7 @@
 //     that was removed.
 //   - The log is compacted only up to the index that the state machine reports as on disk (CompactLog).
 //   - A panic in etcd/raft ends only the affected group, with an error. So does a failure of a state
-//     machine; Restart opens the group again from the journal.
+//     machine; RestartGroup opens the group again from the journal.
 //
 // # Simplifications
 //

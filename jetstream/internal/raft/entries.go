@@ -43,7 +43,7 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 	case len(g.uncommittedSizes) >= maxUncommittedEntries || g.uncommittedBytes >= maxUncommittedBytes:
 		return ErrTooManyUncommitted
 	}
-	g.wake()
+	g.unquiesce()
 	index := g.lastIndex + 1
 	data := encode(index)
 	if data == nil {
@@ -52,13 +52,13 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 	g.uncommittedSizes = append(g.uncommittedSizes, len(data))
 	g.uncommittedBytes += len(data)
 	if len(data) == 0 || len(data) > maxEntryBytes {
-		g.end(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
+		g.stopLocally(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
 		return g.err
 	}
 	g.callRaft(func() error { return g.node.Propose(data) })
 	g.processReady()
 	if g.leads && g.lastIndex != index {
-		g.end(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.lastIndex))
+		g.stopLocally(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.lastIndex))
 	}
 	return g.err
 }
@@ -149,7 +149,7 @@ func (g *Group) writeLog(m *pb.Message) {
 		h.nextBatch.groups = append(h.nextBatch.groups, g)
 	}
 	if err != nil {
-		g.end(fmt.Errorf("group %s: %w", g.name, err))
+		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
 		return
 	}
 	for _, r := range m.GetResponses() {
@@ -183,7 +183,7 @@ func (g *Group) stepRaft(m *pb.Message) {
 		return nil
 	})
 	if len(g.timed) > 0 {
-		g.timeAck(m)
+		g.recordAckTiming(m)
 	}
 	g.scheduleWork()
 }
@@ -198,7 +198,7 @@ func (g *Group) applyCommitted(m *pb.Message) {
 		g.applied = e.GetIndex()
 		err := g.applyEntry(e)
 		if err != nil {
-			g.end(fmt.Errorf("group %s, entry %d: %w", g.name, e.GetIndex(), err))
+			g.stopLocally(fmt.Errorf("group %s, entry %d: %w", g.name, e.GetIndex(), err))
 		}
 		if g.err != nil {
 			return
@@ -214,7 +214,7 @@ func (g *Group) applyCommitted(m *pb.Message) {
 
 func (g *Group) applyEntry(e *pb.Entry) error {
 	if e.GetType() != pb.EntryNormal {
-		return g.applyChange(e)
+		return g.applyConfChange(e)
 	}
 	index := e.GetIndex()
 	switch {
@@ -252,7 +252,7 @@ func (g *Group) send(m *pb.Message) {
 		return
 	}
 	if m.GetType() == pb.MsgSnap {
-		first := g.log.Base().Index + 1
+		first := g.log.LastCompacted().Index + 1
 		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
 	}
 	x := &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
@@ -295,7 +295,7 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 // instead.
 func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())
-	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.resetPending {
+	if g.err != nil || index <= g.log.LastCompacted().Index || g.recovery != nil && g.recovery.resetPending {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)

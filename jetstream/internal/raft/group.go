@@ -87,8 +87,8 @@ type membershipChange struct {
 	members members
 }
 
-// Leads reports whether this server leads the group.
-func (g *Group) Leads() bool { return g.leads }
+// IsLeader reports whether this server leads the group.
+func (g *Group) IsLeader() bool { return g.leads }
 
 // Leader returns the name of the leader's server, or "" if no leader is known.
 func (g *Group) Leader() string { return g.leader }
@@ -171,8 +171,8 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	return g, g.start()
 }
 
-// Restart reopens a group whose log is already in the journal.
-func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
+// RestartGroup reopens a group whose log is already in the journal.
+func (h *Host) RestartGroup(name string, machine StateMachine) (*Group, error) {
 	l := h.opt.Journal.Log(name)
 	if h.err != nil || l == nil || !validGroupName(name) || h.Group(name) != nil {
 		return nil, errors.Join(fmt.Errorf("restart group %q: it is unknown or already open", name), h.err)
@@ -231,7 +231,7 @@ func (h *Host) newGroup(name string, machine StateMachine, s persistentState) (*
 // start opens the Raft node at the last compacted entry. When the log is replayed, entries that the state machine
 // already contains are skipped, except for membership changes.
 func (g *Group) start() error {
-	base := g.log.Base()
+	base := g.log.LastCompacted()
 	g.applied, g.lastIndex, g.members = base.Index, g.log.Last().Index, g.saved.members
 	if g.saved.recovering {
 		g.recovery = &recovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
@@ -245,7 +245,7 @@ func (g *Group) start() error {
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
 			AsyncStorageWrites: true, MaxSizePerMsg: frameFlushBytes, MaxCommittedSizePerReady: maxUncommittedBytes,
 			MaxInflightMsgs: maxUncommittedEntries, MaxInflightBytes: 4 * frameFlushBytes, CheckQuorum: true, PreVote: true,
-			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: logger{},
+			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: discardLogger{},
 		})
 		g.node = node
 		return err
@@ -273,7 +273,7 @@ func (g *Group) callRaft(f func() error) {
 	}
 	defer func() {
 		if r := recover(); r != nil {
-			g.end(fmt.Errorf("group %s: %v", g.name, r))
+			g.stopLocally(fmt.Errorf("group %s: %v", g.name, r))
 		}
 	}()
 	if err := f(); err != nil && g.node == nil {
@@ -281,10 +281,10 @@ func (g *Group) callRaft(f func() error) {
 	}
 }
 
-// end stops the group on this server. The log is normally kept. If the member was removed from the group, the log is
-// emptied, and records only the member's ID and its removal. If the error is ErrDroppedByRescue, the log is kept until
-// AbandonMember is called.
-func (g *Group) end(err error) {
+// stopLocally stops the group on this server. The log is normally kept. If the member was removed from the group, the
+// log is emptied, and records only the member's ID and its removal. If the error is ErrDroppedByRescue, the log is kept
+// until AbandonMember is called.
+func (g *Group) stopLocally(err error) {
 	if g.err != nil {
 		return
 	}

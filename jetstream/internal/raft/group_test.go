@@ -79,7 +79,7 @@ func (w *world) deliverUntilIdle(t *testing.T) {
 // leader returns the server that leads a group, nil if none does.
 func (w *world) leader(i int) *server {
 	for _, s := range w.servers {
-		if s.host != nil && s.host.Group(groupName(i)) != nil && s.host.Group(groupName(i)).Leads() {
+		if s.host != nil && s.host.Group(groupName(i)) != nil && s.host.Group(groupName(i)).IsLeader() {
 			return s
 		}
 	}
@@ -297,8 +297,8 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := h.Work()
-		if want := size < maxQuickBatchBytes; b.IsQuick() != want {
-			t.Errorf("IsQuick with an entry of %d bytes = %v, want %v", size, !want, want)
+		if want := size < maxQuickBatchBytes; b.CanWriteInline() != want {
+			t.Errorf("CanWriteInline with an entry of %d bytes = %v, want %v", size, !want, want)
 		}
 		h.FinishWrite(b, b.Write())
 	}
@@ -543,7 +543,7 @@ func TestFailedStateMachine(t *testing.T) {
 	if s.host.Group(groupName(1)) == nil || s.host.Err() != nil {
 		t.Error("it did not end alone")
 	}
-	if _, err := s.host.Restart(groupName(0), w.newMachine(s, 0, s.machines[0].committedState)); err != nil {
+	if _, err := s.host.RestartGroup(groupName(0), w.newMachine(s, 0, s.machines[0].committedState)); err != nil {
 		t.Fatal(err)
 	}
 	w.tickUntil(t, "quiesced with everything", w.hasConverged)
@@ -567,12 +567,12 @@ func TestLogIsKeptForLaggingReplicas(t *testing.T) {
 		}
 	}
 	w.deliverUntilIdle(t)
-	if err := g.CompactLog(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
-		t.Fatalf("the log of %d entries begins behind %d, the replica has %d: %v", g.applied, g.log.Base().Index, has, err)
+	if err := g.CompactLog(g.applied); err != nil || g.applied != has+10 || g.log.LastCompacted().Index != has {
+		t.Fatalf("the log of %d entries begins behind %d, the replica has %d: %v", g.applied, g.log.LastCompacted().Index, has, err)
 	}
 	leader.host.MarkUnreachable(w.servers[slow].name)
-	if err := g.CompactLog(g.applied); err != nil || g.log.Base().Index != g.applied {
-		t.Errorf("the log of %d entries begins behind %d: %v", g.applied, g.log.Base().Index, err)
+	if err := g.CompactLog(g.applied); err != nil || g.log.LastCompacted().Index != g.applied {
+		t.Errorf("the log of %d entries begins behind %d: %v", g.applied, g.log.LastCompacted().Index, err)
 	}
 }
 

@@ -100,13 +100,13 @@ func (b *Batch) Write() error { return b.journal.Write() }
 // maxQuickBatchBytes is the size up to which a batch counts as quick to write.
 const maxQuickBatchBytes = 256 << 10
 
-// IsQuick reports whether the batch is small and needs no sync. Write any other batch on a separate goroutine. Writing
-// it on the host's goroutine would delay the heartbeats of all groups.
-func (b *Batch) IsQuick() bool {
+// CanWriteInline reports whether the batch is small and needs no sync. Write any other batch on a separate goroutine.
+// Writing it on the host's goroutine would delay the heartbeats of all groups.
+func (b *Batch) CanWriteInline() bool {
 	return !b.journal.WaitsForDisk() && b.journal.Bytes() <= maxQuickBatchBytes
 }
 
-// Open creates a Host on a journal. It does not open the groups in the journal; call Restart for each. Open also
+// Open creates a Host on a journal. It does not open the groups in the journal; call RestartGroup for each. Open also
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
@@ -145,7 +145,7 @@ func (h *Host) startRun() error {
 	if err := b.Write(); err != nil {
 		return err
 	}
-	j.Finish(b)
+	j.FinishBatch(b)
 	return nil
 }
 
@@ -159,14 +159,14 @@ func randomID() uint64 {
 // Err returns the error that stopped the host, or nil if it is still running.
 func (h *Host) Err() error { return h.err }
 
-// fail ends all groups on this server.
-func (h *Host) fail(err error) {
+// failAllGroups ends all groups on this server.
+func (h *Host) failAllGroups(err error) {
 	if h.err != nil {
 		return
 	}
 	h.err = err
 	for _, g := range slices.Clone(h.groups) {
-		g.end(err)
+		g.stopLocally(err)
 	}
 }
 
@@ -213,18 +213,18 @@ func (h *Host) WasRemovedFrom(name string) bool {
 // ErrClosed is the error with which a group ends when Host.Close is called.
 var ErrClosed = errors.New("group was closed on this server")
 
-// Close stops a group on this server without giving up the server's membership. Restart opens the group again.
+// Close stops a group on this server without giving up the server's membership. RestartGroup opens the group again.
 func (h *Host) Close(name string) {
 	if g := h.Group(name); g != nil {
-		g.end(ErrClosed)
+		g.stopLocally(ErrClosed)
 	}
 }
 
-// Forget removes a group's log from the journal, after the group was deleted on all servers. From then on
+// RemoveGroupLog removes a group's log from the journal, after the group was deleted on all servers. From then on
 // Options.Join must refuse the group.
-func (h *Host) Forget(name string) {
+func (h *Host) RemoveGroupLog(name string) {
 	if g := h.Group(name); g != nil {
-		g.end(ErrRemoved)
+		g.stopLocally(ErrRemoved)
 	}
 	if validGroupName(name) {
 		h.opt.Journal.Remove(name)
@@ -292,7 +292,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 		switch {
 		case x.kind == partVerifyPosition:
 			if !h.containsPosition(x.positionToVerify) {
-				h.fail(ErrJournalReverted)
+				h.failAllGroups(ErrJournalReverted)
 				return nil
 			}
 			h.send(p, &framePart{kind: partPositionVerified, positionToVerify: x.positionToVerify})
@@ -321,7 +321,7 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 		h.applyRename(p)
 	}
 	if p.unreachable || before != now.disk {
-		h.handleServerBack(p)
+		h.handleServerReachable(p)
 	}
 }
 
@@ -387,10 +387,10 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		}
 	}
 	if err != nil {
-		h.fail(fmt.Errorf("write the groups' journal: %w", err))
+		h.failAllGroups(fmt.Errorf("write the groups' journal: %w", err))
 		return
 	}
-	h.opt.Journal.Finish(b.journal)
+	h.opt.Journal.FinishBatch(b.journal)
 	// Advance self.seq, the journal position that this server reports to others. Count only synced records of groups. A
 	// batch that only stores peerPositions leaves self.seq unchanged.
 	h.selfSeqIsStale = h.selfSeqIsStale || len(b.groups) > 0

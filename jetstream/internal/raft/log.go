@@ -82,7 +82,7 @@ type storage struct{ *Group }
 // InitialState implements etcdraft.Storage.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	// The state machine may be ahead of the saved commit index.
-	commit := min(max(s.saved.commit, s.log.Base().Index, s.machineIndex), s.log.Last().Index)
+	commit := min(max(s.saved.commit, s.log.LastCompacted().Index, s.machineIndex), s.log.Last().Index)
 	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
 }
 
@@ -106,7 +106,7 @@ func (s storage) Term(i uint64) (uint64, error) {
 	if term, ok := s.log.Term(i); ok {
 		return term, nil
 	}
-	if i < s.log.Base().Index {
+	if i < s.log.LastCompacted().Index {
 		return 0, etcdraft.ErrCompacted
 	}
 	return 0, etcdraft.ErrUnavailable
@@ -116,7 +116,7 @@ func (s storage) Term(i uint64) (uint64, error) {
 func (s storage) LastIndex() (uint64, error) { return s.log.Last().Index, nil }
 
 // FirstIndex implements etcdraft.Storage.
-func (s storage) FirstIndex() (uint64, error) { return s.log.Base().Index + 1, nil }
+func (s storage) FirstIndex() (uint64, error) { return s.log.LastCompacted().Index + 1, nil }
 
 // Snapshot implements etcdraft.Storage. The snapshot contains only metadata; the receiving replica requests the data
 // separately (catchup.go).
@@ -141,19 +141,19 @@ func fromRaftEntry(e *pb.Entry) journal.Entry {
 	return journal.Entry{LogPosition: journal.LogPosition{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 
-// logger discards etcd/raft's log lines. Its Fatal and Panic methods panic, which ends only the affected group; see
-// Group.callRaft.
-type logger struct{}
+// discardLogger discards etcd/raft's log lines. Its Fatal and Panic methods panic, which ends only the affected group;
+// see Group.callRaft.
+type discardLogger struct{}
 
-func (logger) Debug(...any)              {}
-func (logger) Debugf(string, ...any)     {}
-func (logger) Info(...any)               {}
-func (logger) Infof(string, ...any)      {}
-func (logger) Warning(...any)            {}
-func (logger) Warningf(string, ...any)   {}
-func (logger) Error(...any)              {}
-func (logger) Errorf(string, ...any)     {}
-func (logger) Fatal(v ...any)            { panic(fmt.Sprint(v...)) }
-func (logger) Fatalf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }
-func (logger) Panic(v ...any)            { panic(fmt.Sprint(v...)) }
-func (logger) Panicf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }
+func (discardLogger) Debug(...any)              {}
+func (discardLogger) Debugf(string, ...any)     {}
+func (discardLogger) Info(...any)               {}
+func (discardLogger) Infof(string, ...any)      {}
+func (discardLogger) Warning(...any)            {}
+func (discardLogger) Warningf(string, ...any)   {}
+func (discardLogger) Error(...any)              {}
+func (discardLogger) Errorf(string, ...any)     {}
+func (discardLogger) Fatal(v ...any)            { panic(fmt.Sprint(v...)) }
+func (discardLogger) Fatalf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }
+func (discardLogger) Panic(v ...any)            { panic(fmt.Sprint(v...)) }
+func (discardLogger) Panicf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }

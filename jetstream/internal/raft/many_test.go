@@ -53,7 +53,7 @@ func (c *manyGroups) makeMachine(s *server, name string) *machine {
 // findLeader returns the member that leads a group, nil if none does.
 func (c *manyGroups) findLeader(name string) *Group {
 	for _, s := range c.servers[:3] {
-		if s.host != nil && s.host.Group(name).Leads() {
+		if s.host != nil && s.host.Group(name).IsLeader() {
 			return s.host.Group(name)
 		}
 	}
@@ -159,7 +159,7 @@ func TestSnapshotPartsInFlightAreLimited(t *testing.T) {
 		c.deliverUntilIdle(t)
 	}
 	for _, name := range c.names {
-		if g := c.findLeader(name); g.CompactLog(g.applied) != nil || g.log.Base().Index != g.applied {
+		if g := c.findLeader(name); g.CompactLog(g.applied) != nil || g.log.LastCompacted().Index != g.applied {
 			t.Fatalf("the log of %s is not compacted", name)
 		}
 	}

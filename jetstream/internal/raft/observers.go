@@ -14,7 +14,7 @@ func (g *Group) SetDesiredObservers(servers []string) {
 		return
 	}
 	g.desiredObservers = slices.Clone(servers)
-	g.wake()
+	g.unquiesce()
 	g.scheduleWork()
 }
 
@@ -35,7 +35,7 @@ func (g *Group) advanceObservers() bool {
 			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})
 			return true
 		case m != nil && m.Role&Voter != 0 && m.ID != g.id && g.hasMajorityWithout(m.ID):
-			g.proposeChange(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(m.ID)}}})
+			g.proposeConfChange(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(m.ID)}}})
 			return true
 		}
 	}

@@ -133,7 +133,7 @@ func (h *Host) confirmPeerJournal(p *peer, now, known journalPosition) {
 	h.peerPositionsChanged = true
 	// The server has restarted, so it no longer leads any group.
 	h.handleServerLost(p)
-	h.handleServerBack(p)
+	h.handleServerReachable(p)
 }
 
 // writePeerPositions adds the journal positions of the other servers to the next batch, if they have changed.
@@ -147,7 +147,7 @@ func (h *Host) writePeerPositions() {
 		b = appendJournalPosition(b, m)
 	}
 	if err := h.peerPositionsLog.Compact(0, b); err != nil {
-		h.fail(err)
+		h.failAllGroups(err)
 	}
 }
 
@@ -225,13 +225,13 @@ func (h *Host) handleServerLost(p *peer) {
 	}
 }
 
-// handleServerBack marks the server p as reachable again. The members on p may have missed entries, so it wakes those
-// of their groups that the local server leads.
-func (h *Host) handleServerBack(p *peer) {
+// handleServerReachable marks the server p as reachable again. The members on p may have missed entries, so it wakes
+// those of their groups that the local server leads.
+func (h *Host) handleServerReachable(p *peer) {
 	p.unreachable, p.silentTicks = false, 0
 	for _, g := range h.groups {
 		if g.leads && g.hasServer(p.name) {
-			g.wake()
+			g.unquiesce()
 		}
 	}
 }

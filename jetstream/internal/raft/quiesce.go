@@ -76,7 +76,7 @@ func (g *Group) tickTransfer() {
 	// If etcd/raft has not aborted the transfer yet, check again at the next tick.
 	if g.node.BasicStatus().LeadTransferee != etcdraft.None {
 		g.transferTicksLeft = 1
-	} else if r, ok := g.machine.(Transferrer); ok {
+	} else if r, ok := g.machine.(LeadershipTransferPreparer); ok {
 		r.CancelTransfer()
 	}
 }
@@ -138,8 +138,8 @@ func (g *Group) quiesceWithLeader(x *framePart) {
 	}
 }
 
-// wake resumes ticking a quiesced group.
-func (g *Group) wake() {
+// unquiesce resumes ticking a quiesced group.
+func (g *Group) unquiesce() {
 	if g.quiesced && g.err == nil {
 		g.quiesced, g.idleTicks = false, 0
 		g.host.awake = append(g.host.awake, g)
@@ -170,7 +170,7 @@ func (g *Group) handleServerLost(server string) {
 	if !g.hasServer(server) || g.err != nil {
 		return
 	}
-	g.wake()
+	g.unquiesce()
 	leader := g.members.find(g.node.BasicStatus().Lead)
 	if leader == nil || leader.Server != server || leader.ID == g.id {
 		return
@@ -229,19 +229,19 @@ func (g *Group) receivePart(p *peer, x *framePart) {
 			// This is a late response to a heartbeat from before the group quiesced, and must not wake the group.
 			return
 		}
-		g.wake()
+		g.unquiesce()
 		g.receiveMessage(p, x.message)
 	case partQuiesce:
 		g.quiesceWithLeader(x)
 	case partRemoved:
-		g.end(ErrRemoved)
+		g.stopLocally(ErrRemoved)
 	case partRecovering:
-		g.wake()
+		g.unquiesce()
 		g.serveLogEndRequest(p, x)
 	case partLogEnd:
 		g.receiveLogEnd(x)
 	case partSnapshotRequest:
-		g.wake()
+		g.unquiesce()
 		g.sendSnapshot(snapshotRequest{from: p, part: *x, deadlineTick: g.host.ticks + snapshotTimeoutTicks}, g.applied)
 	case partSnapshot:
 		g.receiveSnapshot(x)
@@ -276,7 +276,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		if m.GetCommit() > g.lastIndex && m.GetTerm() >= g.node.BasicStatus().GetTerm() {
 			// The leader's commit index shows that this member once acknowledged entries that are missing from its
 			// log.
-			g.host.fail(ErrJournalReverted)
+			g.host.failAllGroups(ErrJournalReverted)
 			return
 		}
 	}

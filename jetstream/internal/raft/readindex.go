@@ -21,7 +21,7 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 	if !g.host.opt.PeersAreUpgraded() {
 		return 0, nil
 	}
-	g.wake()
+	g.unquiesce()
 	g.lastReadRequested++
 	g.submitReadIndex()
 	return g.lastReadRequested, g.err

@@ -75,7 +75,7 @@ func (h *Host) beginRecovery() (err error) {
 			l := h.opt.Journal.Log(name)
 			s, err := parsePersistentState(l.State())
 			if err != nil {
-				continue // Restart reports the error
+				continue // RestartGroup reports the error
 			}
 			s.recovering = true
 			l.SetState(appendPersistentState(nil, &s))
@@ -94,9 +94,9 @@ func (h *Host) beginRecovery() (err error) {
 // been lost.
 func (h *Host) MayHaveLostEntries() bool { return h.mayHaveLostPower }
 
-// EndRun records that the server is shutting down cleanly, with everything on disk, so that the next startup does not
-// suspect a power failure. No method may be called afterwards.
-func (h *Host) EndRun() error {
+// RecordCleanShutdown records that the server is shutting down cleanly, with everything on disk, so that the next
+// startup does not suspect a power failure. No method may be called afterwards.
+func (h *Host) RecordCleanShutdown() error {
 	if h.err != nil || h.batchBeingWritten != nil || len(h.bootLog.State()) == 0 {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (h *Host) EndRun() error {
 	if err := b.Write(); err != nil {
 		return fmt.Errorf("end groups: %w", err)
 	}
-	h.opt.Journal.Finish(b)
+	h.opt.Journal.FinishBatch(b)
 	return nil
 }
 
@@ -375,7 +375,7 @@ func (g *Group) receiveLogEnd(x *framePart) {
 func (g *Group) resetLogAndReopen(at journal.LogPosition, machineIndex uint64) {
 	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, machineIndex, true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
-		g.end(fmt.Errorf("group %s: %w", g.name, err))
+		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
 		return
 	}
 	g.host.nextBatch.groupsToReopen = append(g.host.nextBatch.groupsToReopen, g)

@@ -39,7 +39,7 @@ func (h *Host) renameMembers() {
 	h.namesChanged = false
 	for _, g := range h.groups {
 		if h.updateServerNames(&g.members) {
-			g.wake()
+			g.unquiesce()
 		}
 	}
 }

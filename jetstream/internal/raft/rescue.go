@@ -70,10 +70,10 @@ func (h *Host) Rescue(name string) error {
 	return nil
 }
 
-// LostPartner returns the name of the other voter's server if the group has exactly two voters and the other voter is
-// lost. Otherwise it returns "". In such a group both voters are needed to commit an entry, so this member has every
+// LostOtherVoter returns the name of the other voter's server if the group has exactly two voters and the other voter
+// is lost. Otherwise it returns "". In such a group both voters are needed to commit an entry, so this member has every
 // committed entry, and a Rescue loses nothing.
-func (g *Group) LostPartner() string {
+func (g *Group) LostOtherVoter() string {
 	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
 	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
 	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.recovery != nil || g.checkRescue() != nil || g.mayHaveMoreVoters() {
@@ -234,7 +234,7 @@ func (g *Group) endAfterRescue() {
 		}
 		from = list[len(list)-1].Index + 1
 	}
-	g.end(ErrDroppedByRescue)
+	g.stopLocally(ErrDroppedByRescue)
 }
 
 // AbandonMember records that this server has permanently discarded its state machine for the named group. The group

@@ -134,7 +134,7 @@ func TestTwoRescues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	leads := func(s *server) bool { g := s.host.Group(groupName(0)); return g != nil && g.Leads() }
+	leads := func(s *server) bool { g := s.host.Group(groupName(0)); return g != nil && g.IsLeader() }
 	w.tickUntil(t, "led twice", func() bool { return leads(w.servers[1]) && leads(w.servers[2]) })
 	w.partitioned = [simServers][simServers]bool{}
 	w.desiredServers[0] = []string{"N2", "N3"}

@@ -31,9 +31,9 @@ type StateMachine interface {
 	// transfer was left unfinished.
 	InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error)
 	// Snapshot and InstallSnapshot may run in the background, and return ErrPending meanwhile. Once the result is
-	// ready, Group.Retry repeats the call with the same arguments. The exception is Snapshot's call for the first part:
-	// the retry passes an empty request instead of nil. Snapshot must then use the snapshot from the first call, not
-	// take a new one.
+	// ready, Group.RetryPendingCalls repeats the call with the same arguments. The exception is Snapshot's call for the
+	// first part: the retry passes an empty request instead of nil. Snapshot must then use the snapshot from the first
+	// call, not take a new one.
 
 	// GroupEnded is called when the group has ended on this server, with the reason.
 	GroupEnded(err error)
@@ -45,8 +45,8 @@ type Replayer interface {
 	Replay(index uint64, entry []byte) error
 }
 
-// Transferrer is a state machine that needs to propose pending changes before leadership is transferred.
-type Transferrer interface {
+// LeadershipTransferPreparer is a state machine that needs to propose pending changes before leadership is transferred.
+type LeadershipTransferPreparer interface {
 	// PrepareTransfer is called when leadership should move to another server. When the state machine is ready, it
 	// must call Group.TransferLeadership.
 	PrepareTransfer()
@@ -62,9 +62,9 @@ type ReadIndexer interface {
 	ReadIndexConfirmed(request uint64)
 }
 
-// AsyncMachine is a state machine with its own goroutine. When the group calls one of its methods, it only queues the
-// call for that goroutine to handle.
-type AsyncMachine interface {
+// AsyncStateMachine is a state machine with its own goroutine. When the group calls one of its methods, it only queues
+// the call for that goroutine to handle.
+type AsyncStateMachine interface {
 	// Work handles the queued calls on the caller's goroutine, to avoid waking the state machine's own. It does so only
 	// if they are quick to handle and no other goroutine is handling them.
 	Work()

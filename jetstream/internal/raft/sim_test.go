@@ -176,7 +176,7 @@ func (w *world) start(n int) error {
 				if m := s.machines[i]; m != nil {
 					holds = m.committedState
 				}
-				g, err := s.host.Restart(name, w.newMachine(s, i, holds))
+				g, err := s.host.RestartGroup(name, w.newMachine(s, i, holds))
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
@@ -523,7 +523,7 @@ func (w *world) step() error {
 		err = s.host.opt.Journal.Maintain()
 	case k < 950:
 		for _, g := range slices.Clone(s.host.groups) {
-			g.Retry()
+			g.RetryPendingCalls()
 		}
 	case w.faultsPaused:
 	case k < 954:
@@ -553,7 +553,7 @@ func (w *world) injectFault(n int) error {
 			return nil // this server may have the only copy of an acknowledged entry
 		}
 		if w.acksBeforeSync && w.rng.IntN(3) == 0 { // it shuts down cleanly first
-			if err := s.host.EndRun(); err != nil {
+			if err := s.host.RecordCleanShutdown(); err != nil {
 				return err
 			}
 		}
@@ -662,7 +662,7 @@ func (w *world) String() string {
 			}
 			st := g.node.Status()
 			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, state machine %d; want %v, members %v; %+v; recovery %+v",
-				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.Base().Index, g.lastIndex, st.GetCommit(), g.applied,
+				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.LastCompacted().Index, g.lastIndex, st.GetCommit(), g.applied,
 				g.machineIndex, g.desiredServers, g.members.list, g.catchUp, g.recovery)
 		}
 	}

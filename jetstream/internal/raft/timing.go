@@ -23,9 +23,9 @@ func (g *Group) TimeEntry(index uint64, report func(written, committed time.Time
 	g.timed = append(g.timed, timedEntry{index: index, report: report})
 }
 
-// timeAck updates the timed entries after etcd/raft has processed m. The leader acknowledges its own writes with the
-// same kind of message as its followers.
-func (g *Group) timeAck(m *pb.Message) {
+// recordAckTiming updates the timed entries after etcd/raft has processed m. The leader acknowledges its own writes
+// with the same kind of message as its followers.
+func (g *Group) recordAckTiming(m *pb.Message) {
 	from := g.members.find(m.GetFrom())
 	if m.GetType() != pb.MsgAppResp || from == nil || g.err != nil {
 		return

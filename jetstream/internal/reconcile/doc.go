@@ -1,8 +1,8 @@
 // Package reconcile makes a server's local state of a stream match the stream's assignment in the meta group
 // (jetstream/internal/meta).
 //
-// Next chooses the next step. It is a pure function of the assignment and the local state and keeps no history, so a
-// step that was impossible or has failed is simply chosen again. Loop runs the steps, with backoff, until the local
+// NextStep chooses the next step. It is a pure function of the assignment and the local state and keeps no history, so
+// a step that was impossible or has failed is simply chosen again. Loop runs the steps, with backoff, until the local
 // state matches the assignment, and records the reason for any remaining mismatch. The steps themselves are
 // implemented in package jetstream.
 package reconcile

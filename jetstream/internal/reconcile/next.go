@@ -124,9 +124,9 @@ type Step struct {
 // dissolveDelay gives the most recently removed members time to learn of their removal from the group.
 const dissolveDelay = 200 * time.Millisecond
 
-// Next returns the next step for a stream. The want argument is the stream's assignment, or nil if there is none. A
+// NextStep returns the next step for a stream. The want argument is the stream's assignment, or nil if there is none. A
 // missing assignment never causes data to be deleted, because the meta group's files may have been lost.
-func Next(want *meta.Assignment, have *LocalState) Step {
+func NextStep(want *meta.Assignment, have *LocalState) Step {
 	deleted := want != nil && have.ID != "" && want.RecordsDeletionOf(have.ID)
 	switch {
 	case have.Unconfirmed && have.MetaCurrent:
@@ -217,7 +217,7 @@ func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
 	return Step{Wait, "it is open without a group, which another server bootstraps"}
 }
 
-// nextForReplica is Next for an open replica.
+// nextForReplica is NextStep for an open replica.
 func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step {
 	r := have.Replica
 	switch {

@@ -131,7 +131,7 @@ func TestNext(t *testing.T) {
 		{"alone as its move begins", newAssignment("G", 1, other), replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, MembershipDiff: "N2"}), Wait},
 	} {
 		c.have.Server = "N1"
-		if got := Next(c.want, &c.have); got.Action != c.next || (got.Reason == "") != (c.next == Done) {
+		if got := NextStep(c.want, &c.have); got.Action != c.next || (got.Reason == "") != (c.next == Done) {
 			t.Errorf("%s: %+v, want action %d", c.name, got, c.next)
 		}
 	}

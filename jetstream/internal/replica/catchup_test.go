@@ -36,7 +36,7 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 			}
 			return false
 		})
-		if _, err := x.replicas[2].Restart(); err != nil {
+		if _, err := x.replicas[2].RestartGroup(); err != nil {
 			t.Fatal(err)
 		}
 		<-begun

@@ -12,39 +12,39 @@ import (
 
 // Replicas that have applied the same entries should have the same content. If a bug or a memory fault changed a
 // follower, nobody would notice until it became the leader. So a leader writes a summary of its content
-// (catchup.Totals) into the log when it begins to lead, and then once a minute. Each follower compares those totals
-// with its own when it applies that entry. The majority is taken to be right: a replica that differs from the majority
-// is quarantined and replaced by a new one.
+// (catchup.ReplicaTotals) into the log when it begins to lead, and then once a minute. Each follower compares those
+// totals with its own when it applies that entry. The majority is taken to be right: a replica that differs from the
+// majority is quarantined and replaced by a new one.
 
-// difference records a mismatch between this replica's totals and the leader's.
-type difference struct {
+// totalsMismatch records a mismatch between this replica's totals and the leader's.
+type totalsMismatch struct {
 	stream.TotalsMismatch
 	leader   string    // the leader's server
 	deadline time.Time // when the other replicas should have finished their comparison
-	resolved bool      // judgeDifference has decided which replica to replace, if any
+	resolved bool      // compareTotalsWithVoters has decided which replica to replace, if any
 }
 
 // compareTimeout is how long a replica that found a mismatch waits for the other replicas to apply the same entry and
 // compare.
 const compareTimeout = 5 * time.Second
 
-// recordDifference checks whether err is a stream.TotalsMismatch. If so, it records the mismatch and returns nil. It
-// returns any other error unchanged.
-func (rep *Replica) recordDifference(err error) error {
+// recordTotalsMismatch checks whether err is a stream.TotalsMismatch. If so, it records the mismatch and returns nil.
+// It returns any other error unchanged.
+func (rep *Replica) recordTotalsMismatch(err error) error {
 	var d *stream.TotalsMismatch
 	if !errors.As(err, &d) {
 		return err
 	}
 	leader := rep.Leadership().Leader
-	rep.mismatch.Store(&difference{TotalsMismatch: *d, leader: leader, deadline: time.Now().Add(compareTimeout)})
+	rep.mismatch.Store(&totalsMismatch{TotalsMismatch: *d, leader: leader, deadline: time.Now().Add(compareTimeout)})
 	rep.warn("the local replica differs from that of the leader %s: it has %v, and the other %v", leader, d.Own, d.Leader)
 	return nil
 }
 
-// serveComparison handles a request from a replica that has found a mismatch with the leader. The request is one of two
-// kinds. It asks whether this replica's totals matched the leader's. Or it tells this replica that it differs from the
-// majority and must be replaced.
-func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
+// serveTotalsComparison handles a request from a replica that has found a mismatch with the leader. The request is one
+// of two kinds. It asks whether this replica's totals matched the leader's. Or it tells this replica that it differs
+// from the majority and must be replaced.
+func (rep *Replica) serveTotalsComparison(q *catchup.Request) *catchup.Response {
 	if q.Diverged {
 		rep.diverged.Store(true)
 		return &catchup.Response{}
@@ -59,11 +59,11 @@ func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 // only the stream's data is wrong, not the Raft log.
 func (rep *Replica) HasDiverged() bool { return rep.diverged.Load() }
 
-// resolveDifference arranges for a replica that differs from the majority to be replaced. It is called periodically,
-// always from the same goroutine.
-func (rep *Replica) resolveDifference() {
+// resolveTotalsMismatch arranges for a replica that differs from the majority to be replaced. It is called
+// periodically, always from the same goroutine.
+func (rep *Replica) resolveTotalsMismatch() {
 	if d := rep.mismatch.Load(); d != nil && !d.resolved && time.Now().After(d.deadline) {
-		rep.judgeDifference(d)
+		rep.compareTotalsWithVoters(d)
 	}
 	switch {
 	case !rep.diverged.Load() || rep.droppedByRescue.Load():
@@ -76,9 +76,9 @@ func (rep *Replica) resolveDifference() {
 	}
 }
 
-// judgeDifference asks the other voters for their totals, to decide whether this replica or the leader differs from
-// the majority.
-func (rep *Replica) judgeDifference(d *difference) {
+// compareTotalsWithVoters asks the other voters for their totals, to decide whether this replica or the leader differs
+// from the majority.
+func (rep *Replica) compareTotalsWithVoters(d *totalsMismatch) {
 	// Count the voters whose totals equal the leader's (asLeader) or this replica's (asThis). The leader and this
 	// replica are counted from the start.
 	voters, asLeader, asThis, silent := 2, 1, 1, 0
@@ -120,8 +120,8 @@ func (rep *Replica) warn(format string, v ...any) {
 	s.Env.Log.Warnf("JetStream stream '%s > %s': %s", s.Env.Account.Name(), s.Name, fmt.Sprintf(format, v...))
 }
 
-// CompareWithFollowers makes the followers compare their totals (catchup.Totals) with those of this replica, to detect a replica
-// that has diverged. It does nothing unless this replica leads.
+// CompareWithFollowers makes the followers compare their totals (catchup.ReplicaTotals) with those of this replica, to
+// detect a replica that has diverged. It does nothing unless this replica leads.
 func (rep *Replica) CompareWithFollowers() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
 		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)

@@ -27,7 +27,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 				t.Fatal(err)
 			}
 			x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-			if !x.replicas[0].AwaitLeading(10 * time.Second) {
+			if !x.replicas[0].AwaitLeadership(10 * time.Second) {
 				t.Fatal("the first server does not lead")
 			}
 			for n := range 20 {
@@ -63,7 +63,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 				x.registries[i].Remove(x.replicas[i])
 				x.removeMessageOnDisk(i, 7)
 				x.start(i)
-				if found, err := x.replicas[i].Restart(); err != nil || !found {
+				if found, err := x.replicas[i].RestartGroup(); err != nil || !found {
 					t.Fatalf("the replica does not continue: %v", err)
 				}
 				x.replicas[i].opt.OnRemoved = func() { replaced[i] = true }

@@ -17,36 +17,36 @@ const (
 	erasePause = 3 * time.Second
 )
 
-// erasures tracks messages that were erased from their streams, but whose content may still be in the journal.
-type erasures struct {
+// pendingErasures tracks messages that were erased from their streams, but whose content may still be in the journal.
+type pendingErasures struct {
 	pending   map[*Replica]uint64 // the log index of each replica's pending erasure
 	nextCheck time.Time           // when to check for erasures next
 }
 
-// expungeIfDue calls expunge if the next check for erasures is due. The caller must hold r.saveMu.
-func (r *Registry) expungeIfDue() {
+// eraseFromJournalIfDue calls expunge if the next check for erasures is due. The caller must hold r.saveMu.
+func (r *Registry) eraseFromJournalIfDue() {
 	e := &r.erasures
 	if time.Now().Before(e.nextCheck) {
 		return
 	}
-	if e.nextCheck = time.Now().Add(eraseCheckInterval - saveCheckInterval/2); r.expunge() {
+	if e.nextCheck = time.Now().Add(eraseCheckInterval - saveCheckInterval/2); r.eraseFromJournal() {
 		e.nextCheck = time.Now().Add(erasePause)
 	}
 }
 
-// expungeNow tries to remove erased messages from the journal, without waiting for the next periodic check.
-func (r *Registry) expungeNow() {
+// eraseFromJournalNow tries to remove erased messages from the journal, without waiting for the next periodic check.
+func (r *Registry) eraseFromJournalNow() {
 	r.saveMu.Lock()
 	defer r.saveMu.Unlock()
-	r.expunge()
+	r.eraseFromJournal()
 }
 
-// expunge tries to remove each replica's erased messages from the journal, and reports whether any replica had such
-// messages. For each replica it finishes the pending erasure before it starts a later one. Always switching to the
+// eraseFromJournal tries to remove each replica's erased messages from the journal, and reports whether any replica had
+// such messages. For each replica it finishes the pending erasure before it starts a later one. Always switching to the
 // latest erasure might finish none, because a busy stream's newest entries cannot be compacted.
-func (r *Registry) expunge() (found bool) {
+func (r *Registry) eraseFromJournal() (found bool) {
 	e := &r.erasures
-	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.OfStream(rep.Stream) != rep })
+	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.FindByStream(rep.Stream) != rep })
 	for _, rep := range r.All() {
 		index := e.pending[rep]
 		if index == 0 {
@@ -56,7 +56,7 @@ func (r *Registry) expunge() (found bool) {
 			continue
 		}
 		found = true
-		if rep.expunge(index) {
+		if rep.scheduleJournalErasure(index) {
 			delete(e.pending, rep)
 			continue
 		}
@@ -68,15 +68,15 @@ func (r *Registry) expunge() (found bool) {
 	return found
 }
 
-// expunge saves the replica and schedules the entries up to index for removal from the journal. It returns false if
-// that is not possible yet, for example because this replica is the leader and a reachable follower still needs the
-// entries.
-func (rep *Replica) expunge(index uint64) (done bool) {
+// scheduleJournalErasure saves the replica and schedules the entries up to index for removal from the journal. It
+// returns false if that is not possible yet, for example because this replica is the leader and a reachable follower
+// still needs the entries.
+func (rep *Replica) scheduleJournalErasure(index uint64) (done bool) {
 	if err := rep.saveIfChanged(); err != nil {
 		rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 		return false
 	}
 	// This call runs after the log compaction that saveIfChanged has queued.
-	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) })
+	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.ScheduleErasure(index) })
 	return done
 }

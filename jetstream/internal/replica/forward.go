@@ -13,31 +13,31 @@ import (
 
 // newForwarding returns the state for a new leadership transfer. Each buffer is limited to half the size of the
 // stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
-func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
+func (rep *Replica) newForwarding(id uint64, isLeader bool) *transferState {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &forwarding{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
+	return &transferState{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
-// closeGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if this
-// replica does not lead. It runs on the stream's goroutine.
-func (rep *Replica) closeGate(r *forwarding) (term uint64) {
+// closePublishGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if
+// this replica does not lead. It runs on the stream's goroutine.
+func (rep *Replica) closePublishGate(r *transferState) (term uint64) {
 	if rep.streamTerm != 0 {
 		rep.gate.withLock(func() { rep.gate.forwarding = r })
-		rep.machine.Divert(rep.gate.divert)
+		rep.machine.SetPublishInterceptor(rep.gate.intercept)
 	}
 	return rep.streamTerm
 }
 
-// openGate stops holding publishes back at the end of a leadership transfer. It passes the held publishes to callback
-// or, if callback is nil, returns them. The callback runs on the stream's goroutine and under the gate's lock, before
-// the stream processes any later publish.
-func (rep *Replica) openGate(r *forwarding, callback func(held []catchup.Publish)) (held []catchup.Publish) {
+// openPublishGate stops holding publishes back at the end of a leadership transfer. It passes the held publishes to
+// callback or, if callback is nil, returns them. The callback runs on the stream's goroutine and under the gate's lock,
+// before the stream processes any later publish.
+func (rep *Replica) openPublishGate(r *transferState, callback func(held []catchup.PendingPublish)) (held []catchup.PendingPublish) {
 	rep.runBetweenTurnsAndWait(func() {
 		rep.gate.withLock(func() {
 			if rep.gate.forwarding = nil; callback != nil {
 				callback(r.held.takeAll())
 			}
-			rep.removeIdleGate()
+			rep.removeIdlePublishGate()
 		})
 	})
 	rep.unsubscribe(r)
@@ -46,16 +46,16 @@ func (rep *Replica) openGate(r *forwarding, callback func(held []catchup.Publish
 	return held
 }
 
-// removeIdleGate stops passing publishes through the publishGate, unless a leadership transfer is in progress or
+// removeIdlePublishGate stops passing publishes through the publishGate, unless a leadership transfer is in progress or
 // duplicates from one may still arrive. It runs on the stream's goroutine, under the gate's lock.
-func (rep *Replica) removeIdleGate() {
+func (rep *Replica) removeIdlePublishGate() {
 	if rep.gate.forwarding == nil && len(rep.gate.duplicates) == 0 {
-		rep.machine.Divert(nil)
+		rep.machine.SetPublishInterceptor(nil)
 	}
 }
 
 // unsubscribe removes the subscriptions that were kept for a leadership transfer.
-func (rep *Replica) unsubscribe(r *forwarding) {
+func (rep *Replica) unsubscribe(r *transferState) {
 	var subs []*core.Subscription
 	rep.gate.withLock(func() { subs, r.subs = r.subs, nil })
 	for _, sub := range subs {
@@ -65,14 +65,14 @@ func (rep *Replica) unsubscribe(r *forwarding) {
 
 // sendForwardingStep sends a step of the forwarding protocol to the other server of a leadership transfer, and reports whether
 // that server accepted the step.
-func (rep *Replica) sendForwardingStep(server string, step *catchup.Forwarding) bool {
+func (rep *Replica) sendForwardingStep(server string, step *catchup.ForwardingMessage) bool {
 	var a catchup.Response
 	return rep.opt.SendRequest(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
 }
 
 // serveForwarding handles a step of the forwarding protocol from the other server of a leadership transfer, and
 // reports whether this replica accepts the step. It does not block.
-func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
+func (rep *Replica) serveForwarding(step *catchup.ForwardingMessage) bool {
 	if step.Step == catchup.StepAnnounceTransfer {
 		return rep.beginIncomingTransfer(step)
 	}
@@ -110,7 +110,7 @@ func (rep *Replica) awaitSignal(c <-chan struct{}, timeout <-chan time.Time) boo
 	case <-c:
 		return true
 	case <-timeout:
-	case <-rep.Stream.Quit():
+	case <-rep.Stream.Stopping():
 	}
 	return false
 }

@@ -15,53 +15,53 @@ import (
 // gate drops the duplicate that was received directly.
 type publishGate struct {
 	mu         sync.Mutex         // guards the fields below, and the mutable fields of *forwarding
-	forwarding *forwarding        // the transfer in progress, or nil if publishes are not held back
+	forwarding *transferState     // the transfer in progress, or nil if publishes are not held back
 	duplicates []*duplicateFilter // one for each recent transfer whose duplicates may still arrive
 }
 
-// forwarding is this replica's state in one leadership transfer.
-type forwarding struct {
+// transferState is this replica's state in one leadership transfer.
+type transferState struct {
 	id               uint64        // identifies the transfer to both replicas
 	isOutgoingLeader bool          // whether this replica is the outgoing leader, rather than the successor
 	leaderDecided    chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
 	stepReceived     chan struct{} // signaled when a protocol step arrives from the other replica
 
-	held      publishBuffer        // the publishes that this replica has received and held back
-	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
-	step      catchup.Step         // the last protocol step received from the other replica
-	subs      []*core.Subscription // subscriptions to the stream's subjects, kept while this replica does not lead
+	held      publishBuffer          // the publishes that this replica has received and held back
+	forwarded publishBuffer          // on the successor: the publishes that the leader has forwarded
+	step      catchup.ForwardingStep // the last protocol step received from the other replica
+	subs      []*core.Subscription   // subscriptions to the stream's subjects, kept while this replica does not lead
 }
 
 // publishBuffer stores publishes in order of arrival. When it is full, further publishes are dropped, as they are
 // when the stream's inbox is full.
 type publishBuffer struct {
-	list              []catchup.Publish
+	list              []catchup.PendingPublish
 	bytes             int
 	maxMsgs, maxBytes int
 }
 
 // add appends a copy of a publish, and reports whether the buffer had space for it.
-func (p *publishBuffer) add(m catchup.Publish) bool {
+func (p *publishBuffer) add(m catchup.PendingPublish) bool {
 	if len(p.list) >= p.maxMsgs || p.bytes >= p.maxBytes {
 		return false
 	}
 	p.bytes += m.Size()
-	p.list = append(p.list, catchup.Publish{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
+	p.list = append(p.list, catchup.PendingPublish{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
 	return true
 }
 
 // takeAll empties the buffer and returns its publishes.
-func (p *publishBuffer) takeAll() (list []catchup.Publish) {
+func (p *publishBuffer) takeAll() (list []catchup.PendingPublish) {
 	list, p.list, p.bytes = p.list, nil, 0
 	return list
 }
 
-// divert is the gate's stream.Diverter. It drops duplicates of forwarded publishes, and holds back all other
-// publishes while a transfer is in progress. It returns false for a publish that the stream should process.
-func (g *publishGate) divert(m catchup.Publish, requeued bool) bool {
+// intercept is the gate's stream.PublishInterceptor. It drops duplicates of forwarded publishes, and holds back all
+// other publishes while a transfer is in progress. It returns false for a publish that the stream should process.
+func (g *publishGate) intercept(m catchup.PendingPublish, requeued bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !requeued && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consume(&m) }) {
+	if !requeued && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consumeDuplicate(&m) }) {
 		return true
 	}
 	if g.forwarding != nil {
@@ -77,9 +77,9 @@ func (g *publishGate) withLock(f func()) {
 	f()
 }
 
-// signalDecided wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
+// wakeTransfer wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
 // transfer is canceled.
-func (g *publishGate) signalDecided() {
+func (g *publishGate) wakeTransfer() {
 	g.withLock(func() {
 		if g.forwarding != nil {
 			signal(g.forwarding.leaderDecided)
@@ -102,7 +102,7 @@ type duplicateFilter struct {
 	counts map[uint64]int // the number of forwarded publishes, by fingerprint
 }
 
-func newDuplicateFilter(forwarded []catchup.Publish) *duplicateFilter {
+func newDuplicateFilter(forwarded []catchup.PendingPublish) *duplicateFilter {
 	t := &duplicateFilter{counts: make(map[uint64]int, len(forwarded))}
 	for i := range forwarded {
 		t.counts[t.fingerprint(&forwarded[i])]++
@@ -110,9 +110,9 @@ func newDuplicateFilter(forwarded []catchup.Publish) *duplicateFilter {
 	return t
 }
 
-// consume reports whether m duplicates a forwarded publish. If so it decrements the count, because each forwarded
-// publish has at most one duplicate.
-func (t *duplicateFilter) consume(m *catchup.Publish) bool {
+// consumeDuplicate reports whether m duplicates a forwarded publish. If so it decrements the count, because each
+// forwarded publish has at most one duplicate.
+func (t *duplicateFilter) consumeDuplicate(m *catchup.PendingPublish) bool {
 	key := t.fingerprint(m)
 	if t.counts[key] == 0 {
 		return false
@@ -123,7 +123,7 @@ func (t *duplicateFilter) consume(m *catchup.Publish) bool {
 
 // fingerprint hashes the parts of a publish that are the same on every path through the cluster. Servers change
 // headers in transit, so headers are included only if there is no reply subject to distinguish publishes.
-func (t *duplicateFilter) fingerprint(m *catchup.Publish) uint64 {
+func (t *duplicateFilter) fingerprint(m *catchup.PendingPublish) uint64 {
 	t.hash.Reset()
 	write := func(b []byte) {
 		_, _ = t.hash.Write(b) // it never fails

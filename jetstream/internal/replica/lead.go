@@ -23,7 +23,7 @@ const (
 // runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until two things have
 // happened: this replica leads, and the former leader has forwarded its own held publishes. It then queues the
 // forwarded publishes for the stream, followed by those held here.
-func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding) {
+func (rep *Replica) runIncomingTransfer(r *transferState, from *catchup.ForwardingMessage) {
 	broker := rep.Stream.Env.Broker
 	// Publishes may already be in flight to this server, for other subscribers to the stream's subjects. The leader may
 	// have stored those publishes, so they must not be stored here. Wait for them to arrive, and then discard everything
@@ -34,11 +34,11 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 		rep.subscribe(r)
 	})
 	broker.AwaitRoutes(routeTimeout)
-	if rep.sendForwardingStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
+	if rep.sendForwardingStep(from.Leader, &catchup.ForwardingMessage{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwardedPublishes(r) {
 		rep.awaitSignal(r.leaderDecided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
-	rep.openGate(r, func(held []catchup.Publish) {
+	rep.openPublishGate(r, func(held []catchup.PendingPublish) {
 		// Drop all publishes if forwarding did not finish, or if this replica does not lead in the very next term.
 		// Another leader may then have stored them.
 		if r.step != catchup.StepLastPublishes || rep.streamTerm != from.Term+1 {
@@ -46,14 +46,14 @@ func (rep *Replica) runIncomingTransfer(r *forwarding, from *catchup.Forwarding)
 		}
 		t = newDuplicateFilter(r.forwarded.list)
 		rep.gate.duplicates = append(rep.gate.duplicates, t)
-		rep.machine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.consume(&p) })...))
+		rep.machine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.PendingPublish) bool { return t.consumeDuplicate(&p) })...))
 	})
 	broker.AwaitRoutes(duplicateTimeout)
 	rep.awaitSignal(nil, time.After(duplicateMargin))
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() {
 			rep.gate.duplicates = slices.DeleteFunc(rep.gate.duplicates, func(x *duplicateFilter) bool { return x == t })
-			rep.removeIdleGate()
+			rep.removeIdlePublishGate()
 		})
 	})
 }
@@ -64,10 +64,10 @@ func (g *publishGate) isSuccessor() (yes bool) {
 	return yes
 }
 
-// awaitForwarded waits until the leader has forwarded all publishes that it held back, and reports whether that
-// succeeded. The timeout applies to each protocol step separately, because the number of steps depends on how much was
-// published.
-func (rep *Replica) awaitForwarded(r *forwarding) bool {
+// awaitForwardedPublishes waits until the leader has forwarded all publishes that it held back, and reports whether
+// that succeeded. The timeout applies to each protocol step separately, because the number of steps depends on how much
+// was published.
+func (rep *Replica) awaitForwardedPublishes(r *transferState) bool {
 	step := catchup.StepMorePublishes
 	for step == catchup.StepMorePublishes && rep.awaitSignal(r.stepReceived, time.After(forwardTimeout)) {
 		rep.gate.withLock(func() { step = r.step })
@@ -77,7 +77,7 @@ func (rep *Replica) awaitForwarded(r *forwarding) bool {
 
 // subscribe subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
 // goroutine.
-func (rep *Replica) subscribe(r *forwarding) {
+func (rep *Replica) subscribe(r *transferState) {
 	if rep.streamTerm != 0 {
 		return
 	}
@@ -102,7 +102,7 @@ func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 
 // beginIncomingTransfer handles StepAnnounceTransfer by starting the successor's side of a leadership transfer. It returns false if
 // the stream is not running yet, or if another transfer is in progress.
-func (rep *Replica) beginIncomingTransfer(from *catchup.Forwarding) bool {
+func (rep *Replica) beginIncomingTransfer(from *catchup.ForwardingMessage) bool {
 	if !rep.hasFollowed.Load() {
 		return false
 	}
@@ -114,7 +114,7 @@ func (rep *Replica) beginIncomingTransfer(from *catchup.Forwarding) bool {
 	r := rep.newForwarding(from.ID, false)
 	rep.gate.withLock(func() { rep.gate.forwarding = r })
 	// Queue this first, so that the gate is installed before the stream learns that it leads.
-	rep.Stream.RunBetweenTurns(false, func() { rep.machine.Divert(rep.gate.divert) })
+	rep.Stream.RunBetweenTurns(false, func() { rep.machine.SetPublishInterceptor(rep.gate.intercept) })
 	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.runIncomingTransfer(r, from) })
 	return true
 }

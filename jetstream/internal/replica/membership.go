@@ -11,7 +11,7 @@ import (
 
 // Bootstrap creates the group, with this replica as its only member.
 func (rep *Replica) Bootstrap() error {
-	return rep.runOnGroups(func() (err error) {
+	return rep.runOnRaftGoroutine(func() (err error) {
 		rep.group, err = rep.opt.Groups.Host().Bootstrap(rep.opt.Group, rep)
 		rep.applyDesiredServers()
 		return err
@@ -19,7 +19,7 @@ func (rep *Replica) Bootstrap() error {
 }
 
 // AwaitBootstrapped waits up to timeout for this replica to be elected after Bootstrap, and reports whether it was
-// elected. After the election the group is on disk. Unlike AwaitLeading, it does not wait for other servers to join.
+// elected. After the election the group is on disk. Unlike AwaitLeadership, it does not wait for other servers to join.
 func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	select {
 	case <-rep.elected:
@@ -29,15 +29,15 @@ func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	}
 }
 
-// Restart reopens the group if this server is already a member, and reports whether it is. If it is not, the group's
-// leader has to add this server.
-func (rep *Replica) Restart() (found bool, err error) {
-	err = rep.runOnGroups(func() (err error) {
+// RestartGroup reopens the group if this server is already a member, and reports whether it is. If it is not, the
+// group's leader has to add this server.
+func (rep *Replica) RestartGroup() (found bool, err error) {
+	err = rep.runOnRaftGoroutine(func() (err error) {
 		h := rep.opt.Groups.Host()
 		// The group may be open already, if its leader has added this replica in the meantime.
 		rep.group = h.Group(rep.opt.Group)
 		if found = rep.group != nil || slices.Contains(h.SavedGroups(), rep.opt.Group); found && rep.group == nil {
-			rep.group, err = h.Restart(rep.opt.Group, rep)
+			rep.group, err = h.RestartGroup(rep.opt.Group, rep)
 		}
 		// The server may have stopped after the group removed this replica, and before its files were deleted.
 		if !found && !rep.NeverHadMessages() && h.WasRemovedFrom(rep.opt.Group) {
@@ -98,7 +98,7 @@ func (rep *Replica) applyDesiredServers() {
 
 // Progress returns the replication progress of the other members of the group.
 func (rep *Replica) Progress() (list []raft.Progress) {
-	_ = rep.runOnGroups(func() error {
+	_ = rep.runOnRaftGoroutine(func() error {
 		if rep.group != nil {
 			list = rep.group.Progress()
 		}
@@ -107,9 +107,9 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 	return list
 }
 
-// AloneFor returns how long this replica has been the only member of its group. The others argument must be the result
-// of Progress. The time is measured from the first call with an empty list.
-func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
+// TimeAsOnlyMember returns how long this replica has been the only member of its group. The others argument must be the
+// result of Progress. The time is measured from the first call with an empty list.
+func (rep *Replica) TimeAsOnlyMember(others []raft.Progress) time.Duration {
 	since := rep.aloneSince.Load()
 	switch {
 	case len(others) > 0:
@@ -132,16 +132,16 @@ func (rep *Replica) DroppedByRescue() bool { return rep.droppedByRescue.Load() }
 // AbandonMembership gives up this server's former membership, so that the group can add the server again with a new, empty
 // replica.
 func (rep *Replica) AbandonMembership() error {
-	return rep.runOnGroups(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
+	return rep.runOnRaftGoroutine(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
 }
 
-// Leave rolls back uncommitted changes, and closes the group on this server. If forget is true, Leave also removes the
-// group's log from the journal. Pass true if the group was deleted on all servers.
-func (rep *Replica) Leave(forget bool) error {
-	return rep.runOnGroups(func() error {
+// LeaveGroup rolls back uncommitted changes, and closes the group on this server. If forget is true, LeaveGroup also
+// removes the group's log from the journal. Pass true if the group was deleted on all servers.
+func (rep *Replica) LeaveGroup(forget bool) error {
+	return rep.runOnRaftGoroutine(func() error {
 		rep.opt.OnRemoved, rep.hasLeft = func() {}, true
 		if h := rep.opt.Groups.Host(); forget {
-			h.Forget(rep.opt.Group)
+			h.RemoveGroupLog(rep.opt.Group)
 		} else {
 			h.Close(rep.opt.Group)
 		}

@@ -20,7 +20,7 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-		if !x.replicas[0].AwaitLeading(10 * time.Second) {
+		if !x.replicas[0].AwaitLeadership(10 * time.Second) {
 			t.Fatal("the first server does not lead")
 		}
 		for n := range 20 {
@@ -39,7 +39,7 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		}
 		restart := func() {
 			x.start(0)
-			if found, err := x.replicas[0].Restart(); err != nil || !found {
+			if found, err := x.replicas[0].RestartGroup(); err != nil || !found {
 				t.Fatalf("the replica does not continue: %v", err)
 			}
 		}

@@ -32,7 +32,7 @@ func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
 func (x *trio) restart(i int) {
 	x.t.Helper()
 	x.start(i)
-	if found, err := x.replicas[i].Restart(); err != nil || !found {
+	if found, err := x.replicas[i].RestartGroup(); err != nil || !found {
 		x.t.Fatalf("the replica of N%d does not continue: %v", i, err)
 	}
 }

@@ -41,15 +41,15 @@ type pullTracker struct {
 	changed    atomic.Bool               // the pulls have changed since the last scan
 	scanning   atomic.Bool               // a scan is scheduled or running
 	reportedAt atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
-	reported   catchup.Pulls             // the last list sent to the followers; only the running scan may use it
+	reported   catchup.WaitingPulls      // the last list sent to the followers; only the running scan may use it
 
-	mu       sync.Mutex    // guards the field below
-	received catchup.Pulls // the last list received from the leader
+	mu       sync.Mutex           // guards the field below
+	received catchup.WaitingPulls // the last list received from the leader
 }
 
 // watchPulls makes the stream's consumers report changes to their pulls.
 func (rep *Replica) watchPulls() {
-	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.scanPulls) })
+	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.sendWaitingPullsIfDue) })
 	rep.pulls.timer.Stop()
 	rep.machine.WatchPulls(rep.pulls.markChanged)
 }
@@ -82,12 +82,13 @@ func (rep *Replica) resendPullsIfDue() {
 	}
 }
 
-// scanPulls sends the followers the list of waiting pulls, if the list has changed or is due to be sent again.
-func (rep *Replica) scanPulls() {
+// sendWaitingPullsIfDue sends the followers the list of waiting pulls, if the list has changed or is due to be sent
+// again.
+func (rep *Replica) sendWaitingPullsIfDue() {
 	p := &rep.pulls
 	// A replica that no longer leads has no term of its own. It uses the term of its last report, so that it can still
 	// tell the others that no pulls are waiting any more.
-	now, size := catchup.Pulls{Term: p.reported.Term}, 0
+	now, size := catchup.WaitingPulls{Term: p.reported.Term}, 0
 	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)
 		p.changed.Store(rep.machine.EachLongWaitingPull(func(reply []byte) {
@@ -115,7 +116,7 @@ func (rep *Replica) scanPulls() {
 
 // sendPullsRequest sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
 // callback, and waits until all requests have finished.
-func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [][]byte)) {
+func (rep *Replica) sendPullsRequest(q *catchup.WaitingPulls, onResponse func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
 		if c.Unreachable {
@@ -133,12 +134,12 @@ func (rep *Replica) sendPullsRequest(q *catchup.Pulls, onResponse func(replies [
 
 // serve handles the leader's request about waiting pulls. Normally it saves the list that q carries. If q.Collect is
 // set, it instead returns the list that the previous leader sent.
-func (p *pullTracker) serve(q *catchup.Pulls) (replies [][]byte) {
+func (p *pullTracker) serve(q *catchup.WaitingPulls) (replies [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case q.Collect && q.Term > p.received.Term:
-		replies, p.received = p.received.ReplySubjects, catchup.Pulls{Term: q.Term}
+		replies, p.received = p.received.ReplySubjects, catchup.WaitingPulls{Term: q.Term}
 	case !q.Collect && q.Term >= p.received.Term:
 		p.received = *q
 	}
@@ -160,7 +161,7 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 			}
 		}
 	}
-	q := &catchup.Pulls{Term: term, Collect: true}
+	q := &catchup.WaitingPulls{Term: term, Collect: true}
 	end(rep.pulls.serve(q))
 	s.Env.Broker.Go("stream's pulls", func() {
 		rep.sendPullsRequest(q, func(replies [][]byte) {
@@ -174,7 +175,7 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 // isStopping reports whether the stream is stopping.
 func (rep *Replica) isStopping() bool {
 	select {
-	case <-rep.Stream.Quit():
+	case <-rep.Stream.Stopping():
 		return true
 	default:
 		return false

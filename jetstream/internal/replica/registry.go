@@ -22,7 +22,7 @@ type Registry struct {
 	unsavedBytes atomic.Int64
 
 	saveMu   sync.Mutex // held while replicas are saved; guards erasures
-	erasures erasures
+	erasures pendingErasures
 
 	mu       sync.Mutex // guards the fields below
 	byGroup  map[string]*Replica
@@ -50,15 +50,15 @@ func (r *Registry) Remove(rep *Replica) {
 	delete(r.byStream, rep.Stream)
 }
 
-// OfStream returns the Replica of a stream, or nil if the stream is not replicated.
-func (r *Registry) OfStream(s *stream.Stream) *Replica {
+// FindByStream returns the Replica of a stream, or nil if the stream is not replicated.
+func (r *Registry) FindByStream(s *stream.Stream) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byStream[s]
 }
 
-// OfGroup returns the replica that belongs to the named group, or nil if there is none.
-func (r *Registry) OfGroup(group string) *Replica {
+// FindByGroup returns the replica that belongs to the named group, or nil if there is none.
+func (r *Registry) FindByGroup(group string) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byGroup[group]
@@ -69,7 +69,7 @@ func (r *Registry) OfGroup(group string) *Replica {
 func (r *Registry) Join(group string) raft.StateMachine {
 	// Refuse a replica that has just left its group. It would rejoin under its old member ID with an empty log, and the
 	// leader's next heartbeat would make this server conclude that its whole journal was rolled back.
-	rep := r.OfGroup(group)
+	rep := r.FindByGroup(group)
 	if rep == nil || rep.hasLeft {
 		return nil // a nil interface, not a nil *Replica
 	}
@@ -91,8 +91,8 @@ func (r *Registry) Count() int {
 	return len(r.byStream)
 }
 
-// CountLed returns how many streams this server leads.
-func (r *Registry) CountLed() (n int) {
+// CountLedStreams returns how many streams this server leads.
+func (r *Registry) CountLedStreams() (n int) {
 	for _, rep := range r.All() {
 		if rep.Leadership().Leads {
 			n++
@@ -107,7 +107,7 @@ const transferTimeout = 2 * time.Second
 // PrepareShutdown prepares for a shutdown: it transfers the leadership of all streams to other servers, and
 // expunges erased messages from the journal.
 func (r *Registry) PrepareShutdown() {
-	defer r.expungeNow()
+	defer r.eraseFromJournalNow()
 	for _, rep := range r.All() {
 		if rep.Leadership().Leads {
 			// The transfer may find no other replica that can lead. The stream is then unavailable until this server returns.

@@ -13,7 +13,7 @@ func TestDeletedReplicaDoesNotRejoin(t *testing.T) {
 		x := startTrio(t)
 		x.publish("before")
 		<-time.After(10 * time.Second) // all replicas have joined
-		if err := x.replicas[2].Leave(true); err != nil {
+		if err := x.replicas[2].LeaveGroup(true); err != nil {
 			t.Fatal(err)
 		}
 		x.publish("after")
@@ -43,7 +43,7 @@ func TestRemovalSurvivesARestart(t *testing.T) {
 		<-time.After(10 * time.Second)
 		x.stop(2)
 		x.start(2)
-		if found, err := x.replicas[2].Restart(); found || err != nil || !x.replicas[2].IsRemoved() {
+		if found, err := x.replicas[2].RestartGroup(); found || err != nil || !x.replicas[2].IsRemoved() {
 			t.Errorf("is a member: %t, knows of its removal: %t, error: %v", found, x.replicas[2].IsRemoved(), err)
 		}
 	})

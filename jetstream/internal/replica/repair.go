@@ -21,7 +21,7 @@ func (rep *Replica) enableRepairFromPeers() {
 
 // otherServers returns the other servers that have a complete replica.
 func (rep *Replica) otherServers() (list []string, err error) {
-	err = rep.runOnGroups(func() error {
+	err = rep.runOnRaftGoroutine(func() error {
 		if rep.group == nil {
 			return store.ErrReplicasUnavailable
 		}
@@ -67,9 +67,9 @@ func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
 // serveRequest handles a request from a replica on another server. The request fetches a message that is damaged on
 // that server, concerns a comparison of replicas, or is part of a change of leader.
 func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
-	rep := r.OfGroup(q.Group)
+	rep := r.FindByGroup(q.Group)
 	if rep != nil && (q.ComparedAtIndex > 0 || q.Diverged) {
-		return rep.serveComparison(q)
+		return rep.serveTotalsComparison(q)
 	}
 	if rep != nil && q.Forwarding != nil {
 		return &catchup.Response{Accepted: rep.serveForwarding(q.Forwarding)}

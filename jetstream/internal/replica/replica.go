@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Groups gives access to the goroutine that runs this server's Raft groups (jetstream/internal/cluster).
-type Groups interface {
+// GroupRunner gives access to the goroutine that runs this server's Raft groups (jetstream/internal/cluster).
+type GroupRunner interface {
 	// Call runs f on the groups' goroutine and waits for it to finish. Enqueue does the same without waiting.
 	Call(f func()) error
 	Enqueue(f func())
@@ -25,14 +25,14 @@ type Groups interface {
 	Host() *raft.Host
 	// ScheduleWake makes a stream process its queue later, once the groups' goroutine has handled its current batch of
 	// events. Only the groups' goroutine may call it.
-	ScheduleWake(l raft.AsyncMachine)
+	ScheduleWake(l raft.AsyncStateMachine)
 }
 
 // Options configure a Replica. All are required, except HasSpace, IsFull and ConfirmCreated.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
-	Groups Groups
+	Groups GroupRunner
 	// SendRequest sends a request to the replica on another server, and waits for the response.
 	SendRequest func(server string, q *catchup.Request, a *catchup.Response) error
 	// CanCompare reports whether the other servers support comparing replicas.
@@ -83,10 +83,10 @@ type Replica struct {
 	numFetched atomic.Int64
 
 	lastDesired atomic.Pointer[[]string]  // the servers passed to the last call of SetDesiredServers
-	aloneSince  atomic.Pointer[time.Time] // since when the group has had no other members; see AloneFor
+	aloneSince  atomic.Pointer[time.Time] // since when the group has had no other members; see TimeAsOnlyMember
 
 	// mismatch describes the last mismatch between this replica and its leader, or is nil if there was none.
-	mismatch atomic.Pointer[difference]
+	mismatch atomic.Pointer[totalsMismatch]
 	// diverged is set once this replica is known to differ from the majority, and so must be replaced.
 	diverged atomic.Bool
 
@@ -97,8 +97,8 @@ type Replica struct {
 	err            error                    // why the replica has failed
 	results        map[string]*streamResult // pending and finished calls of runOnStreamAsync, by requestKey
 	stall          commitStall              // how long this leader has been unable to commit
-	continuedAlone bool                     // the group's only rescue was by ContinueAlone, which loses no data
-	hasLeft        bool                     // set once Leave has run
+	continuedAlone bool                     // the group's only rescue was by BecomeOnlyMember, which loses no data
+	hasLeft        bool                     // set once LeaveGroup has run
 
 	confirmingCreate bool // a call of Options.ConfirmCreated is in progress
 
@@ -133,7 +133,7 @@ func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep.unsavedBytes.Store(1)
 	rep.enableRepairFromPeers()
 	var err error
-	rep.machine, err = s.Replicate(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeFailed(err) }) })
+	rep.machine, err = s.ConvertToReplica(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) }) })
 	rep.watchPulls()
 	return rep, err
 }
@@ -144,15 +144,15 @@ func (rep *Replica) Group() string { return rep.opt.Group }
 // Leadership returns who leads the stream.
 func (rep *Replica) Leadership() *Leadership { return rep.leadership.Load() }
 
-// runOnGroups runs f on the goroutine of the groups and returns its error.
-func (rep *Replica) runOnGroups(f func() error) error {
+// runOnRaftGoroutine runs f on the goroutine of the groups and returns its error.
+func (rep *Replica) runOnRaftGoroutine(f func() error) error {
 	var err error
 	ended := rep.opt.Groups.Call(func() { err = f() })
 	return cmp.Or(ended, err)
 }
 
-// AwaitLeading waits up to timeout for this server to lead and serve the stream, and reports whether it does.
-func (rep *Replica) AwaitLeading(timeout time.Duration) bool {
+// AwaitLeadership waits up to timeout for this server to lead and serve the stream, and reports whether it does.
+func (rep *Replica) AwaitLeadership(timeout time.Duration) bool {
 	deadline := time.Now().Add(timeout)
 	for !rep.Leadership().Leads && time.Now().Before(deadline) {
 		rep.ServeIfReady()
@@ -173,8 +173,9 @@ func (rep *Replica) FollowerConsumers() []string {
 	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
-// closeFailed records that the replica has failed, so that FailedAt reports it, and closes the group on this server.
-func (rep *Replica) closeFailed(err error) {
+// closeAfterFailure records that the replica has failed, so that FailedAt reports it, and closes the group on this
+// server.
+func (rep *Replica) closeAfterFailure(err error) {
 	if rep.err == nil {
 		rep.err = err
 		rep.failedAt.Store(new(time.Now()))
@@ -193,14 +194,14 @@ func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
-			rep.opt.Groups.Enqueue(func() { rep.closeFailed(err) })
+			rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) })
 		}
 	})
 	if quick {
 		rep.opt.Groups.ScheduleWake(rep.Stream)
 	}
 	if !ok && rep.err == nil {
-		rep.opt.Groups.Enqueue(func() { rep.closeFailed(errStreamQueueFull) })
+		rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(errStreamQueueFull) })
 	}
 	return ok
 }
@@ -213,7 +214,7 @@ var errStreamQueueFull = errors.New("the stream does not keep up with its group"
 func (rep *Replica) Maintain() {
 	rep.ServeIfReady()
 	rep.logFetchedMessages()
-	rep.resolveDifference()
+	rep.resolveTotalsMismatch()
 	rep.serveDirectIfCurrent()
 	rep.resendPullsIfDue()
 	rep.askIfRemoved()

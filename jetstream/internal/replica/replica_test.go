@@ -58,7 +58,7 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<
 	b.account, b.client = b.core.Account("APP"), b.core.NewPublisher(core.KindJetStream)
 	b.stream = stream.New(&stream.Env{
 		Options: stream.Options{FS: disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20},
-		Account: b.account, Broker: b.core, Log: log, Interest: new(consumer.Interest), Batches: new(stream.OpenBatches), Host: host{},
+		Account: b.account, Broker: b.core, Log: log, Interest: new(consumer.InterestNotifier), Batches: new(stream.OpenBatches), Host: host{},
 	}, cfg, time.Now(), "data")
 	b.stream.StoreIdentity, b.stream.Replicated = 7, true
 	if err := b.stream.Open(cfg); err != nil {
@@ -258,7 +258,7 @@ func (x *trio) startAndBootstrap() *trio {
 		t.Fatal(err)
 	}
 	x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-	if !x.replicas[0].AwaitLeading(10 * time.Second) {
+	if !x.replicas[0].AwaitLeadership(10 * time.Second) {
 		t.Fatal("the first server does not lead")
 	}
 	return x
@@ -270,7 +270,7 @@ func TestStreamOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		<-time.After(time.Second)
-		if found, err := x.replicas[1].Restart(); err != nil || !found { // the leader has already added this replica
+		if found, err := x.replicas[1].RestartGroup(); err != nil || !found { // the leader has already added this replica
 			t.Errorf("a replica that was already added does not continue: %t, %v", found, err)
 		}
 		if n := len(x.replicas[0].Progress()); n < 1 {
@@ -351,7 +351,7 @@ func startTrioWithCorruptMessage(t *testing.T) *trio {
 		t.Fatalf("the message is on the disk %d times", n)
 	}
 	x.start(1)
-	if found, err := x.replicas[1].Restart(); err != nil || !found {
+	if found, err := x.replicas[1].RestartGroup(); err != nil || !found {
 		t.Fatalf("the replica does not continue: %v", err)
 	}
 	<-time.After(10 * time.Second)
@@ -440,11 +440,11 @@ func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 				t.Fatal(err)
 			}
 			x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
-			if x.replicas[0].AwaitLeading(5 * time.Second) {
+			if x.replicas[0].AwaitLeadership(5 * time.Second) {
 				t.Errorf("with first_seq %d the stream is served by one replica", first)
 			}
 			x.setDropFilter(nil)
-			if !x.replicas[0].AwaitLeading(10 * time.Second) {
+			if !x.replicas[0].AwaitLeadership(10 * time.Second) {
 				t.Errorf("with first_seq %d the stream is not served", first)
 			} else if seq := x.publish("text"); seq != max(first, 1) {
 				t.Errorf("with first_seq %d the first message is %d", first, seq)

@@ -32,7 +32,7 @@ func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 	group.Every(saveCheckInterval, stop, func() {
 		r.saveMu.Lock()
 		defer r.saveMu.Unlock()
-		r.expungeIfDue()
+		r.eraseFromJournalIfDue()
 		began := time.Now()
 		due := began.After(regular)
 		urgent := r.MustCompactSoon != nil && began.Sub(last) > diskFullSaveInterval && r.MustCompactSoon()
@@ -48,15 +48,15 @@ func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 				rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 			}
 		}
-		r.unsavedBytes.Store(r.countUnsaved())
+		r.unsavedBytes.Store(r.countUnsavedBytes())
 		if earliest = began.Add(saveTimeDivisor * time.Since(began)); due {
 			regular = began.Add(saveInterval)
 		}
 	})
 }
 
-// countUnsaved returns how many bytes all replicas have received since they were saved.
-func (r *Registry) countUnsaved() (n int64) {
+// countUnsavedBytes returns how many bytes all replicas have received since they were saved.
+func (r *Registry) countUnsavedBytes() (n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rep := range r.byStream {

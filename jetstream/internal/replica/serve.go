@@ -51,7 +51,7 @@ func (rep *Replica) serveIfReady() {
 	term := rep.term
 	rep.queueOnStream(false, func() error {
 		rep.streamTerm = term
-		defer rep.gate.signalDecided()
+		defer rep.gate.wakeTransfer()
 		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
 			return err
 		}

@@ -63,7 +63,7 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 		rep.opt.Groups.Enqueue(func() {
 			a.data, a.err, a.done = data, err, true
 			if rep.group != nil {
-				rep.group.Retry()
+				rep.group.RetryPendingCalls()
 			}
 		})
 		return nil

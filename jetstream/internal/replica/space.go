@@ -77,7 +77,7 @@ func (rep *Replica) CloseIfStalled() {
 		case rep.stall.since.IsZero() || rep.stall.index != st.Committed:
 			rep.stall = commitStall{st.Committed, time.Now()}
 		case time.Since(rep.stall.since) > timeout:
-			rep.closeFailed(errStalled)
+			rep.closeAfterFailure(errStalled)
 		}
 	})
 }

@@ -14,13 +14,13 @@ import (
 // Package raft detects these optional interfaces by type assertion. Without the compile-time checks below, a renamed
 // method would go unnoticed.
 var (
-	_ raft.StateMachine   = (*Replica)(nil)
-	_ raft.Replayer       = (*Replica)(nil)
-	_ raft.Transferrer    = (*Replica)(nil)
-	_ raft.ReadIndexer    = (*Replica)(nil)
-	_ raft.FollowerReader = (*Replica)(nil)
-	_ raft.UnsyncedAcker  = (*Replica)(nil)
-	_ raft.SpaceLimiter   = (*Replica)(nil)
+	_ raft.StateMachine               = (*Replica)(nil)
+	_ raft.Replayer                   = (*Replica)(nil)
+	_ raft.LeadershipTransferPreparer = (*Replica)(nil)
+	_ raft.ReadIndexer                = (*Replica)(nil)
+	_ raft.FollowerReader             = (*Replica)(nil)
+	_ raft.UnsyncedAcker              = (*Replica)(nil)
+	_ raft.SpaceLimiter               = (*Replica)(nil)
 )
 
 // Applied implements raft.StateMachine.
@@ -33,7 +33,7 @@ const maxInlineEntryBytes = 16 << 10
 // Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.addUnsavedBytes(len(text))
-	if !rep.queueOnStream(len(text) <= maxInlineEntryBytes, func() error { return rep.recordDifference(rep.machine.Apply(index, text)) }) {
+	if !rep.queueOnStream(len(text) <= maxInlineEntryBytes, func() error { return rep.recordTotalsMismatch(rep.machine.Apply(index, text)) }) {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
 		return errStreamQueueFull
 	}
@@ -95,7 +95,7 @@ func (rep *Replica) Follow(leader string) {
 	rep.queueOnStream(false, func() error {
 		if rep.streamTerm != 0 {
 			rep.keepSubscriptions()
-			defer rep.gate.signalDecided()
+			defer rep.gate.wakeTransfer()
 		}
 		rep.streamTerm = 0
 		rep.hasFollowed.Store(true)
@@ -121,5 +121,5 @@ func (rep *Replica) GroupEnded(err error) {
 	if errors.Is(err, raft.ErrClosed) {
 		return
 	}
-	rep.closeFailed(err)
+	rep.closeAfterFailure(err)
 }

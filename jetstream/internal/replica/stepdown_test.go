@@ -107,7 +107,7 @@ func TestConsumersGoOnThroughStepDowns(t *testing.T) {
 			if err := x.replicas[leader].TransferLeadership(fmt.Sprint("N", next)); err != nil {
 				t.Fatal(err)
 			}
-			if !x.replicas[next].AwaitLeading(time.Second) {
+			if !x.replicas[next].AwaitLeadership(time.Second) {
 				t.Fatalf("N%d does not become leader in round %d", next, round)
 			}
 			for _, r := range readers {

@@ -5,23 +5,23 @@ import (
 	"slices"
 )
 
-// LostPartner returns the name of the other replica's server if the stream has exactly two replicas and the other
+// LostOtherReplica returns the name of the other replica's server if the stream has exactly two replicas and the other
 // replica is lost. Otherwise it returns "".
-func (rep *Replica) LostPartner() (server string) {
-	_ = rep.runOnGroups(func() error {
+func (rep *Replica) LostOtherReplica() (server string) {
+	_ = rep.runOnRaftGoroutine(func() error {
 		if rep.group != nil {
-			server = rep.group.LostPartner()
+			server = rep.group.LostOtherVoter()
 		}
 		return nil
 	})
 	return server
 }
 
-// ContinueAlone makes this replica the only member of its group. It fails unless the group has two replicas and the
-// other one is lost (see LostPartner).
-func (rep *Replica) ContinueAlone() error {
-	return rep.runOnGroups(func() error {
-		if rep.group == nil || rep.group.LostPartner() == "" {
+// BecomeOnlyMember makes this replica the only member of its group. It fails unless the group has two replicas and the
+// other one is lost (see LostOtherReplica).
+func (rep *Replica) BecomeOnlyMember() error {
+	return rep.runOnRaftGoroutine(func() error {
+		if rep.group == nil || rep.group.LostOtherVoter() == "" {
 			return errors.New("the replica is not the survivor of two")
 		}
 		rep.continuedAlone = !rep.group.WasRescued()

@@ -53,7 +53,7 @@ func (rep *Replica) TransferLeadership(server string) error {
 	}
 }
 
-// PrepareTransfer implements raft.Transferrer.
+// PrepareTransfer implements raft.LeadershipTransferPreparer.
 func (rep *Replica) PrepareTransfer() { rep.PrepareTransferTo("") }
 
 // PrepareTransferTo is like TransferLeadership, but does not wait. It does nothing while the transfer from an earlier
@@ -69,10 +69,10 @@ func (rep *Replica) PrepareTransferTo(server string) {
 	})
 }
 
-// CancelTransfer implements raft.Transferrer.
+// CancelTransfer implements raft.LeadershipTransferPreparer.
 func (rep *Replica) CancelTransfer() {
 	rep.queueOnStream(true, func() error {
-		rep.gate.signalDecided()
+		rep.gate.wakeTransfer()
 		return nil
 	})
 }
@@ -84,7 +84,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	led := rep.Leadership()
 	select {
 	case rep.transferSlot <- struct{}{}:
-	case <-rep.Stream.Quit():
+	case <-rep.Stream.Stopping():
 		result <- raft.ErrNotLeader
 		return
 	}
@@ -97,9 +97,9 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	r, successor := rep.newForwarding(rand.Uint64(), true), rep.chooseSuccessor(server)
 	term := uint64(0)
 	if successor != "" {
-		rep.runBetweenTurnsAndWait(func() { term = rep.closeGate(r) })
+		rep.runBetweenTurnsAndWait(func() { term = rep.closePublishGate(r) })
 	}
-	if term == 0 || !rep.sendForwardingStep(successor, &catchup.Forwarding{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
+	if term == 0 || !rep.sendForwardingStep(successor, &catchup.ForwardingMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
 		// Publishes cannot be forwarded, for example because the successor runs an earlier version. Transfer leadership
 		// without forwarding them.
 		rep.resumeStoring(r, term)
@@ -115,7 +115,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	stays := false
 	if rep.runBetweenTurnsAndWait(func() { stays = rep.streamTerm == term }); stays {
 		rep.resumeStoring(r, term)
-		rep.sendForwardingStep(successor, &catchup.Forwarding{Step: catchup.StepCancel, ID: r.id})
+		rep.sendForwardingStep(successor, &catchup.ForwardingMessage{Step: catchup.StepCancel, ID: r.id})
 		return
 	}
 	rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
@@ -123,7 +123,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	rep.unsubscribe(r)
 	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
 	_ = rep.Stream.Inspect(func() {})
-	rep.forwardHeldPublishes(successor, r.id, rep.openGate(r, nil))
+	rep.forwardHeldPublishes(successor, r.id, rep.openPublishGate(r, nil))
 }
 
 // chooseSuccessor returns the server of the reachable voter with the longest log, or "" if there is none. If server
@@ -144,7 +144,7 @@ func (rep *Replica) startRaftTransfer(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {
 		rep.machine.BeginTransfer(func() error {
-			err := rep.runOnGroups(func() error {
+			err := rep.runOnRaftGoroutine(func() error {
 				if rep.group == nil || rep.term == 0 {
 					return raft.ErrNotLeader
 				}
@@ -160,15 +160,15 @@ func (rep *Replica) startRaftTransfer(server string) error {
 	select {
 	case err := <-done:
 		return err
-	case <-rep.Stream.Quit():
+	case <-rep.Stream.Stopping():
 		return raft.ErrNotLeader
 	}
 }
 
 // resumeStoring stops holding publishes back. If this replica still leads in the given term, the held publishes are
 // requeued for the local stream; otherwise they are dropped.
-func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
-	rep.openGate(r, func(held []catchup.Publish) {
+func (rep *Replica) resumeStoring(r *transferState, term uint64) {
+	rep.openPublishGate(r, func(held []catchup.PendingPublish) {
 		if term != 0 && rep.streamTerm == term {
 			rep.machine.RequeuePublishes(held)
 		}
@@ -176,13 +176,13 @@ func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 }
 
 // forwardHeldPublishes sends the successor the publishes that this replica has held back.
-func (rep *Replica) forwardHeldPublishes(successor string, id uint64, held []catchup.Publish) {
+func (rep *Replica) forwardHeldPublishes(successor string, id uint64, held []catchup.PendingPublish) {
 	for {
 		n := 0
 		for size := 0; n < len(held) && size < forwardChunkBytes; n++ {
 			size += held[n].Size()
 		}
-		step := &catchup.Forwarding{Step: catchup.StepMorePublishes, ID: id, Publishes: held[:n]}
+		step := &catchup.ForwardingMessage{Step: catchup.StepMorePublishes, ID: id, Publishes: held[:n]}
 		if held = held[n:]; len(held) == 0 {
 			step.Step = catchup.StepLastPublishes
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Dedupe remembers for a few seconds which requests this server has accepted, so that the server does not execute a
-// request twice. A request can arrive twice if it is repeated, or if another server also received it and forwards it
-// later.
-type Dedupe struct {
+// RequestDeduplicator remembers for a few seconds which requests this server has accepted, so that the server does not
+// execute a request twice. A request can arrive twice if it is repeated, or if another server also received it and
+// forwards it later.
+type RequestDeduplicator struct {
 	mu                sync.Mutex              // guards the fields below
 	rotatedAt         time.Time               // when the current set was started
 	current, previous map[requestKey]struct{} // the requests admitted since rotatedAt, and in the period before
@@ -37,7 +37,7 @@ const (
 //
 // The arrived argument is when the request joined this server's queue, or zero if it bypassed the queue. Only these times
 // age the remembered requests, so that a duplicate is still recognized after a long wait in the queue.
-func (d *Dedupe) Admit(reply, scope string, mayBeDuplicate bool, arrived time.Time) bool {
+func (d *RequestDeduplicator) Admit(reply, scope string, mayBeDuplicate bool, arrived time.Time) bool {
 	if reply == "" {
 		return true
 	}

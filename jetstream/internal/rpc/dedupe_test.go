@@ -9,7 +9,7 @@ import (
 // A request is admitted only once, whether its duplicate is a repetition or was forwarded by another server. A client
 // that uses one inbox for all its requests always gets a response. [JC-23]
 func TestRequestsAreAdmittedOnce(t *testing.T) {
-	var d Dedupe
+	var d RequestDeduplicator
 	for _, c := range []struct {
 		what, reply, stream string
 		again, want         bool
@@ -31,7 +31,7 @@ func TestRequestsAreAdmittedOnce(t *testing.T) {
 
 // A request may arrive through a gateway, and again from the server in the other cluster that has held it.
 func TestDedupeIgnoresGatewayPrefix(t *testing.T) {
-	var d Dedupe
+	var d RequestDeduplicator
 	if !d.Admit("_GR_.CCCCCC.SSSSSS._R_.abc.1", "S", false, time.Now()) || d.Admit("_R_.abc.1", "S", true, time.Now()) {
 		t.Error("the request is not admitted exactly once")
 	}
@@ -40,7 +40,7 @@ func TestDedupeIgnoresGatewayPrefix(t *testing.T) {
 // A meta leader whose queue is far behind still recognizes a delete that another server has carried out. [JC-21]
 func TestDedupeOutlastsABacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var d Dedupe
+		var d RequestDeduplicator
 		arrived := time.Now()
 		d.Admit("_R_.delete", "S", false, time.Time{})
 		for range 4 {

@@ -1,6 +1,6 @@
 // Package rpc carries requests and other messages between JetStream servers, in the system account. It also keeps
-// each client's API requests in order (Queue), repeats requests that get no response (Repeater), and drops duplicate
-// requests (Dedupe).
+// each client's API requests in order (Queue), repeats requests that get no response (RequestRetrier), and drops
+// duplicate requests (RequestDeduplicator).
 //
 //	$SYS._STREAMS.ALL               each server's announcement, sent every second
 //	$SYS._STREAMS.USE               each server's report of the accounts' storage usage

@@ -196,8 +196,8 @@ func (ep *Endpoint) Send(subject string, message []byte) {
 	ep.outbox.Push(outgoingMessage{subject, message})
 }
 
-// Publish is like Send, but encodes body as JSON.
-func (ep *Endpoint) Publish(subject string, body any) {
+// SendJSON is like Send, but encodes body as JSON.
+func (ep *Endpoint) SendJSON(subject string, body any) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		ep.opt.Broker.Log().Errorf("JetStream: message to another server: %v", err)
@@ -227,7 +227,7 @@ func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() b
 		delete(ep.pendingRequests, id)
 		ep.mu.Unlock()
 	}()
-	ep.Publish(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, ID: id, Method: method, Body: body})
+	ep.SendJSON(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, ID: id, Method: method, Body: body})
 	tick := time.NewTicker(cancelInterval)
 	defer tick.Stop()
 	for deadline := time.Now().Add(Timeout); ; {
@@ -265,7 +265,7 @@ func (ep *Endpoint) CallAll(servers []string, f func(server string) error) {
 func (ep *Endpoint) Notify(server, method string, req any) error {
 	body, err := json.Marshal(req)
 	if err == nil {
-		ep.Publish(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, Method: method, Body: body})
+		ep.SendJSON(subjectOf(server, requestSuffix), &Request{From: ep.opt.Server, Method: method, Body: body})
 	}
 	return err
 }
@@ -334,5 +334,5 @@ func (ep *Endpoint) respond(c *Request, body any, err *api.Error) {
 	if err == nil {
 		resp.Body, _ = json.Marshal(body) // every result can be encoded as JSON
 	}
-	ep.Publish(subjectOf(c.From, responseSuffix), resp)
+	ep.SendJSON(subjectOf(c.From, responseSuffix), resp)
 }

@@ -28,8 +28,8 @@ type Message struct {
 	Header, Payload []byte
 }
 
-// Repeater republishes requests that have received no response. It is safe for concurrent use.
-type Repeater struct {
+// RequestRetrier republishes requests that have received no response. It is safe for concurrent use.
+type RequestRetrier struct {
 	// Immutable after construction; all are required.
 	Broker *core.Broker
 	System *core.Account   // the system account
@@ -38,19 +38,19 @@ type Repeater struct {
 	numRepeating atomic.Int32 // number of requests that are currently being repeated
 }
 
-// RepeatUntilResponse repeats a request until it receives a response. The request must have entered the system account through a
-// service import, and must be safe for two servers to execute. A repetition takes the same path as the original
-// request, so it cannot overtake the original. The call retains m and does not block.
-func (r *Repeater) RepeatUntilResponse(m Message) {
+// RetryUntilResponse repeats a request until it receives a response. The request must have entered the system account
+// through a service import, and must be safe for two servers to execute. A repetition takes the same path as the
+// original request, so it cannot overtake the original. The call retains m and does not block.
+func (r *RequestRetrier) RetryUntilResponse(m Message) {
 	time.AfterFunc(firstRepeatDelay, func() {
 		defer r.numRepeating.Add(-1)
 		if r.numRepeating.Add(1) <= maxRepeatingRequests {
-			r.repeat(m)
+			r.retryRequest(m)
 		}
 	})
 }
 
-func (r *Repeater) repeat(m Message) {
+func (r *RequestRetrier) retryRequest(m Message) {
 	reply := []byte(m.Reply)
 	for n := 1; r.System.AwaitsResponse(reply); n++ {
 		select {

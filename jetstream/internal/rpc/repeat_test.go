@@ -37,12 +37,12 @@ func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, began := &Repeater{Broker: b, System: system, Stop: stop}, time.Now()
+			r, began := &RequestRetrier{Broker: b, System: system, Stop: stop}, time.Now()
 			arrivals := make(chan int64, 100)
 			_, err = system.Handle("service", "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				arrivals <- time.Since(began).Milliseconds()
 				if len(arrivals) == 1 {
-					r.RepeatUntilResponse(Message{Subject: "service", Reply: string(m.Reply)})
+					r.RetryUntilResponse(Message{Subject: "service", Reply: string(m.Reply)})
 				}
 				switch len(arrivals) {
 				case c.responds:

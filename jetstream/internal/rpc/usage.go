@@ -27,8 +27,8 @@ const (
 // StoredBytes is how many bytes an account has in memory (index 0) and on disk (index 1).
 type StoredBytes [2]int64
 
-// Of returns the bytes of one kind of storage.
-func (s StoredBytes) Of(kind api.Storage) int64 { return s[storageIndex(kind)] }
+// ForStorage returns the bytes of one kind of storage.
+func (s StoredBytes) ForStorage(kind api.Storage) int64 { return s[storageIndex(kind)] }
 
 func storageIndex(kind api.Storage) int {
 	if kind == api.MemoryStorage {
@@ -50,18 +50,18 @@ func (m *UsageMeter) Add(c *api.StreamConfig, delta int64) {
 	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][storageIndex(c.Storage)].Add(delta)
 }
 
-// InTier returns the bytes stored on this server in a tier.
-func (m *UsageMeter) InTier(tier int) StoredBytes {
+// BytesInTier returns the bytes stored on this server in a tier.
+func (m *UsageMeter) BytesInTier(tier int) StoredBytes {
 	t := &m.tiers[min(tier, api.MaxReplicas)]
 	return StoredBytes{t[0].Load(), t[1].Load()}
 }
 
-// Report adds the account's total usage to dst, a map for RemoteUsage.Publish. If tiers is true, it also adds the usage
-// of each tier.
-func (m *UsageMeter) Report(dst map[string]StoredBytes, account string, tiers bool) {
-	dst[account] = m.InTier(0)
+// AddToReport adds the account's total usage to dst, a map for RemoteUsage.Publish. If tiers is true, it also adds the
+// usage of each tier.
+func (m *UsageMeter) AddToReport(dst map[string]StoredBytes, account string, tiers bool) {
+	dst[account] = m.BytesInTier(0)
 	for tier := 1; tiers && tier <= api.MaxReplicas; tier++ {
-		dst[account+tierSeparator+api.TierName(tier)] = m.InTier(tier)
+		dst[account+tierSeparator+api.TierName(tier)] = m.BytesInTier(tier)
 	}
 }
 
@@ -108,7 +108,7 @@ type RemoteUsage struct {
 func (x *RemoteUsage) Publish(ep *Endpoint, here map[string]StoredBytes, online []string) {
 	if m := x.nextReport(here, online); m != nil {
 		m.From = ep.opt.Server
-		ep.Publish(UsageSubject, m)
+		ep.SendJSON(UsageSubject, m)
 	}
 }
 
@@ -120,7 +120,7 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 	x.mu.Lock()
 	m.Full = m.WantsFull || x.fullReportRequested || x.round%fullReportRounds == 0
 	x.round, x.fullReportRequested = x.round+1, false
-	x.forgetLocked(func(server string, u reportedUsage) bool {
+	x.removeReportsLocked(func(server string, u reportedUsage) bool {
 		return !slices.Contains(online, server) || x.round-u.round > expiryRounds
 	})
 	x.mu.Unlock()
@@ -141,8 +141,8 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 	return m
 }
 
-// forgetLocked drops the reports for which the function outdated returns true.
-func (x *RemoteUsage) forgetLocked(outdated func(server string, u reportedUsage) bool) {
+// removeReportsLocked drops the reports for which the function outdated returns true.
+func (x *RemoteUsage) removeReportsLocked(outdated func(server string, u reportedUsage) bool) {
 	for k, servers := range x.servers {
 		if maps.DeleteFunc(servers, outdated); len(servers) == 0 {
 			delete(x.servers, k)
@@ -163,7 +163,7 @@ func (x *RemoteUsage) HandleReport(b []byte) error {
 	}
 	x.fullReportRequested = x.fullReportRequested || m.WantsFull
 	if m.Full {
-		x.forgetLocked(func(server string, _ reportedUsage) bool { return server == m.From })
+		x.removeReportsLocked(func(server string, _ reportedUsage) bool { return server == m.From })
 	}
 	for name, s := range m.Usage {
 		account, tier, _ := strings.Cut(name, tierSeparator)
@@ -176,8 +176,9 @@ func (x *RemoteUsage) HandleReport(b []byte) error {
 	return nil
 }
 
-// OfAccount returns the bytes that an account has stored on other servers in a tier. For tier 0 it returns the total.
-func (x *RemoteUsage) OfAccount(account string, tier int) (sum StoredBytes) {
+// AccountBytes returns the bytes that an account has stored on other servers in a tier. For tier 0 it returns the
+// total.
+func (x *RemoteUsage) AccountBytes(account string, tier int) (sum StoredBytes) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, u := range x.servers[accountTier{account, tier}] {

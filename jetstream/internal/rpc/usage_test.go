@@ -54,11 +54,11 @@ func TestUsageOfAnotherServer(t *testing.T) {
 			a, b := new(RemoteUsage), new(RemoteUsage)
 			a.nextReport(nil, withB)
 			deliver(t, a, b.nextReport(map[string]StoredBytes{"X": some}, withA))
-			if got := a.OfAccount("X", 0); got != some {
+			if got := a.AccountBytes("X", 0); got != some {
 				t.Fatalf("at first the account uses %v", got)
 			}
 			c.then(t, a, b)
-			if got := a.OfAccount("X", 0); got != c.want {
+			if got := a.AccountBytes("X", 0); got != c.want {
 				t.Errorf("the account uses %v, want %v", got, c.want)
 			}
 		})

@@ -32,7 +32,7 @@ func (src *Source) Handle(it *Message) {
 	case it.IsResponse && it.Attempt == src.purgeCheck.request.id:
 		src.compareSubjects(it.Payload)
 	case !it.IsResponse && it.Attempt == src.deliverSubID:
-		src.markAlive()
+		src.markOriginAlive()
 		if bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" 100")) {
 			src.handleStatus(it)
 		} else {
@@ -214,7 +214,7 @@ func (src *Source) savePosition(seq uint64) {
 		return
 	}
 	src.stream.RequireCommit()
-	src.stream.Propose(src.cursor, consumer.Change{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
+	src.stream.Propose(src.cursor, consumer.StateChange{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
 		ConsumerSeq: src.cursor.State().Delivered.Consumer + 1, StreamSeq: seq, Time: src.env.Clock.Now(), Count: 1,
 	}})
 }

@@ -121,11 +121,11 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	reply := "$JSC.R." + id
 	sub, err := src.subscribeAndForward(reply, id, true)
 	if err != nil {
-		src.retryLater()
+		src.scheduleConsumerRetry()
 		return
 	}
 	src.request = originRequest{id, sub}
-	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay+originSilenceTimeout))
+	src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay+originSilenceTimeout))
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.request.id != id {
@@ -137,11 +137,11 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 			return
 		}
 		if src.resetHadNoResponders = src.resetsOwnConsumer(endpoint); src.resetHadNoResponders {
-			src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now())
+			src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now())
 			return
 		}
 		// The request had no responders, so retry soon.
-		src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
+		src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
 	})
 }
 
@@ -211,9 +211,9 @@ func (src *Source) subscribeAndForward(subj, id string, isResponse bool) (*core.
 	})
 }
 
-// checkAlive runs when the retry timer fires. It requests the consumer again if the last request failed or if the
+// checkOriginAlive runs when the retry timer fires. It requests the consumer again if the last request failed or if the
 // origin has been silent for too long.
-func (src *Source) checkAlive() {
+func (src *Source) checkOriginAlive() {
 	now := src.env.Clock.Now()
 	if src.resetHadNoResponders {
 		src.resetHadNoResponders = false
@@ -222,7 +222,7 @@ func (src *Source) checkAlive() {
 		return
 	}
 	if src.originAlive && now-src.lastContact < int64(originSilenceTimeout) {
-		src.env.Clock.Set(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
+		src.env.Clock.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
@@ -232,19 +232,19 @@ func (src *Source) checkAlive() {
 	src.RequestConsumer()
 }
 
-// retryLater schedules another consumer request, with exponential backoff.
-func (src *Source) retryLater() {
+// scheduleConsumerRetry schedules another consumer request, with exponential backoff.
+func (src *Source) scheduleConsumerRetry() {
 	src.endRequest()
 	src.originAlive = false
-	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay))
+	src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay))
 	src.retryDelay = min(2*src.retryDelay, maxRetryDelay)
 }
 
-// markAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts the
-// timer that detects silence.
-func (src *Source) markAlive() {
+// markOriginAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts
+// the timer that detects silence.
+func (src *Source) markOriginAlive() {
 	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Now(), true, minRetryDelay, nil
-	src.env.Clock.Set(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
+	src.env.Clock.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 }
 
 // originResponse holds the relevant fields of the response to a consumer create or reset request.
@@ -275,7 +275,7 @@ func (src *Source) handleResponse(header, body []byte) {
 		src.handleErrorResponse(r.Error)
 		return
 	}
-	src.markAlive()
+	src.markOriginAlive()
 	src.durable = r.Config.AckPolicy == api.AckFlowControl
 	if src.durableMayExist = src.durable; src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()
@@ -295,7 +295,7 @@ func (src *Source) handleResponse(header, body []byte) {
 	if src.isMirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
 		src.startMirrorAfter(from)
 	}
-	src.saveIdentity(identity)
+	src.saveOriginIdentity(identity)
 	if c := src.config.Consumer; c != nil && c.DeliverSubject != "" {
 		r.Config.DeliverSubject = c.DeliverSubject
 	}
@@ -351,7 +351,7 @@ func (src *Source) handleErrorResponse(err *api.Error) {
 		src.legacyOrigin = !src.legacyOrigin
 	}
 	src.err = err
-	src.retryLater()
+	src.scheduleConsumerRetry()
 }
 
 // restartFromBeginning discards the saved position and sources the origin from its first message. It is called when the origin has

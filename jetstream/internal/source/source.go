@@ -53,7 +53,7 @@ type Source struct {
 	activeAt             int64         // time of the last delivered message or the last request, in Unix nanoseconds
 	lastConsumerSeq      uint64        // the consumer sequence of the last message received
 	lastStored           store.SeqPair // consumer and origin sequence of the last message stored or skipped
-	retryTimer           clock.Timer   // runs checkAlive, which also retries failed requests
+	retryTimer           clock.Timer   // runs checkOriginAlive, which also retries failed requests
 	retryDelay           time.Duration
 	originAlive          bool // the origin has been heard from since the last request or failure
 	legacyOrigin         bool // requests omit the newer consumer options, which the origin's server does not support
@@ -98,7 +98,7 @@ const (
 // message stored in s, in Unix nanoseconds.
 func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int64) (*Source, error) {
 	src := &Source{stream: s, env: env, config: cfg, isMirror: isMirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
-	src.retryTimer.Fire = func(int64) { src.checkAlive() }
+	src.retryTimer.Fire = func(int64) { src.checkOriginAlive() }
 	for _, t := range cfg.SubjectTransforms {
 		m := subjectTransform{source: t.Source, dest: t.Destination}
 		if t.Destination != "" {
@@ -181,9 +181,9 @@ func (src *Source) cursorName(identity string) string {
 	return name + " " + identity
 }
 
-// saveIdentity persists the identity of the origin stream. The identity is stored as part of the name of the cursor
-// (the saved position), so the cursor is renamed.
-func (src *Source) saveIdentity(identity string) {
+// saveOriginIdentity persists the identity of the origin stream. The identity is stored as part of the name of the
+// cursor (the saved position), so the cursor is renamed.
+func (src *Source) saveOriginIdentity(identity string) {
 	if identity == "" || identity == src.identity {
 		return
 	}
@@ -197,7 +197,7 @@ func (src *Source) saveIdentity(identity string) {
 		state = src.cursor.State().Clone()
 	}
 	src.stream.RequireCommit()
-	src.stream.Propose(next, consumer.Change{Kind: consumer.Reset, State: &state})
+	src.stream.Propose(next, consumer.StateChange{Kind: consumer.Reset, State: &state})
 	if old := src.cursorName(src.identity); src.identity != "" || src.cursor != nil {
 		src.stream.RemoveState(old)
 	}
@@ -221,10 +221,10 @@ func (src *Source) key() string {
 	return src.config.Name + " " + strconv.FormatUint(h.Sum64(), 36)
 }
 
-// Rewind resets the position to the one in the store, after a commit was rolled back. The messages that the rollback
-// removed are requested again after a delay. Until then no message is acknowledged, and responses to earlier requests
-// are ignored, so that the origin cannot skip the removed messages.
-func (src *Source) Rewind() {
+// ResetToStoredPosition resets the position to the one in the store, after a commit was rolled back. The messages that
+// the rollback removed are requested again after a delay. Until then no message is acknowledged, and responses to
+// earlier requests are ignored, so that the origin cannot skip the removed messages.
+func (src *Source) ResetToStoredPosition() {
 	had := src.seq
 	src.seq = src.stream.LastSeq()
 	if !src.isMirror {
@@ -234,7 +234,7 @@ func (src *Source) Rewind() {
 	src.subscribeToDeliveries("")
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
 	src.awaitingFirstMessage, src.originAlive = true, false
-	src.env.Clock.Set(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
+	src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
 }
 
 // Stop ends sourcing permanently. Unless the user created the durable consumer on the origin, Stop arranges for its

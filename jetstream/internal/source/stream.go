@@ -26,7 +26,7 @@ type Stream interface {
 
 	// Propose applies a change to a cursor, and returns the result of Change.Apply. A cursor is a consumer state that
 	// holds a source's position in the origin.
-	Propose(state store.Consumer, ch consumer.Change) (count uint64)
+	Propose(state store.Consumer, ch consumer.StateChange) (count uint64)
 	// RemoveState removes the named cursor.
 	RemoveState(name string)
 	// RequireCommit makes the stream commit all changes once it has handled its current batch of messages.

@@ -35,10 +35,10 @@ func (q *waitQueue) push(m *originMessage) {
 	q.bytes += size
 }
 
-// StoreWaiting stores as many queued messages as the stream has space for. Once the queue is empty, it makes the origin
-// continue: it requests the messages that overflowed the queue or, if there were none, responds to the postponed flow
-// control request.
-func (src *Source) StoreWaiting() {
+// StoreQueuedMessages stores as many queued messages as the stream has space for. Once the queue is empty, it makes the
+// origin continue: it requests the messages that overflowed the queue or, if there were none, responds to the postponed
+// flow control request.
+func (src *Source) StoreQueuedMessages() {
 	q := &src.waiting
 	if !q.hasMessages() {
 		return

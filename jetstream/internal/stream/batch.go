@@ -21,7 +21,7 @@ const maxBatchIDLen = 64
 // publisher is guaranteed nothing until the batch is committed. [J-101] [jetstream-api.md 8.11]
 type atomicBatch struct {
 	id        string
-	msgs      []publication
+	msgs      []incomingMessage
 	bytes     int // total size of msgs
 	idleTimer clock.Timer
 }
@@ -36,24 +36,24 @@ type batchStaging struct {
 }
 
 // handleAtomicBatch handles one message of an atomic batch.
-func (s *Stream) handleAtomicBatch(p *publication) {
+func (s *Stream) handleAtomicBatch(p *incomingMessage) {
 	s.appendAccepted()
 	if why := s.checkBatchMessage(p); why != nil {
-		s.refuse(p, &refusal{err: why})
+		s.refusePublish(p, &publishRefusal{err: why})
 		return
 	}
 	h, id := &p.headers, string(p.headers.BatchID)
 	seq, err := strconv.ParseUint(string(h.BatchSeq), 10, 64)
 	if err != nil {
-		s.refuse(p, &refusal{err: api.ErrAtomicPublishMissingSeq})
+		s.refusePublish(p, &publishRefusal{err: api.ErrAtomicPublishMissingSeq})
 		return
 	}
 	b := s.batches[id]
 	if b == nil {
 		if why := s.checkBatchStart(p, seq); why != nil {
-			s.refuse(p, &refusal{err: why})
+			s.refusePublish(p, &publishRefusal{err: why})
 			if seq != 1 && !p.traceOnly {
-				s.adviseAbandoned(id, "incomplete")
+				s.publishBatchAbandonedAdvisory(id, "incomplete")
 			}
 			return
 		}
@@ -69,11 +69,11 @@ func (s *Stream) handleAtomicBatch(p *publication) {
 	}
 	if why != nil {
 		s.dropBatch(b, reason)
-		s.refuse(p, &refusal{err: why})
+		s.refusePublish(p, &publishRefusal{err: why})
 		return
 	}
 	s.stageMessage(b, p)
-	s.clock.Set(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.SetTimer(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
 		s.queueReply(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
 		return
@@ -84,9 +84,9 @@ func (s *Stream) handleAtomicBatch(p *publication) {
 // traceBatchMessage handles a trace-only message of an atomic batch: it records in the trace what would happen to the
 // message, without changing the batch. checkErr is the error from the earlier checks, or nil if the message passed
 // them. [T-41]
-func (s *Stream) traceBatchMessage(b *atomicBatch, p *publication, checkErr *api.Error) {
+func (s *Stream) traceBatchMessage(b *atomicBatch, p *incomingMessage, checkErr *api.Error) {
 	if checkErr != nil {
-		s.refuse(p, &refusal{err: checkErr})
+		s.refusePublish(p, &publishRefusal{err: checkErr})
 		return
 	}
 	all := atomicBatch{id: b.id, msgs: slices.Clone(b.msgs)}
@@ -97,7 +97,7 @@ func (s *Stream) traceBatchMessage(b *atomicBatch, p *publication, checkErr *api
 	}
 	if p.headers.BatchCommit != nil {
 		if why := s.checkBatch(&all); why != nil {
-			s.refuse(p, why)
+			s.refusePublish(p, why)
 			return
 		}
 	}
@@ -105,7 +105,7 @@ func (s *Stream) traceBatchMessage(b *atomicBatch, p *publication, checkErr *api
 }
 
 // checkBatchMessage applies the checks that every message of a batch must pass.
-func (s *Stream) checkBatchMessage(p *publication) *api.Error {
+func (s *Stream) checkBatchMessage(p *incomingMessage) *api.Error {
 	c := s.Config()
 	switch {
 	case c.Sealed:
@@ -121,7 +121,7 @@ func (s *Stream) checkBatchMessage(p *publication) *api.Error {
 }
 
 // checkBatchStart returns an error if a message may not begin a new atomic batch.
-func (s *Stream) checkBatchStart(p *publication, seq uint64) *api.Error {
+func (s *Stream) checkBatchStart(p *incomingMessage, seq uint64) *api.Error {
 	l := &s.Env.Limits
 	switch {
 	case seq != 1 || bytes.Equal(p.headers.BatchCommit, batchEOB):
@@ -148,7 +148,7 @@ var batchEOB = []byte("eob")
 
 // checkBatchAppend checks whether a message may be added to batch b. If not, the batch must be abandoned: checkBatchAppend returns
 // the error for the publisher and the reason for the advisory. An empty reason means that no advisory is published.
-func (s *Stream) checkBatchAppend(b *atomicBatch, p *publication, seq uint64) (*api.Error, string) {
+func (s *Stream) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint64) (*api.Error, string) {
 	h := &p.headers
 	commit := h.BatchCommit
 	eob := bytes.Equal(commit, batchEOB)
@@ -175,13 +175,13 @@ func (s *Stream) checkBatchAppend(b *atomicBatch, p *publication, seq uint64) (*
 
 // stageMessage adds a copy of a message to its batch. If the message is an end-of-batch marker, stageMessage instead
 // adds the commit header to the previous message.
-func (s *Stream) stageMessage(b *atomicBatch, p *publication) {
+func (s *Stream) stageMessage(b *atomicBatch, p *incomingMessage) {
 	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		last := &b.msgs[len(b.msgs)-1]
 		last.header = protocol.AppendWithHeader(nil, last.header, "Nats-Batch-Commit", "1")
 		return
 	}
-	m := publication{
+	m := incomingMessage{
 		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload), storedTrace: p.storedTrace,
 	}
 	m.headers.Parse(m.header)
@@ -192,10 +192,10 @@ func (s *Stream) stageMessage(b *atomicBatch, p *publication) {
 }
 
 // commitBatch stores all messages of a batch, or none.
-func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
+func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 	s.closeBatch(b)
 	if why := s.checkBatch(b); why != nil {
-		s.refuse(p, why)
+		s.refusePublish(p, why)
 		return
 	}
 	recs := make([]store.Record, 0, len(b.msgs))
@@ -206,9 +206,9 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		})
 	}
 	s.mustCommit = true
-	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPreviousSeqs(recs)
+	before, displaced, previous := s.Messages.State(), s.findSubjectLimitEvictions(recs), s.findPreviousSeqs(recs)
 	if _, err := s.storeForWrite().Append(recs, true); err != nil {
-		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
+		s.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
 	}
 	s.lastSeq = s.Messages.State().LastSeq
@@ -219,7 +219,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 		if previous != nil && !s.lacksInterest(r.Subject) {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: r, seq: previous[i]})
 		}
-		s.armMessageTimers(r)
+		s.setMessageTimers(r)
 	}
 	s.onMessagesAppended(before, recs)
 	s.notifyRemovedByAppend(before, recs, displaced)
@@ -235,18 +235,18 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 }
 
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
-func (s *Stream) checkBatch(b *atomicBatch) *refusal {
+func (s *Stream) checkBatch(b *atomicBatch) *publishRefusal {
 	s.updateUsage()
 	s.batchStaging = &batchStaging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
 	defer func() { s.batchStaging = nil }()
 	for i := range b.msgs {
 		m := &b.msgs[i]
 		if m.headers.ExpectedLastID != nil {
-			return &refusal{err: api.ErrAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")}
+			return &publishRefusal{err: api.ErrAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")}
 		}
 		if id := m.headers.MsgID; id != nil {
 			if _, dup := s.findDuplicate(id); dup || s.batchStaging.ids[string(id)] {
-				return &refusal{err: api.ErrAtomicPublishContainsDuplicateMessage}
+				return &publishRefusal{err: api.ErrAtomicPublishContainsDuplicateMessage}
 			}
 			s.batchStaging.ids[string(id)] = true
 		}
@@ -288,12 +288,12 @@ func (s *Stream) closeBatches() {
 func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 	s.closeBatch(b)
 	if reason != "" {
-		s.adviseAbandoned(b.id, reason)
+		s.publishBatchAbandonedAdvisory(b.id, reason)
 	}
 }
 
-// adviseAbandoned publishes the advisory for an abandoned batch.
-func (s *Stream) adviseAbandoned(id, reason string) {
+// publishBatchAbandonedAdvisory publishes the advisory for an abandoned batch.
+func (s *Stream) publishBatchAbandonedAdvisory(id, reason string) {
 	s.Advise(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
 		return &events.BatchAbandonedAdvisory{Advisory: ev, Account: events.AdvisoryAccountName(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
 	})

@@ -81,7 +81,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 			FS: b.disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20,
 			Limits: BatchLimits{MaxBatchInflightPerStream: 1000, MaxBatchInflightTotal: 1000, MaxBatchSize: 100, MaxBatchTimeout: 10 * time.Second},
 		},
-		Account: b.account, Broker: b.broker, Log: log, Interest: new(consumer.Interest), Batches: new(OpenBatches), Host: host{},
+		Account: b.account, Broker: b.broker, Log: log, Interest: new(consumer.InterestNotifier), Batches: new(OpenBatches), Host: host{},
 		ConsumerCleaner: source.NewConsumerCleaner(b.account, b.broker, noFile{}),
 	}
 	b.stream = New(env, cfg, time.Now(), "data")
@@ -181,7 +181,7 @@ func (b *bench) publish(subj, reply, header, payload string) {
 
 // call queues fn for the stream's next turn, as an API request does.
 func (b *bench) call(fn func()) {
-	b.stream.inbox.push(item{kind: itemCall, call: func() {
+	b.stream.inbox.push(inboxItem{kind: itemCall, call: func() {
 		b.stream.mustCommit = true
 		fn()
 	}})
@@ -200,7 +200,7 @@ func (b *bench) turn(a action) {
 // deliver lets the consumers deliver all they can.
 func (b *bench) deliver() {
 	for len(b.stream.runnable) > 0 {
-		b.stream.deliver(deliveryBudget)
+		b.stream.runConsumerDeliveries(deliveryBudget)
 	}
 	b.stream.publisher.EndBatch()
 }

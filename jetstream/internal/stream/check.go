@@ -18,8 +18,8 @@ import (
 
 var errSubjectTooLong = errors.New("subject is too long")
 
-// refusal is the reason why a message is not stored. If err is nil, the message is a duplicate.
-type refusal struct {
+// publishRefusal is the reason why a message is not stored. If err is nil, the message is a duplicate.
+type publishRefusal struct {
 	err       *api.Error
 	traceText string // error text for the message's trace; if empty, the text of err is used
 	seq       uint64 // for a duplicate, the sequence of the original message
@@ -27,14 +27,14 @@ type refusal struct {
 
 // checkMessage runs all checks that are possible before a message is stored, in the same order as nats-server.
 // [J-22]
-func (s *Stream) checkMessage(p *publication) *refusal {
+func (s *Stream) checkMessage(p *incomingMessage) *publishRefusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
 	if why := s.checkRecordSize(p, s.isReplicated()); why != nil {
 		return why
 	}
 	if c.Sealed {
-		return &refusal{err: api.ErrStreamSealed}
+		return &publishRefusal{err: api.ErrStreamSealed}
 	}
 	if len(p.header) > 0 || c.AllowMsgCounter {
 		if why := s.checkHeaders(p, c); why != nil {
@@ -45,36 +45,36 @@ func (s *Stream) checkMessage(p *publication) *refusal {
 		return why
 	}
 	if s.readOnlyErr.Load() != nil {
-		return &refusal{err: api.ErrInsufficientResources}
+		return &publishRefusal{err: api.ErrInsufficientResources}
 	}
 	return nil
 }
 
 // checkRecordSize refuses a message that is too large for the store or for the log of a replicated stream, or whose
 // subject is too long for a protocol control line.
-func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
+func (s *Stream) checkRecordSize(p *incomingMessage, replicated bool) *publishRefusal {
 	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > maxMessageBytes && replicated {
-		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
+		return &publishRefusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
 	}
 	if len(p.subject) > s.Env.Broker.MaxSubjectLen() {
-		return &refusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
+		return &publishRefusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
 	}
 	return nil
 }
 
 // checkSize refuses a message or a header that is larger than the stream allows.
-func checkSize(p *publication, c *api.StreamConfig) *refusal {
+func checkSize(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	if exceedsMaxMsgSize(p, c) {
-		return &refusal{err: api.ErrStreamMessageExceedsMaximum, traceText: "maximum payload exceeded"}
+		return &publishRefusal{err: api.ErrStreamMessageExceedsMaximum, traceText: "maximum payload exceeded"}
 	}
 	if len(p.header) > maxHeaderBytes {
-		return &refusal{err: api.ErrStreamHeaderExceedsMaximum}
+		return &publishRefusal{err: api.ErrStreamHeaderExceedsMaximum}
 	}
 	return nil
 }
 
 // exceedsMaxMsgSize reports whether a message is larger than the stream allows.
-func exceedsMaxMsgSize(p *publication, c *api.StreamConfig) bool {
+func exceedsMaxMsgSize(p *incomingMessage, c *api.StreamConfig) bool {
 	return c.MaxMsgSize >= 0 && len(p.header)+len(p.payload) > int(c.MaxMsgSize)
 }
 
@@ -90,14 +90,14 @@ func (s *Stream) transformSubject(subj []byte) []byte {
 
 // checkStorable runs the checks that apply only to a message that will take up storage. An interest stream
 // skips them for a message that no consumer wants.
-func (s *Stream) checkStorable(p *publication) *refusal {
+func (s *Stream) checkStorable(p *incomingMessage) *publishRefusal {
 	if err := s.checkSpace(p); err != nil {
-		return &refusal{err: err}
+		return &publishRefusal{err: err}
 	}
 	if p.headers.TTL != nil {
 		ttl, ok := s.parseTTL(p.headers.TTL)
 		if !ok {
-			return &refusal{err: api.ErrMessageTTLInvalid}
+			return &publishRefusal{err: api.ErrMessageTTLInvalid}
 		}
 		p.ttl = ttl
 	}
@@ -106,7 +106,7 @@ func (s *Stream) checkStorable(p *publication) *refusal {
 
 // checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it adds the
 // message's size to s.uncountedBytes, so that the checks of later messages include it. [J-25]
-func (s *Stream) checkSpace(p *publication) *api.Error {
+func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	why := s.checkLimits(cfg, s.uncountedBytes+size)
 	// The recorded usage may be stale, so update it and check again before refusing. An atomic batch skips this,
@@ -124,17 +124,17 @@ func (s *Stream) checkSpace(p *publication) *api.Error {
 
 // checkHeaders validates a message's JetStream headers and checks the conditions that they state, such as an expected
 // last sequence.
-func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
+func (s *Stream) checkHeaders(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	h := &p.headers
 	if err := h.CheckIncrement(c, p.payload); err != nil {
-		return &refusal{err: err}
+		return &publishRefusal{err: err}
 	}
 	if h.ExpectedStream != nil && string(h.ExpectedStream) != s.Name {
-		return &refusal{err: api.ErrStreamNotMatch, traceText: "expected stream does not match"}
+		return &publishRefusal{err: api.ErrStreamNotMatch, traceText: "expected stream does not match"}
 	}
 	if h.TTL != nil && !c.AllowMsgTTL {
 		if ttl, ok := headers.ParseTTL(h.TTL); ok && ttl != 0 {
-			return &refusal{err: api.ErrMessageTTLDisabled}
+			return &publishRefusal{err: api.ErrMessageTTLDisabled}
 		}
 	}
 	if why := s.checkExpected(p); why != nil {
@@ -142,16 +142,16 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	}
 	if h.HasScheduleHeaders() {
 		if err := s.checkSchedule(p, c); err != nil {
-			return &refusal{err: err}
+			return &publishRefusal{err: err}
 		}
 	}
 	if h.Source != nil {
-		return &refusal{err: api.ErrMessageSourceHdrNotAllowed}
+		return &publishRefusal{err: api.ErrMessageSourceHdrNotAllowed}
 	}
 	if h.MsgID != nil {
 		// A message that is too large gets the size error, even if its id is a duplicate.
 		if seq, ok := s.findDuplicate(h.MsgID); ok && !exceedsMaxMsgSize(p, c) {
-			return &refusal{seq: seq, traceText: "msgid is duplicate"}
+			return &publishRefusal{seq: seq, traceText: "msgid is duplicate"}
 		}
 	}
 	if h.ExpectedLastID != nil {
@@ -159,7 +159,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		// stream's last message ID.
 		s.appendAccepted()
 		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
-			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
+			return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
 	}
 	if why := checkRollup(p, c); why != nil {
@@ -173,22 +173,22 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 
 // checkExpected checks the headers in which a publisher states the expected last sequence of the stream or of a
 // subject. [J-24]
-func (s *Stream) checkExpected(p *publication) *refusal {
+func (s *Stream) checkExpected(p *incomingMessage) *publishRefusal {
 	h := &p.headers
 	if h.ExpectedLastSubjectSeq != nil {
 		s.appendAccepted()
 		if s.batchStaging != nil && (s.batchStaging.subjects[string(p.subject)] || s.batchStaging.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
-			return &refusal{err: api.ErrStreamWrongLastSequenceConstant}
+			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
 		want, last := parseExpected(h.ExpectedLastSubjectSeq), s.lastSeqFor(p.subject)
 		if h.ExpectedLastSubjectSeqSubject != nil {
 			last = s.lastSeqFor(h.ExpectedLastSubjectSeqSubject)
 		}
 		if want != last {
-			return &refusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
+			return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
 		}
 	} else if h.ExpectedLastSubjectSeqSubject != nil {
-		return &refusal{err: api.ErrStreamExpectedLastSeqPerSubjectInvalid}
+		return &publishRefusal{err: api.ErrStreamExpectedLastSeqPerSubjectInvalid}
 	}
 	if h.ExpectedLastSeq == nil {
 		return nil
@@ -199,7 +199,7 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 		last += s.batchStaging.numMessages
 	}
 	if want := parseExpected(h.ExpectedLastSeq); want != last {
-		return &refusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}
+		return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}
 	}
 	return nil
 }
@@ -243,20 +243,20 @@ var (
 )
 
 // checkRollup validates the rollup header and sets p.rollup. [J-28]
-func checkRollup(p *publication, c *api.StreamConfig) *refusal {
+func checkRollup(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	v := p.headers.Rollup
 	switch {
 	case v == nil:
 		return nil
 	case !c.AllowRollup || c.DenyPurge:
-		return &refusal{err: api.ErrStreamRollupFailed.With(errRollupNotPermitted), traceText: errRollupNotPermitted.Error()}
+		return &publishRefusal{err: api.ErrStreamRollupFailed.With(errRollupNotPermitted), traceText: errRollupNotPermitted.Error()}
 	case bytes.EqualFold(v, rollupSub):
 		p.rollup = store.RollupSubject
 	case bytes.EqualFold(v, rollupAll):
 		p.rollup = store.RollupAll
 	default:
 		err := fmt.Errorf("rollup value invalid: %q", v)
-		return &refusal{err: api.ErrStreamRollupFailed.With(err), traceText: err.Error()}
+		return &publishRefusal{err: api.ErrStreamRollupFailed.With(err), traceText: err.Error()}
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (s *Stream) Delete(c *consumer.Consumer) error {
 	if err := c.RemoveMeta(); err != nil {
 		return err
 	}
-	c.Advise("DELETED", "delete")
+	c.PublishActionAdvisory("DELETED", "delete")
 	s.RemoveConsumer(c, true)
 	return nil
 }
@@ -121,7 +121,7 @@ func (s *Stream) UndoAddConsumer(c *consumer.Consumer) error {
 func (s *Stream) DeleteConsumers() {
 	s.deleting = true
 	for _, c := range s.SortedConsumers() {
-		c.Advise("DELETED", "delete")
+		c.PublishActionAdvisory("DELETED", "delete")
 		// The consumer's files are removed later, atomically with the stream's directory. [J-73]
 		s.RemoveConsumer(c, false)
 	}
@@ -144,7 +144,7 @@ func (s *Stream) Backlog() (waiting uint64) {
 }
 
 // Propose implements consumer.Stream.
-func (s *Stream) Propose(state store.Consumer, ch consumer.Change) (count uint64) {
+func (s *Stream) Propose(state store.Consumer, ch consumer.StateChange) (count uint64) {
 	s.storeForWrite()
 	return ch.Apply(state)
 }
@@ -163,12 +163,12 @@ func (s *Stream) LastCommitted() uint64 { return s.lastCommittedSeq }
 
 // Receive implements consumer.Stream.
 func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
-	it := item{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	return s.inbox.enqueue(it, p.DeferClientWork(s))
 }
 
 // Enqueue implements consumer.Stream.
-func (s *Stream) Enqueue(fn func()) { s.inbox.push(item{kind: itemCall, call: fn}) }
+func (s *Stream) Enqueue(fn func()) { s.inbox.push(inboxItem{kind: itemCall, call: fn}) }
 
 // onMessagesAppended updates the consumers' counts of pending messages after an append, and wakes the consumers.
 func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
@@ -197,7 +197,7 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 	if early {
 		s.removeBeforeStart(recs)
 	}
-	s.armExpiry()
+	s.setExpiryTimer()
 }
 
 // onMessagesRemoved invalidates the consumers' counts of pending messages if messages were removed. The before argument

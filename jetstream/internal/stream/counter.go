@@ -14,17 +14,17 @@ const counterSourcesHeader = "Nats-Counter-Sources"
 
 // addIncrement adds the value of a message's Nats-Incr header to the counter on its subject, and makes the new total
 // the message's payload.
-func (s *Stream) addIncrement(p *publication) *refusal {
+func (s *Stream) addIncrement(p *incomingMessage) *publishRefusal {
 	if p.headers.Increment == nil {
-		return &refusal{err: api.ErrMessageIncrMissing}
+		return &publishRefusal{err: api.ErrMessageIncrMissing}
 	}
 	value, ok := headers.ParseCounter(string(p.headers.Increment))
 	if !ok {
-		return &refusal{err: api.ErrMessageIncrInvalid}
+		return &publishRefusal{err: api.ErrMessageIncrInvalid}
 	}
 	now, sources, err := s.readCounter(string(p.subject))
 	if err != nil {
-		return &refusal{err: err}
+		return &publishRefusal{err: err}
 	}
 	if sources != "" {
 		p.header = protocol.AppendWithHeader(nil, p.header, counterSourcesHeader, sources)
@@ -63,11 +63,11 @@ func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *
 }
 
 // setCounter makes v the payload of the message.
-func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
+func (s *Stream) setCounter(p *incomingMessage, v *big.Int) *publishRefusal {
 	p.counterValue = v.String()
 	p.payload = []byte(`{"val":"` + p.counterValue + `"}`)
 	if limit := s.Env.MaxPayload; limit > 0 && int64(len(p.header)+len(p.payload)) > limit {
-		return &refusal{err: api.ErrStreamMessageExceedsMaximum}
+		return &publishRefusal{err: api.ErrStreamMessageExceedsMaximum}
 	}
 	if s.batchStaging != nil {
 		s.batchStaging.counters[string(p.subject)] = v
@@ -78,7 +78,7 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 // addSourcedCounter applies a sourced message to a counter stream, and reports whether the message is to be stored. The
 // message carries the total of the origin's counter, so only the difference from the origin's previous total is
 // added; adding the whole value would count increments twice. [jetstream-api.md 8.9]
-func (s *Stream) addSourcedCounter(of source.MessageOrigin, p *publication) bool {
+func (s *Stream) addSourcedCounter(of source.MessageOrigin, p *incomingMessage) bool {
 	value, ok := headers.ParseCounterPayload(p.payload)
 	if !ok {
 		return false

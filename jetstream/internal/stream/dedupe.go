@@ -28,23 +28,23 @@ const (
 	dedupeSaveInterval = 100_000
 )
 
-// saveDedupe saves the message ids of the duplicate window to disk.
-func (s *Stream) saveDedupe() {
+// saveMsgIDs saves the message ids of the duplicate window to disk.
+func (s *Stream) saveMsgIDs() {
 	// A replicated stream saves its ids in StateMachine.Save instead.
 	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() {
 		return
 	}
 	s.dedupe.expire(s.clock.Now())
-	m := savedIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.rows()}
-	if err := s.writeIDs(&m); err != nil {
+	m := savedMsgIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.allRecords()}
+	if err := s.writeMsgIDs(&m); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
 		return
 	}
 	s.savedIDsSeq.Store(s.lastSeq)
 }
 
-// writeIDs encodes and encrypts message ids, and writes them to the stream's directory.
-func (s *Stream) writeIDs(m *savedIDs) error {
+// writeMsgIDs encodes and encrypts message ids, and writes them to the stream's directory.
+func (s *Stream) writeMsgIDs(m *savedMsgIDs) error {
 	o := s.Env
 	text, err := json.Marshal(m)
 	if err == nil {
@@ -56,19 +56,19 @@ func (s *Stream) writeIDs(m *savedIDs) error {
 	return metafile.WriteUnsynced(o.FS, s.Dir, dedupeFileName, text)
 }
 
-// saveDedupeAfterCommit calls saveDedupe after the stream's next commit. Saving earlier would be unsafe, because an
+// saveMsgIDsAfterCommit calls saveMsgIDs after the stream's next commit. Saving earlier would be unsafe, because an
 // uncommitted message can be rolled back. Its saved id would then refer to another message after a restart.
-func (s *Stream) saveDedupeAfterCommit() {
+func (s *Stream) saveMsgIDsAfterCommit() {
 	s.AfterTurn(func(err error) {
 		if err == nil {
-			s.saveDedupe()
+			s.saveMsgIDs()
 		}
 	})
 }
 
-// loadDedupe loads the message ids that were saved on disk. It returns the last sequence that they cover, or 0 if the
+// loadMsgIDs loads the message ids that were saved on disk. It returns the last sequence that they cover, or 0 if the
 // file is missing, damaged or ahead of the store.
-func (s *Stream) loadDedupe() (uint64, error) {
+func (s *Stream) loadMsgIDs() (uint64, error) {
 	if s.Dir == "" {
 		return 0, nil
 	}
@@ -79,7 +79,7 @@ func (s *Stream) loadDedupe() (uint64, error) {
 		// from the messages.
 		return 0, vfs.Shortage(err)
 	}
-	var m savedIDs
+	var m savedMsgIDs
 	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
 	if err != nil || json.Unmarshal(text, &m) != nil || m.Seq > s.Messages.State().LastSeq {
 		return 0, nil //nolint:nilerr // they are recovered from the messages
@@ -91,18 +91,18 @@ func (s *Stream) loadDedupe() (uint64, error) {
 	return m.Seq, nil
 }
 
-// recoverDedupe restores the message ids in the duplicate window and the id of the last message. It loads the ids
+// recoverMsgIDs restores the message ids in the duplicate window and the id of the last message. It loads the ids
 // saved on disk, and reads the rest from the messages stored since. It fails only on a temporary resource shortage
 // (see vfs.IsShortage).
-func (s *Stream) recoverDedupe(now int64) error {
+func (s *Stream) recoverMsgIDs(now int64) error {
 	s.dedupe = msgIDs{window: s.Config().Duplicates}
-	known, err := s.loadDedupe()
+	known, err := s.loadMsgIDs()
 	s.savedIDsSeq.Store(known)
 	state := s.Messages.State()
 	if err != nil || state.Messages == 0 || known == state.LastSeq {
 		return err
 	}
-	last, err := s.lastID()
+	last, err := s.lastMsgID()
 	if s.dedupe.lastID = last; err != nil || s.dedupe.window <= 0 {
 		return err
 	}
@@ -123,8 +123,8 @@ func (s *Stream) recoverDedupe(now int64) error {
 	return nil
 }
 
-// rewindIDs resets the stream's last sequence to seq after a rollback, and forgets the ids of the later messages.
-func (s *Stream) rewindIDs(seq uint64) {
+// rollBackMsgIDs resets the stream's last sequence to seq after a rollback, and forgets the ids of the later messages.
+func (s *Stream) rollBackMsgIDs(seq uint64) {
 	before := s.lastSeq
 	s.lastSeq = seq
 	s.dedupe.removeAfter(s.lastSeq)
@@ -133,30 +133,30 @@ func (s *Stream) rewindIDs(seq uint64) {
 	}
 	// Restore the id of the message that is now the last. A read error is ignored, because the duplicate window may
 	// still have the id.
-	s.dedupe.lastID, _ = s.lastID()
+	s.dedupe.lastID, _ = s.lastMsgID()
 	// Prefer the id in the duplicate window, because the message itself may have been removed.
 	if id := s.dedupe.findID(s.lastSeq); id != "" {
 		s.dedupe.lastID = id
 	}
 }
 
-// lastID returns the id of the last message, or "" if that message has no id or was removed. It fails only on a
+// lastMsgID returns the id of the last message, or "" if that message has no id or was removed. It fails only on a
 // temporary resource shortage.
-func (s *Stream) lastID() (string, error) {
+func (s *Stream) lastMsgID() (string, error) {
 	if err := s.Messages.Load(s.Messages.State().LastSeq, &s.scratch); err != nil {
 		return "", vfs.Shortage(err)
 	}
 	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id")), nil
 }
 
-// rewindToStore resets the stream's in-memory state to match its store after a failed commit was rolled back. The
+// resetToStoredState resets the stream's in-memory state to match its store after a failed commit was rolled back. The
 // argument is the last sequence that survived the rollback.
-func (s *Stream) rewindToStore(last uint64) {
+func (s *Stream) resetToStoredState(last uint64) {
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
-	s.rewindIDs(last)
+	s.rollBackMsgIDs(last)
 	s.reloadSchedules()
 	for _, c := range s.consumers {
-		c.Rewind()
+		c.ResetToStoredState()
 	}
-	s.clock.SetIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+	s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
 }

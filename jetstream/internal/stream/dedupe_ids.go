@@ -104,8 +104,8 @@ type msgIDRecord struct {
 	At  int64  `json:"at"` // Unix nanoseconds
 }
 
-// rows returns all ids, the oldest first.
-func (d *msgIDs) rows() (list []msgIDRecord) {
+// allRecords returns all ids, the oldest first.
+func (d *msgIDs) allRecords() (list []msgIDRecord) {
 	// An id can be in d.oldestFirst twice with the same time, if it was rolled back and added again. List it only once.
 	listed := make(map[string]bool, len(d.ids))
 	for _, a := range d.oldestFirst[d.head:] {
@@ -127,9 +127,9 @@ func (d *msgIDs) findID(seq uint64) string {
 	return ""
 }
 
-// savedIDs is the on-disk form of the message ids up to sequence Seq. With it, a restart does not have to read those
+// savedMsgIDs is the on-disk form of the message ids up to sequence Seq. With it, a restart does not have to read those
 // messages to find their ids. [J-74]
-type savedIDs struct {
+type savedMsgIDs struct {
 	Seq  uint64        `json:"seq"`
 	Last string        `json:"last,omitempty"` // id of the message at Seq
 	IDs  []msgIDRecord `json:"ids,omitempty"`

@@ -13,7 +13,7 @@ func TestRowsListRepublishedIDOnce(t *testing.T) {
 	d.add("b", 2, 5)
 	d.removeAfter(1)
 	d.add("b", 2, 5)
-	if got, want := d.rows(), []msgIDRecord{{"a", 1, 5}, {"b", 2, 5}}; !slices.Equal(got, want) {
+	if got, want := d.allRecords(), []msgIDRecord{{"a", 1, 5}, {"b", 2, 5}}; !slices.Equal(got, want) {
 		t.Errorf("there are %v, want %v", got, want)
 	}
 }

@@ -76,13 +76,13 @@ func TestFullDiskDoesNotSaveRefusedID(t *testing.T) {
 		b.setDiskFull(true)
 		b.turn(action{do: func(b *bench) {
 			b.publish("s.1", "_INBOX.x", id, "refused")
-			b.stream.inbox.push(item{kind: itemCall, call: b.stream.saveDedupeAfterCommit})
+			b.stream.inbox.push(inboxItem{kind: itemCall, call: b.stream.saveMsgIDsAfterCommit})
 		}})
 		b.setDiskFull(false)
 		b.send("s.1", "", "more")
-		b.stream.clock.StopAll()
+		b.stream.clock.StopAllTimers()
 		b.stream.initLeaderState() // as a restart does
-		b.stream.recoverDedupe(b.stream.clock.Read())
+		b.stream.recoverMsgIDs(b.stream.clock.Read())
 		b.send("s.1", id, "again")
 		if last := b.received[len(b.received)-1]; !strings.Contains(last, `\"seq\":3}`) {
 			t.Errorf("the response is %s", last)

@@ -21,14 +21,14 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 }
 
 // countRefused records a refused publish in the drop statistics. A nil error means that the message was a duplicate.
-func (s *Stream) countRefused(p *publication, why *api.Error) {
+func (s *Stream) countRefused(p *incomingMessage, why *api.Error) {
 	if !p.traceOnly {
 		s.countDropped(events.DropReason(why), 1, p.subject)
 	}
 }
 
 // countNoInterest counts a message as dropped because no consumer of an interest stream is interested in it.
-func (s *Stream) countNoInterest(p *publication) {
+func (s *Stream) countNoInterest(p *incomingMessage) {
 	s.countDropped(drops.StreamNoInterest, 1, p.subject)
 }
 
@@ -60,15 +60,15 @@ func (s *Stream) countEvicted(recs []store.Record) {
 func (s *Stream) countUndeliverable(event string, seq uint64, consumer string) {
 	switch event {
 	case events.Expire:
-		s.Env.Account.Drop(drops.Expired, 1, func() drops.Example { return s.dropExample(seq, "Stream", s.Name) })
+		s.Env.Account.Drop(drops.Expired, 1, func() drops.Example { return s.buildDropExample(seq, "Stream", s.Name) })
 	case events.MaxDeliveries:
-		s.Env.Account.Drop(drops.MaxDeliveries, 1, func() drops.Example { return s.dropExample(seq, "Consumer", s.Name+" > "+consumer) })
+		s.Env.Account.Drop(drops.MaxDeliveries, 1, func() drops.Example { return s.buildDropExample(seq, "Consumer", s.Name+" > "+consumer) })
 	}
 }
 
-// dropExample describes the stored message at seq as an example for the drop statistics. The kind and name
+// buildDropExample describes the stored message at seq as an example for the drop statistics. The kind and name
 // arguments identify the stream or consumer that dropped it.
-func (s *Stream) dropExample(seq uint64, kind, name string) drops.Example {
+func (s *Stream) buildDropExample(seq uint64, kind, name string) drops.Example {
 	x := drops.Example{To: &drops.Party{Kind: kind, Name: name}}
 	var m store.Record
 	if s.Messages.Load(seq, &m) == nil {
@@ -77,5 +77,5 @@ func (s *Stream) dropExample(seq uint64, kind, name string) drops.Example {
 	return x
 }
 
-// countOverflow counts a message that arrives while the stream's inbox is full.
-func countOverflow(p *core.Publisher, m *core.Msg) { p.Drop(m, drops.TooManyRequests, nil) }
+// countInboxOverflow counts a message that arrives while the stream's inbox is full.
+func countInboxOverflow(p *core.Publisher, m *core.Msg) { p.Drop(m, drops.TooManyRequests, nil) }

@@ -154,7 +154,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 		e.fn(err)
 	}
 	if e.traced != nil {
-		s.finishTraced(e.traced, err)
+		s.finishPublishTrace(e.traced, err)
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
@@ -214,9 +214,9 @@ func (s *Stream) handleCommitFailure(err error) {
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]
-	s.rewindToStore(last)
+	s.resetToStoredState(last)
 	for _, src := range s.sources {
-		src.Rewind()
+		src.ResetToStoredPosition()
 	}
 }
 

@@ -29,7 +29,7 @@ type metadataChange struct {
 	Consumer layout.ConsumerRecord // for metadataConsumer
 	ID       msgIDRecord           // the Nats-Msg-Id to remember
 	Config   *api.StreamConfig     // for metadataConfig
-	Totals   catchup.Totals        // for metadataTotals
+	Totals   catchup.ReplicaTotals // for metadataTotals
 }
 
 // metadataKind identifies the kind of state that a metadataChange carries.
@@ -116,7 +116,7 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 				return nil, nil, errors.Join(errMalformedEntry, err)
 			}
 		case metadataTotals:
-			n.Totals = catchup.Totals{Messages: v.Uint(), Bytes: v.Uint(), FirstSeq: v.Uint(), LastSeq: v.Uint(), Subjects: v.Uint(), ConsumersChecksum: v.Uint()}
+			n.Totals = catchup.ReplicaTotals{Messages: v.Uint(), Bytes: v.Uint(), FirstSeq: v.Uint(), LastSeq: v.Uint(), Subjects: v.Uint(), ConsumersChecksum: v.Uint()}
 		default:
 			return nil, nil, errMalformedEntry
 		}

@@ -18,9 +18,9 @@ type Env struct {
 	Account         *core.Account
 	Broker          *core.Broker
 	Log             core.Logger
-	Interest        *consumer.Interest      // tracks subscribers for the push consumers of all streams
-	Batches         *OpenBatches            // counts the open batches of all streams
-	ConsumerCleaner *source.ConsumerCleaner // shared by the account's mirrors and sources
+	Interest        *consumer.InterestNotifier // tracks subscribers for the push consumers of all streams
+	Batches         *OpenBatches               // counts the open batches of all streams
+	ConsumerCleaner *source.ConsumerCleaner    // shared by the account's mirrors and sources
 	Host            Host
 	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
 	OnHalt func(s *Stream)

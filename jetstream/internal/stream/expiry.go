@@ -18,8 +18,8 @@ const (
 	minExpiryInterval = 50 * time.Millisecond
 )
 
-// expire removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
-func (s *Stream) expire() {
+// expireMessages removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
+func (s *Stream) expireMessages() {
 	c := s.Config()
 	if c.MaxAge <= 0 && !c.AllowMsgTTL {
 		s.clock.Stop(&s.expiryTimer)
@@ -30,16 +30,16 @@ func (s *Stream) expire() {
 	before := s.Messages.State()
 	switch {
 	case len(due) == maxExpiredPerTurn:
-		s.clock.Set(&s.expiryTimer, s.clock.Now()+1)
+		s.clock.SetTimer(&s.expiryTimer, s.clock.Now()+1)
 	case next > 0:
-		s.clock.Set(&s.expiryTimer, max(next, s.clock.Now()+int64(minExpiryInterval)))
+		s.clock.SetTimer(&s.expiryTimer, max(next, s.clock.Now()+int64(minExpiryInterval)))
 	default:
 		s.clock.Stop(&s.expiryTimer)
 	}
 	for _, seq := range due {
 		// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an
 		// earlier time, which must not be overwritten.
-		s.expireOne(seq, c)
+		s.expireMessage(seq, c)
 	}
 	if len(due) > 0 {
 		s.mustCommit = true
@@ -47,9 +47,9 @@ func (s *Stream) expire() {
 	}
 }
 
-// expireOne removes one expired message. If the stream uses delete markers and the message was the last on its subject,
-// expireOne stores a marker.
-func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
+// expireMessage removes one expired message. If the stream uses delete markers and the message was the last on its
+// subject, expireMessage stores a marker.
+func (s *Stream) expireMessage(seq uint64, c *api.StreamConfig) {
 	marker := false
 	subj := ""
 	if c.SubjectDeleteMarkerTTL > 0 && s.Messages.Load(seq, &s.scratch) == nil {
@@ -74,17 +74,17 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	s.appendAccepted()
 }
 
-// armExpiry makes sure that the expiry timer fires within max_age.
-func (s *Stream) armExpiry() {
+// setExpiryTimer makes sure that the expiry timer fires within max_age.
+func (s *Stream) setExpiryTimer() {
 	if age := s.Config().MaxAge; age > 0 {
-		s.clock.SetIfEarlier(&s.expiryTimer, store.Later(s.clock.Now(), age))
+		s.clock.SetTimerIfEarlier(&s.expiryTimer, store.Later(s.clock.Now(), age))
 	}
 }
 
-// armMessageTimers arms the timers for a new message's TTL and schedule.
-func (s *Stream) armMessageTimers(r *store.Record) {
+// setMessageTimers arms the timers for a new message's TTL and schedule.
+func (s *Stream) setMessageTimers(r *store.Record) {
 	if at := r.Expires(); at > 0 {
-		s.clock.SetIfEarlier(&s.expiryTimer, at)
+		s.clock.SetTimerIfEarlier(&s.expiryTimer, at)
 	}
 	if s.Config().AllowMsgSchedules {
 		s.updateSchedules(r)
@@ -93,7 +93,7 @@ func (s *Stream) armMessageTimers(r *store.Record) {
 
 // raiseToMarkerTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
 // [jetstream-api.md 8.8]
-func (s *Stream) raiseToMarkerTTL(p *publication) {
+func (s *Stream) raiseToMarkerTTL(p *incomingMessage) {
 	c := s.Config()
 	m := c.SubjectDeleteMarkerTTL
 	if m <= 0 || c.MaxMsgsPerSubject == 1 || p.ttl <= 0 || p.ttl >= m {

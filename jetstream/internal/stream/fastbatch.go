@@ -33,14 +33,14 @@ type fastBatch struct {
 func (s *Stream) isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, headers.FastSuffix) }
 
 // handleFastBatch handles one message of a fast batch. [J-102]
-func (s *Stream) handleFastBatch(p *publication) {
+func (s *Stream) handleFastBatch(p *incomingMessage) {
 	s.appendAccepted()
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
 	}
 	r, ok := headers.ParseFastReply(p.reply)
 	if why := s.checkFastMessage(&r, ok); why != nil {
-		s.refuse(p, &refusal{err: why})
+		s.refusePublish(p, &publishRefusal{err: why})
 		return
 	}
 	if p.traceOnly {
@@ -55,14 +55,14 @@ func (s *Stream) handleFastBatch(p *publication) {
 	if b == nil {
 		b = s.openFastBatch(&r)
 	}
-	s.clock.Set(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.SetTimer(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if r.Op == headers.FastPing {
 		s.queueTraceOutcome(p, trace.Outcome{})
 		s.ackFastBatch(p, b.nextBatchSeq-1, b)
 		return
 	}
 	if r.Seq > b.nextBatchSeq {
-		s.reportGap(p, b, &r)
+		s.reportFastBatchGap(p, b, &r)
 		if r.FailOnGap {
 			return
 		}
@@ -71,7 +71,7 @@ func (s *Stream) handleFastBatch(p *publication) {
 }
 
 // checkFastMessage returns an error if a message of a fast batch must be refused.
-func (s *Stream) checkFastMessage(r *headers.FastReply, parsed bool) *api.Error {
+func (s *Stream) checkFastMessage(r *headers.FastBatchReply, parsed bool) *api.Error {
 	switch {
 	case !s.Config().AllowBatchPublish:
 		return api.ErrBatchPublishDisabled
@@ -87,7 +87,7 @@ func (s *Stream) checkFastMessage(r *headers.FastReply, parsed bool) *api.Error 
 	return nil
 }
 
-func (s *Stream) openFastBatch(r *headers.FastReply) *fastBatch {
+func (s *Stream) openFastBatch(r *headers.FastBatchReply) *fastBatch {
 	b := &fastBatch{id: r.ID, nextBatchSeq: 1}
 	b.idleTimer.Fire = func(int64) { s.closeFastBatch(b) }
 	if s.fastBatches == nil {
@@ -108,9 +108,9 @@ func (s *Stream) closeFastBatch(b *fastBatch) {
 	s.clock.Stop(&b.idleTimer)
 }
 
-// reportGap notifies the publisher that messages of a fast batch are missing. If the publisher chose the gap mode
-// "fail", it also ends the batch.
-func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
+// reportFastBatchGap notifies the publisher that messages of a fast batch are missing. If the publisher chose the gap
+// mode "fail", it also ends the batch.
+func (s *Stream) reportFastBatchGap(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply) {
 	text := `{"type":"gap","last_seq":` + strconv.FormatUint(b.nextBatchSeq, 10) + `,"seq":` + strconv.FormatUint(r.Seq, 10) + `}`
 	s.respondWhenDurable(p, text)
 	b.nextBatchSeq = r.Seq
@@ -121,7 +121,7 @@ func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 
 // storeFastMessage stores a message of a fast batch, unless the message is only an end marker. It then queues a
 // flow-control acknowledgement or the final acknowledgement, if either is due.
-func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastReply) {
+func (s *Stream) storeFastMessage(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply) {
 	b.nextBatchSeq = r.Seq + 1
 	if r.Op == headers.FastEnd {
 		s.endFastBatch(p, b)
@@ -145,7 +145,7 @@ func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastR
 }
 
 // refuseFastMessage reports to the publisher that a message was not stored.
-func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.FastReply, why *refusal) {
+func (s *Stream) refuseFastMessage(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply, why *publishRefusal) {
 	err := cmp.Or(why.err, api.ErrStreamDuplicateMessageConflict)
 	if p.item != nil { // otherwise the store has refused the message, which is counted already
 		s.countRefused(p, why.err)
@@ -164,7 +164,7 @@ func (s *Stream) refuseFastMessage(p *publication, b *fastBatch, r *headers.Fast
 }
 
 // storeFastMessageNow checks one message of a fast batch, stores it at once, and returns its sequence.
-func (s *Stream) storeFastMessageNow(p *publication) (uint64, *refusal) {
+func (s *Stream) storeFastMessageNow(p *incomingMessage) (uint64, *publishRefusal) {
 	if why := s.checkMessage(p); why != nil {
 		return 0, why
 	}
@@ -181,21 +181,21 @@ func (s *Stream) storeFastMessageNow(p *publication) (uint64, *refusal) {
 		s.skipWithoutInterest(p)
 		return s.lastSeq, nil
 	}
-	s.accept(p)
+	s.acceptPublish(p)
 	s.appendAccepted()
 	if err := s.recs[len(s.recs)-1].Err; err != nil {
-		return 0, &refusal{err: storeErrorToAPI(err)}
+		return 0, &publishRefusal{err: storeErrorToAPI(err)}
 	}
 	return s.lastSeq, nil
 }
 
 // ackFastBatch sends a flow-control acknowledgement for the batch up to seq.
-func (s *Stream) ackFastBatch(p *publication, seq uint64, b *fastBatch) {
+func (s *Stream) ackFastBatch(p *incomingMessage, seq uint64, b *fastBatch) {
 	s.respondWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.ackInterval, 10)+`}`)
 }
 
 // respondWhenDurable sends body as the response to p after the stream's next commit.
-func (s *Stream) respondWhenDurable(p *publication, body string) {
+func (s *Stream) respondWhenDurable(p *incomingMessage, body string) {
 	s.mustCommit = true
 	reply := bytes.Clone(p.reply)
 	s.effects = append(s.effects, effect{fn: func(err error) {
@@ -206,7 +206,7 @@ func (s *Stream) respondWhenDurable(p *publication, body string) {
 }
 
 // endFastBatch closes a fast batch and queues the acknowledgement for the whole batch.
-func (s *Stream) endFastBatch(p *publication, b *fastBatch) {
+func (s *Stream) endFastBatch(p *incomingMessage, b *fastBatch) {
 	s.closeFastBatch(b)
 	s.mustCommit = true
 	s.queueReply(p, &effect{kind: effectStored, seq: b.lastStreamSeq, batchID: b.id, batchSize: b.count}, trace.Outcome{})

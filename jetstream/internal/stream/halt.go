@@ -4,9 +4,9 @@ package stream
 // the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is closed
 // without writing. The server then reopens the stream from disk, which contains only complete commits.
 
-// runGuarded calls a function that processes the stream's input, and recovers from any panic in it. It returns false
-// after a panic. The caller holds s.busy. After a panic s.busy is still held, and the stream must halt.
-func (s *Stream) runGuarded(turn func()) bool {
+// runWithPanicRecovery calls a function that processes the stream's input, and recovers from any panic in it. It
+// returns false after a panic. The caller holds s.busy. After a panic s.busy is still held, and the stream must halt.
+func (s *Stream) runWithPanicRecovery(turn func()) bool {
 	err := s.publisher.Guard("JetStream stream", s.Name, turn)
 	if err == nil {
 		return true
@@ -20,9 +20,9 @@ func (s *Stream) runGuarded(turn func()) bool {
 	return false
 }
 
-// halt shuts the stream down after a panic. It runs on the stream's goroutine. That goroutine exits afterwards, and
-// callers that still wait for it get ErrStreamGone.
-func (s *Stream) halt() {
+// haltAfterPanic shuts the stream down after a panic. It runs on the stream's goroutine. That goroutine exits
+// afterwards, and callers that still wait for it get ErrStreamGone.
+func (s *Stream) haltAfterPanic() {
 	s.inbox.close()
 	s.unsubscribe()
 	s.effects, s.waitingTurns = nil, nil

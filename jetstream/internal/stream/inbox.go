@@ -10,10 +10,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/source"
 )
 
-// item is one entry of a stream's inbox. The slices point into the inbox's memory and are valid until the item's batch
-// has been processed.
-type item struct {
-	kind        itemKind
+// inboxItem is one entry of a stream's inbox. The slices point into the inbox's memory and are valid until the item's
+// batch has been processed.
+type inboxItem struct {
+	kind        inboxItemKind
 	requeued    bool // this publish was held back during a leader change and is now queued again
 	subject     []byte
 	reply       []byte
@@ -34,16 +34,18 @@ type item struct {
 }
 
 // size returns how many bytes the item occupies in the inbox's chunks.
-func (it *item) size() int { return len(it.subject) + len(it.reply) + len(it.header) + len(it.payload) }
+func (it *inboxItem) size() int {
+	return len(it.subject) + len(it.reply) + len(it.header) + len(it.payload)
+}
 
-// itemKind selects the handler of an item.
-type itemKind uint8
+// inboxItemKind selects the handler of an item.
+type inboxItemKind uint8
 
 const (
-	itemPublish  itemKind = iota // a message for the stream
-	itemConsumer                 // a message for a consumer
-	itemSource                   // a message from the origin of a mirror or source
-	itemCall                     // a function to run on the stream's goroutine
+	itemPublish  inboxItemKind = iota // a message for the stream
+	itemConsumer                      // a message for a consumer
+	itemSource                        // a message from the origin of a mirror or source
+	itemCall                          // a function to run on the stream's goroutine
 )
 
 // inboxLimitFactor is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
@@ -71,7 +73,7 @@ type inbox struct {
 	throttle     *Throttle // slows down the publishers on this server
 
 	mu            sync.Mutex // guards the fields below
-	items         []item
+	items         []inboxItem
 	chunks        [][]byte // memory that the items point to; the last chunk is being filled
 	freeChunks    [][]byte
 	queuedBytes   int   // total size of the queued items
@@ -86,11 +88,11 @@ func newInbox(maxItems, maxBytes int) *inbox {
 }
 
 // push copies an item into the inbox, wakes the stream's goroutine, and reports whether there was space.
-func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
+func (b *inbox) push(it inboxItem) bool { return b.enqueue(it, false) }
 
 // enqueue is like push, but can skip the wake-up. If deferWake is true, the caller must call Stream.Work soon, and the
 // stream's goroutine is woken only if more than maxInlineItems items are queued.
-func (b *inbox) enqueue(it item, deferWake bool) bool {
+func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 	n := it.size()
 	b.mu.Lock()
 	if b.closed || len(b.items)/inboxLimitFactor[it.kind] >= b.maxItems || (b.queuedBytes+n)/inboxLimitFactor[it.kind] > b.maxBytes {
@@ -162,7 +164,7 @@ func (b *inbox) signal() {
 // turnInput is the batch that a stream processes in one round (a turn): the items from the inbox, and the chunks that
 // they point to.
 type turnInput struct {
-	items  []item
+	items  []inboxItem
 	chunks [][]byte
 }
 

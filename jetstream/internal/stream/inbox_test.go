@@ -8,11 +8,11 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 	b := newInbox(1<<20, 1<<30)
 	text := make([]byte, 100<<10)
 	for range 300 {
-		b.push(item{payload: text})
+		b.push(inboxItem{payload: text})
 	}
 	w := b.takeAll(turnInput{})
 	for range 3 {
-		b.push(item{header: text[:100]})
+		b.push(inboxItem{header: text[:100]})
 		w = b.takeAll(w)
 		w, _ = b.shrink(w)
 	}

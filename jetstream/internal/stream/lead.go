@@ -25,7 +25,7 @@ type leaderState struct {
 	lastSeq             uint64         // the stream's last sequence, including the messages in recs
 	lastTime            int64          // timestamp of the last message, in Unix nanoseconds
 	mustCommit          bool           // the current batch of input needs a commit
-	pause               pause          // suspends processing while a follower waits for a snapshot
+	pause               snapshotPause  // suspends processing while a follower waits for a snapshot
 	lazyCommitTimer     clock.Timer    // triggers a delayed commit of changes that no response waits for
 	flushTimer          clock.Timer    // flushes a stream with asynchronous persistence
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
@@ -50,7 +50,7 @@ type leaderState struct {
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
-	deletedConsumers  consumer.NameSet                     // deleted consumers whose state may still be on disk
+	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 
 	sources          []*source.Source
 	batches          map[string]*atomicBatch // open atomic batches, by id
@@ -93,7 +93,7 @@ func (s *Stream) initLeaderState() {
 	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.flushTimer.Fire = func(int64) { s.flushNow() }
-	s.expiryTimer.Fire = func(int64) { s.expire() }
+	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
 	s.scheduleReloadTimer.Fire = func(int64) { s.appendAccepted(); s.schedulesChanged = true; s.reloadSchedules() }
 	state := s.Messages.State()
 	s.hasStagedChanges = false
@@ -136,8 +136,8 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.closeBatches()
 	err := rollback()
 	s.hasStagedChanges, s.index = false, s.committed
-	s.rewindIDs(s.Messages.State().LastSeq)
-	s.clock.StopAll()
+	s.rollBackMsgIDs(s.Messages.State().LastSeq)
+	s.clock.StopAllTimers()
 	s.numVisibleConsumers.Store(0)
 	s.offlineNames.Store(nil)
 	s.leaderState = leaderState{}
@@ -171,7 +171,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	}
 	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
-		err = s.FileStore().Apply(index, changes, func(m *store.Record) { ids = appendID(ids, m) })
+		err = s.FileStore().Apply(index, changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
 	}
 	for _, n := range metadata {
 		if err == nil && n.Kind == metadataConfig {
@@ -186,9 +186,9 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	return metadata, nil
 }
 
-// appendID appends the Nats-Msg-Id of message m to rows. If m has no id, it appends a row with an empty id, so that
+// appendMsgID appends the Nats-Msg-Id of message m to rows. If m has no id, it appends a row with an empty id, so that
 // Nats-Expected-Last-Msg-Id is not compared with an older message's id. The next call drops that empty row.
-func appendID(rows []msgIDRecord, m *store.Record) []msgIDRecord {
+func appendMsgID(rows []msgIDRecord, m *store.Record) []msgIDRecord {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]
 	}

@@ -57,7 +57,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 			}
 		},
 		"ids of unwanted messages": func(s *Stream) {
-			for _, r := range s.dedupe.rows() {
+			for _, r := range s.dedupe.allRecords() {
 				if s.Messages.Load(r.Seq, &s.scratch) != nil {
 					s.dedupe.remove(r.ID)
 				}

@@ -10,10 +10,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// maintenance is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance. The
-// exceptions are the pace and erasures fields, which any goroutine may use.
-type maintenance struct {
-	pace            maintenancePace
+// maintenanceState is the state of a stream's background work. It is owned by the goroutine that calls RunMaintenance.
+// The exceptions are the pace and erasures fields, which any goroutine may use.
+type maintenanceState struct {
+	pace            maintenanceSchedule
 	scrub           scrubber
 	numLostReported int       // number of lost messages already reported
 	lossSeenAt      time.Time // when unreported lost messages were first noticed; repairTimeout counts from then
@@ -36,7 +36,7 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 		}
 		s.handleMaintenanceError(err)
 	}
-	s.reportLost()
+	s.logLostMessages()
 	return read
 }
 
@@ -44,8 +44,8 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 // reports them as lost.
 const repairTimeout = 10 * time.Second
 
-// reportLost logs the messages that were found to be damaged since the last call.
-func (s *Stream) reportLost() {
+// logLostMessages logs the messages that were found to be damaged since the last call.
+func (s *Stream) logLostMessages() {
 	lost, c := s.Messages.State().Lost, &s.maintenance
 	if s.Replicated && lost.Count > 0 {
 		// Keep the stream active, so that maintenance runs on every tick. The store counts those runs to decide when to
@@ -64,7 +64,7 @@ func (s *Stream) reportLost() {
 	}
 	c.numLostReported = int(lost.Count)
 	s.Env.Log.Errorf("JetStream stream '%s > %s' has lost %d messages to damage on disk: %v", s.Env.Account.Name(), s.Name, lost.Count, lost.Seqs)
-	s.inbox.push(item{kind: itemCall, call: func() {
+	s.inbox.push(inboxItem{kind: itemCall, call: func() {
 		s.Advise(events.AdvisoryPrefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev events.Advisory) any {
 			return &events.MessagesLostAdvisory{Advisory: ev, Stream: s.Name, Lost: &api.Lost{Msgs: lost.Seqs, Bytes: lost.Bytes}}
 		})
@@ -79,14 +79,14 @@ func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 
 // Maintain frees unused memory and runs the store's background work, such as compaction.
 func (s *Stream) Maintain() {
-	s.shrink()
+	s.releaseIdleMemory()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
 	if s.handleMaintenanceError(err); more {
 		s.maintenance.pace.markActive()
 	}
 	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
 	if s.groupEvents == nil && s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval {
-		s.inbox.push(item{kind: itemCall, call: s.saveDedupeAfterCommit})
+		s.inbox.push(inboxItem{kind: itemCall, call: s.saveMsgIDsAfterCommit})
 	}
 }
 

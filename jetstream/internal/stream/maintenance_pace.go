@@ -10,18 +10,18 @@ const (
 	idleTickInterval = 5
 )
 
-// maintenancePace decides on which ticks a stream's maintenance runs: on every tick while the stream is active, and
+// maintenanceSchedule decides on which ticks a stream's maintenance runs: on every tick while the stream is active, and
 // on every fifth tick while it is idle. The zero value is an active stream.
 //
 // A server may have thousands of idle streams, and visiting all of them every second would be most of its work. Idle
 // streams cannot be skipped altogether, because reads open files and find damage without making a stream active.
-type maintenancePace struct {
+type maintenanceSchedule struct {
 	idleTicks atomic.Int32 // ticks since the last activity, up to activeTicks
 }
 
 // markActive marks the stream as active. It is called when the stream has processed its inbox or has maintenance left
 // to do. Any goroutine may call it.
-func (p *maintenancePace) markActive() {
+func (p *maintenanceSchedule) markActive() {
 	if p.idleTicks.Load() != 0 {
 		p.idleTicks.Store(0)
 	}
@@ -29,7 +29,7 @@ func (p *maintenancePace) markActive() {
 
 // isDue reports whether the stream's maintenance runs on the given tick. It is called once per tick. The tick number
 // is server-wide, so all idle streams are due on the same ticks and the other ticks are cheap.
-func (p *maintenancePace) isDue(tick int) bool {
+func (p *maintenanceSchedule) isDue(tick int) bool {
 	if p.idleTicks.Load() < activeTicks {
 		p.idleTicks.Add(1)
 		return true

@@ -8,7 +8,7 @@ import (
 // A stream's maintenance runs on every tick for a while after the stream was active, and on every fifth tick after
 // that.
 func TestMaintenanceSlowsDownWhenIdle(t *testing.T) {
-	var p maintenancePace
+	var p maintenanceSchedule
 	var due []int
 	for tick := 1; tick <= 30; tick++ {
 		if tick == 17 {

@@ -51,7 +51,7 @@ func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 	}
 	err = s.Messages.Sync()
 	if s.handleMaintenanceError(err); err == nil {
-		s.deletedConsumers = consumer.NameSet{}
+		s.deletedConsumers = consumer.ApproximateNameSet{}
 	}
 	return err
 }

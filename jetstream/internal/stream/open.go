@@ -55,7 +55,7 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 	}
 	s.committedConfig = cfg
 	s.initLeaderState()
-	if err := s.recoverDedupe(s.clock.Read()); err != nil {
+	if err := s.recoverMsgIDs(s.clock.Read()); err != nil {
 		return errors.Join(err, st.Close())
 	}
 	s.updateUsage()
@@ -145,7 +145,7 @@ func (s *Stream) Serve(existing ...*core.Subscription) error {
 
 // Subscribe subscribes the stream's inbox to a subject.
 func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
-	return s.Env.Account.HandleWithImports(subj, "", s.ingest, core.WithTraceOnly)
+	return s.Env.Account.HandleWithImports(subj, "", s.receivePublish, core.WithTraceOnly)
 }
 
 // StopServing marks the stream as stopping and ends its subscriptions.

@@ -15,15 +15,15 @@ const (
 	pauseCooldown = 10 * time.Second
 )
 
-// pause suspends a busy leader's request processing while a follower waits for a snapshot. The leader can send a
-// snapshot only when all its changes are committed. The zero value is not paused. A pause is owned by the goroutine
+// snapshotPause suspends a busy leader's request processing while a follower waits for a snapshot. The leader can send
+// a snapshot only when all its changes are committed. The zero value is not paused. A pause is owned by the goroutine
 // that writes to the store.
-type pause struct{ until time.Time }
+type snapshotPause struct{ until time.Time }
 
 // update records the result of an attempt to read a snapshot, and reports whether the leader is paused. If err is
 // store.ErrUncommitted, the leader pauses until the next snapshot request. In case no such request arrives, wake is
 // called after pauseTimeout.
-func (p *pause) update(err error, wake func()) bool {
+func (p *snapshotPause) update(err error, wake func()) bool {
 	if !errors.Is(err, store.ErrUncommitted) {
 		p.until = time.Time{}
 	} else if time.Since(p.until) > pauseCooldown {
@@ -34,4 +34,4 @@ func (p *pause) update(err error, wake func()) bool {
 }
 
 // isActive reports whether the leader is paused.
-func (p *pause) isActive() bool { return !p.until.IsZero() && time.Now().Before(p.until) }
+func (p *snapshotPause) isActive() bool { return !p.until.IsZero() && time.Now().Before(p.until) }

@@ -21,15 +21,15 @@ import (
 // maxHeaderBytes is the size of the largest header block that is stored. [J-25]
 const maxHeaderBytes = 65535
 
-// publication is a message that is being checked and stored.
-type publication struct {
+// incomingMessage is a message that is being checked and stored.
+type incomingMessage struct {
 	subject, reply, header, payload []byte
 
 	headers      headers.Publish
 	ttl          time.Duration
 	rollup       store.Rollup
 	counterValue string       // the new value on a counter stream, for the acknowledgement
-	item         *item        // the inbox item, or nil if the stream itself produced the message
+	item         *inboxItem   // the inbox item, or nil if the stream itself produced the message
 	storedTrace  *storedTrace // nil unless the message's headers ask for a trace
 	sourced      bool         // the message comes from another stream; its lifecycle tracing headers are kept
 	traceOnly    bool         // the message is only checked and traced, not stored [T-41]
@@ -40,13 +40,13 @@ type pendingAck struct {
 	reply        []byte
 	counterValue string
 	msgID        string
-	item         *item
+	item         *inboxItem
 }
 
-// ingest is the subscription handler for the stream's subjects. It runs on the publisher's goroutine and only copies
-// the message into the inbox. [T-39]
-func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	it := item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+// receivePublish is the subscription handler for the stream's subjects. It runs on the publisher's goroutine and only
+// copies the message into the inbox. [T-39]
+func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	if r := m.Trace; r != nil {
 		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now()}
 		r.Hold()
@@ -69,7 +69,7 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 	if gone {
 		return false
 	}
-	countOverflow(p, m)
+	countInboxOverflow(p, m)
 	if len(m.Reply) > 0 && !s.Config().NoAck {
 		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quotedName}).AppendJSON(nil)
 		p.PublishToUserSubject(s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
@@ -80,9 +80,9 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 // tooManyRequestsHeader is the header of a response that asks the publisher to slow down. [J-30]
 var tooManyRequestsHeader = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 
-// publish processes one message from a client.
-func (s *Stream) publish(it *item) {
-	p := publication{subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it}
+// processPublish processes one message from a client.
+func (s *Stream) processPublish(it *inboxItem) {
+	p := incomingMessage{subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it}
 	if it.traced != nil {
 		p.traceOnly, p.storedTrace = it.traced.recorder.Only(), s.newStoredTrace(it)
 	}
@@ -101,15 +101,15 @@ func (s *Stream) publish(it *item) {
 }
 
 // acceptOrRefuse checks one message, and either queues it to be stored or responds with the reason why it is refused.
-func (s *Stream) acceptOrRefuse(p *publication) {
+func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 	if why := s.checkMessage(p); why != nil {
-		s.refuse(p, why)
+		s.refusePublish(p, why)
 		return
 	}
 	unwanted := s.lacksInterest(p.subject)
 	if !unwanted {
 		if why := s.checkStorable(p); why != nil {
-			s.refuse(p, why)
+			s.refusePublish(p, why)
 			return
 		}
 	}
@@ -128,12 +128,12 @@ func (s *Stream) acceptOrRefuse(p *publication) {
 	case unwanted:
 		s.skipWithoutInterest(p)
 	default:
-		s.accept(p)
+		s.acceptPublish(p)
 	}
 }
 
-// refuse queues the response to a message that is not stored: an error, or the acknowledgement of a duplicate.
-func (s *Stream) refuse(p *publication, why *refusal) {
+// refusePublish queues the response to a message that is not stored: an error, or the acknowledgement of a duplicate.
+func (s *Stream) refusePublish(p *incomingMessage, why *publishRefusal) {
 	s.countRefused(p, why.err)
 	e := effect{kind: effectRefused, err: why.err, seq: why.seq}
 	text := why.traceText
@@ -147,7 +147,7 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 
 // queueReply queues e, the response to message p, until the next commit. If the message has an unfinished trace,
 // sending e also completes that trace with outcome o.
-func (s *Stream) queueReply(p *publication, e *effect, o trace.Outcome) {
+func (s *Stream) queueReply(p *incomingMessage, e *effect, o trace.Outcome) {
 	s.needsLeaderCheck = s.needsLeaderCheck || e.kind == effectRefused
 	if p.item != nil && p.item.traced != nil {
 		e.traced, p.item.traced.outcome = p.item.traced, o
@@ -165,7 +165,7 @@ func (s *Stream) queueEffect(e *effect, reply []byte) {
 }
 
 // queueTraceOutcome completes a message's trace without queuing a reply.
-func (s *Stream) queueTraceOutcome(p *publication, o trace.Outcome) {
+func (s *Stream) queueTraceOutcome(p *incomingMessage, o trace.Outcome) {
 	if p.item != nil && p.item.traced != nil {
 		p.item.traced.outcome = o
 		s.effects = append(s.effects, effect{traced: p.item.traced})
@@ -175,7 +175,7 @@ func (s *Stream) queueTraceOutcome(p *publication, o trace.Outcome) {
 
 // skipWithoutInterest assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
 // storing it. [J-27]
-func (s *Stream) skipWithoutInterest(p *publication) {
+func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 	s.appendAccepted()
 	s.countNoInterest(p)
 	s.mustCommit = true
@@ -199,8 +199,8 @@ func (s *Stream) skipWithoutInterest(p *publication) {
 	})
 }
 
-// accept queues a message that has passed all checks. appendAccepted later appends it to the store.
-func (s *Stream) accept(p *publication) {
+// acceptPublish queues a message that has passed all checks. appendAccepted later appends it to the store.
+func (s *Stream) acceptPublish(p *incomingMessage) {
 	s.raiseToMarkerTTL(p)
 	s.mustCommit = true
 	s.lastSeq++
@@ -224,7 +224,7 @@ func (s *Stream) nextTimestamp() int64 {
 // storedHeader returns the header block to store with a message. It removes any status code from the first line, and
 // the headers that this server added. It also disables tracing, so that deliveries of the message are not traced again.
 // [T-40]
-func (s *Stream) storedHeader(p *publication) []byte {
+func (s *Stream) storedHeader(p *incomingMessage) []byte {
 	hdr := p.header
 	if len(hdr) == 0 {
 		return nil
@@ -257,10 +257,10 @@ func (s *Stream) appendAccepted() {
 	recs, owners := s.recs[s.numAppended:], s.pendingAcks[s.numAppended:]
 	s.numAppended = len(s.recs)
 	before := s.Messages.State()
-	previous, displaced := s.findPreviousSeqs(recs), s.findDisplaced(recs)
+	previous, displaced := s.findPreviousSeqs(recs), s.findSubjectLimitEvictions(recs)
 	_, err := s.storeForWrite().Append(recs, false)
 	for i := range recs {
-		s.finishAppended(&recs[i], &owners[i], err)
+		s.queueAppendResponse(&recs[i], &owners[i], err)
 		if previous != nil && recs[i].Err == nil {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: &recs[i], seq: previous[i]})
 		}
@@ -270,9 +270,9 @@ func (s *Stream) appendAccepted() {
 	s.notifyRemovedByAppend(before, recs, displaced)
 }
 
-// finishAppended queues the acknowledgement for a record that was passed to the store, or the error response if the
-// store refused it.
-func (s *Stream) finishAppended(r *store.Record, o *pendingAck, err error) {
+// queueAppendResponse queues the acknowledgement for a record that was passed to the store, or the error response if
+// the store refused it.
+func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) {
 	if r.Err == nil && err != nil {
 		r.Err = err
 	}
@@ -284,7 +284,7 @@ func (s *Stream) finishAppended(r *store.Record, o *pendingAck, err error) {
 		if errors.Is(r.Err, store.ErrFull) {
 			s.Env.Host.RecordRefusal(r.Err)
 		}
-		p := publication{reply: o.reply, item: o.item}
+		p := incomingMessage{reply: o.reply, item: o.item}
 		s.queueReply(&p, &effect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{
 			Subject: string(r.Subject), Error: r.Err.Error(), Drop: events.StoreDropReason(r.Err).String(),
 		})
@@ -300,7 +300,7 @@ func (s *Stream) finishAppended(r *store.Record, o *pendingAck, err error) {
 		e.traced.outcome.Subject, e.traced.outcome.Seq = string(r.Subject), r.Seq
 	}
 	s.queueEffect(&e, o.reply)
-	s.armMessageTimers(r)
+	s.setMessageTimers(r)
 }
 
 // storeErrorToAPI returns the API error for a message that the store has refused with err.

@@ -24,7 +24,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConfig, Config: next})
 	}
 	for _, c := range s.consumers {
-		s.logFailure(c.FitReplicas(next))
+		s.logFailure(c.ClampReplicas(next))
 	}
 	before := s.Messages.State()
 	if err := s.storeForWrite().SetLimits(layout.LimitsOf(next)); err != nil {
@@ -35,7 +35,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
 		s.removeConsumed()
 	}
-	s.expire()
+	s.expireMessages()
 	s.reconfigureBatches(next)
 	return nil
 }

@@ -20,7 +20,7 @@ func (s *Stream) ResumeAfterRecovery() {
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
 		s.removeConsumed()
 	}
-	s.expire()
+	s.expireMessages()
 	s.recoverSchedules()
 	for _, c := range s.consumers {
 		s.Wake(c)

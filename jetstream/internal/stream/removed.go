@@ -17,17 +17,17 @@ func (s *Stream) isRemoved(seq uint64) bool {
 	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }
 
-// anyTracksRemovals reports whether any consumer must be notified when an individual message is removed.
-func (s *Stream) anyTracksRemovals() bool {
+// anyConsumerTracksRemovals reports whether any consumer must be notified when an individual message is removed.
+func (s *Stream) anyConsumerTracksRemovals() bool {
 	return s.anyConsumer((*consumer.Consumer).TracksRemovals)
 }
 
-// findDisplaced returns the sequences of the messages that the per-subject limit may remove when recs are appended.
-// It must be called before the append, because those messages cannot be identified afterwards. It returns nil if no
-// consumer tracks removals.
-func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
+// findSubjectLimitEvictions returns the sequences of the messages that the per-subject limit may remove when recs are
+// appended. It must be called before the append, because those messages cannot be identified afterwards. It returns nil
+// if no consumer tracks removals.
+func (s *Stream) findSubjectLimitEvictions(recs []store.Record) (list []uint64) {
 	limit := s.Config().MaxMsgsPerSubject
-	if limit <= 0 || !s.anyTracksRemovals() {
+	if limit <= 0 || !s.anyConsumerTracksRemovals() {
 		return nil
 	}
 	added := make(map[string]int64)
@@ -69,7 +69,7 @@ func (s *Stream) notifyRemovedByAppend(before store.State, recs []store.Record, 
 		}
 	}
 	first := s.Messages.State().FirstSeq
-	if first <= before.FirstSeq || !s.anyTracksRemovals() {
+	if first <= before.FirstSeq || !s.anyConsumerTracksRemovals() {
 		return
 	}
 	for _, c := range s.SortedConsumers() {
@@ -83,7 +83,7 @@ func (s *Stream) notifyRemovedByAppend(before store.State, recs []store.Record, 
 // any message.
 func (s *Stream) notifyLimitsChanged() {
 	for _, c := range s.SortedConsumers() {
-		c.ForgetDeleted()
+		c.SkipDeletedMessages()
 		for _, seq := range c.UnackedSeqs(math.MaxUint64) {
 			if s.isRemoved(seq) {
 				c.UpdateAfterRemoval(seq)
@@ -94,7 +94,7 @@ func (s *Stream) notifyLimitsChanged() {
 
 // notifyRemoved tells the consumers that a message was removed, because they may be waiting for its acknowledgement.
 func (s *Stream) notifyRemoved(seq uint64) {
-	if !s.anyTracksRemovals() {
+	if !s.anyConsumerTracksRemovals() {
 		return
 	}
 	for _, c := range s.SortedConsumers() {

@@ -28,7 +28,7 @@ const addedHeaderBytes = 4 << 10
 
 // CheckRestoredSize returns an error if a message of a backup is too large to have been published.
 func (s *Stream) CheckRestoredSize(rec *store.Record) error {
-	p, c := publication{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
+	p, c := incomingMessage{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
 	if why := s.checkRecordSize(&p, c.Replicas > 1); why != nil {
 		return why.err
 	}
@@ -50,8 +50,9 @@ func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 	}
 }
 
-// StoreRestored stores a message from a backup under its original sequence, and adds its size to the account's usage.
-func (s *Stream) StoreRestored(rec store.Record) error {
+// StoreRestoredMessage stores a message from a backup under its original sequence, and adds its size to the account's
+// usage.
+func (s *Stream) StoreRestoredMessage(rec store.Record) error {
 	if err := s.startSegmentAfterGap(rec.Seq); err != nil {
 		return err
 	}
@@ -137,8 +138,8 @@ func (s *Stream) CommitRestore() error {
 		return err
 	}
 	s.updateUsage()
-	return s.recoverDedupe(s.clock.Now())
+	return s.recoverMsgIDs(s.clock.Now())
 }
 
 // CopyMsgIDsFrom copies the message ids in the duplicate window from another stream, which must have stopped.
-func (s *Stream) CopyMsgIDsFrom(from *Stream) { s.dedupe.addAll(from.dedupe.rows()) }
+func (s *Stream) CopyMsgIDsFrom(from *Stream) { s.dedupe.addAll(from.dedupe.allRecords()) }

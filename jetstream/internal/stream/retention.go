@@ -33,7 +33,7 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		return
 	}
 	needs := func(c *consumer.Consumer) bool {
-		if c == by || !c.MayNeed(seq) {
+		if c == by || !c.MayNeedMessage(seq) {
 			return false
 		}
 		if subj == nil && s.Messages.Load(seq, &s.scratch) == nil {
@@ -54,15 +54,15 @@ func (s *Stream) removeBeforeStart(recs []store.Record) {
 		return
 	}
 	for i := range recs {
-		if r := &recs[i]; r.Err == nil && !s.isNeeded(r.Seq, r.Subject) {
+		if r := &recs[i]; r.Err == nil && !s.isMessageNeeded(r.Seq, r.Subject) {
 			s.removeMessage(r.Seq)
 		}
 	}
 }
 
-// isNeeded reports whether any consumer needs a message.
-func (s *Stream) isNeeded(seq uint64, subj []byte) bool {
-	return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Needs(seq, subj) })
+// isMessageNeeded reports whether any consumer needs a message.
+func (s *Stream) isMessageNeeded(seq uint64, subj []byte) bool {
+	return s.anyConsumer(func(c *consumer.Consumer) bool { return c.NeedsMessage(seq, subj) })
 }
 
 func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
@@ -82,7 +82,7 @@ func (s *Stream) ReleaseAll(filters []string) {
 	}
 	queue := s.Config().Retention == api.WorkQueueRetention
 	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
-		return !s.isNeeded(seq, subj) && (!queue || s.isProcessed(seq, subj))
+		return !s.isMessageNeeded(seq, subj) && (!queue || s.isProcessed(seq, subj))
 	})
 }
 
@@ -91,7 +91,7 @@ func (s *Stream) ReleaseAll(filters []string) {
 // filters are kept for consumers that are created later. [J-12] [J-27]
 func (s *Stream) removeConsumed() {
 	s.removeUnneeded(nil, func(seq uint64, subj []byte) bool {
-		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.MatchesSubject(subj) }) && !s.isNeeded(seq, subj)
+		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.MatchesSubject(subj) }) && !s.isMessageNeeded(seq, subj)
 	})
 }
 
@@ -145,7 +145,7 @@ func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
 		return
 	}
 	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
-		return !s.isNeeded(seq, subj) && slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return c.IsDone(seq, subj) })
+		return !s.isMessageNeeded(seq, subj) && slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return c.IsDoneWithMessage(seq, subj) })
 	})
 }
 
@@ -156,6 +156,6 @@ func (s *Stream) hasSourcingConsumers() bool { return s.numSourcing > 0 }
 // mirror or source do not count.
 func (s *Stream) isProcessed(seq uint64, subj []byte) bool {
 	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
-		return !c.Config().Sourcing && c.IsDone(seq, subj)
+		return !c.Config().Sourcing && c.IsDoneWithMessage(seq, subj)
 	})
 }

@@ -37,7 +37,7 @@ const scheduleStatePrefix = "$schedule "
 const minScheduleDelay = 250 * time.Millisecond
 
 // checkSchedule validates the headers of a message that defines or cancels a schedule.
-func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
+func (s *Stream) checkSchedule(p *incomingMessage, c *api.StreamConfig) *api.Error {
 	h := &p.headers
 	if !c.AllowMsgSchedules {
 		return api.ErrMessageSchedulesDisabled
@@ -99,7 +99,7 @@ func (s *Stream) hasSubject(subj string) bool {
 }
 
 // checkScheduleCancel validates the headers of a published message that cancels a schedule.
-func (s *Stream) checkScheduleCancel(p *publication) *api.Error {
+func (s *Stream) checkScheduleCancel(p *incomingMessage) *api.Error {
 	h := &p.headers
 	name := string(h.Scheduler)
 	if h.Scheduler == nil || string(h.ScheduleNext) != "purge" || name == string(p.subject) || !subject.ValidLiteral(name) {
@@ -116,7 +116,7 @@ func (s *Stream) checkScheduleCancel(p *publication) *api.Error {
 // subject. It may also define a new schedule, or end the schedule on another subject.
 func (s *Stream) updateSchedules(r *store.Record) {
 	subj := string(r.Subject)
-	s.forgetSchedule(subj)
+	s.stopSchedule(subj)
 	if len(r.Header) == 0 {
 		return
 	}
@@ -133,16 +133,16 @@ func (s *Stream) updateSchedules(r *store.Record) {
 
 // endSchedule removes a schedule after its last firing, or when a client cancels it.
 func (s *Stream) endSchedule(subj string) {
-	s.forgetSchedule(subj)
+	s.stopSchedule(subj)
 	_, _ = s.storeForWrite().Purge(store.Purge{Filter: subj}) // the commit reports any error
 	for _, c := range s.consumers {
 		c.InvalidatePendingCount()
 	}
 }
 
-// forgetSchedule stops the schedule on a subject, if there is one, and removes its stored firing time. It does not
+// stopSchedule stops the schedule on a subject, if there is one, and removes its stored firing time. It does not
 // remove the schedule's message.
-func (s *Stream) forgetSchedule(subj string) {
+func (s *Stream) stopSchedule(subj string) {
 	old := s.schedules[subj]
 	if old == nil {
 		return
@@ -182,7 +182,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 	if _, once := when.(headers.OnceSchedule); !once && s.Dir != "" {
 		at = s.findNextTime(sc, at, h)
 	}
-	s.armSchedule(sc, at)
+	s.setScheduleTimer(sc, at)
 }
 
 // findNextTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
@@ -217,16 +217,16 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 // storeNextTime stores the next firing time of a recurring schedule.
 func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 	if sc.state != nil {
-		s.Propose(sc.state, consumer.Change{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
+		s.Propose(sc.state, consumer.StateChange{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
 			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: s.clock.Now(), Count: 1,
 		}})
 	}
 }
 
-// armSchedule arms a schedule's timer for a wall-clock time.
-func (s *Stream) armSchedule(sc *schedule, at time.Time) {
+// setScheduleTimer arms a schedule's timer for a wall-clock time.
+func (s *Stream) setScheduleTimer(sc *schedule, at time.Time) {
 	sc.firesAt = at
-	s.clock.Set(&sc.timer, max(s.clock.FromWallTime(at), s.clock.Now()+int64(minScheduleDelay)))
+	s.clock.SetTimer(&sc.timer, max(s.clock.FromWallTime(at), s.clock.Now()+int64(minScheduleDelay)))
 }
 
 // fireSchedule stores the message that a schedule produces.
@@ -236,13 +236,13 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	}
 	if _, every := sc.spec.(headers.IntervalSchedule); !every && s.clock.FromWallTime(sc.firesAt) > s.clock.Now()+int64(minScheduleDelay) {
 		// The wall clock was set back, so the schedule is not due yet.
-		s.armSchedule(sc, sc.firesAt)
+		s.setScheduleTimer(sc, sc.firesAt)
 		return
 	}
 	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
 		return
 	} else if err != nil {
-		s.forgetSchedule(sc.subject)
+		s.stopSchedule(sc.subject)
 		return
 	}
 	var h headers.Publish
@@ -260,7 +260,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 			header, payload = bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
 		}
 	}
-	p := publication{subject: bytes.Clone(h.ScheduleTarget), payload: payload}
+	p := incomingMessage{subject: bytes.Clone(h.ScheduleTarget), payload: payload}
 	p.header = headers.BuildScheduledHeader(header, sc.subject, next, &h)
 	p.headers.Parse(p.header)
 	if ttl, ok := headers.ParseTTL(h.ScheduleTTL); ok && h.ScheduleTTL != nil {
@@ -270,12 +270,12 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		p.rollup = store.RollupSubject
 	}
 	if next.IsZero() {
-		s.forgetSchedule(sc.subject)
+		s.stopSchedule(sc.subject)
 	} else {
 		s.storeNextTime(sc, next)
-		s.armSchedule(sc, next)
+		s.setScheduleTimer(sc, next)
 	}
-	s.accept(&p)
+	s.acceptPublish(&p)
 	s.appendAccepted()
 }
 
@@ -284,7 +284,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 func (s *Stream) retryIfUnreadable(retry *clock.Timer, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {
-		s.clock.Set(retry, s.clock.Now()+int64(time.Second))
+		s.clock.SetTimer(retry, s.clock.Now()+int64(time.Second))
 	}
 	return unreadable
 }

@@ -66,7 +66,7 @@ func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range s.dedupe.rows() {
+	for _, r := range s.dedupe.allRecords() {
 		metadata = append(metadata, metadataChange{Kind: metadataMsgID, ID: r})
 	}
 	return append(metadata, metadataChange{Kind: metadataMsgID, ID: msgIDRecord{ID: s.dedupe.lastID}}), nil

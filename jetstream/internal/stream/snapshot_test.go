@@ -32,7 +32,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.skipTo(5)
-			sm, err := s.Replicate(new(member), func(error) {})
+			sm, err := s.ConvertToReplica(new(member), func(error) {})
 			if err == nil {
 				err = s.Messages.Sync()
 			}

@@ -109,9 +109,9 @@ func (s *Stream) isDuplicate(id []byte) bool {
 	return dup
 }
 
-// prepareSourced reports whether a mirrored or sourced message can be stored at the moment. It also applies the
+// prepareToStoreSourced reports whether a mirrored or sourced message can be stored at the moment. It also applies the
 // message's TTL and rollup headers, if this stream allows them. [J-28] [J-97]
-func (s *Stream) prepareSourced(p *publication) bool {
+func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
 	c := s.Config()
 	p.headers.Parse(p.header)
 	if p.headers.TTL != nil && c.AllowMsgTTL {
@@ -135,15 +135,15 @@ func (s *Stream) appendSourced() bool {
 // storeWaitingSourced stores mirrored and sourced messages that were waiting for space.
 func (s *Stream) storeWaitingSourced() {
 	for _, src := range s.sources {
-		src.StoreWaiting()
+		src.StoreQueuedMessages()
 	}
 }
 
 // StoreMirrored implements source.Stream: it stores a message under the origin's
 // sequence and time. [J-92]
 func (s *Stream) StoreMirrored(m store.Record) bool {
-	p := publication{subject: m.Subject, header: m.Header, payload: m.Payload, sourced: true}
-	if !s.prepareSourced(&p) {
+	p := incomingMessage{subject: m.Subject, header: m.Header, payload: m.Payload, sourced: true}
+	if !s.prepareToStoreSourced(&p) {
 		return false
 	}
 	s.mustCommit = true
@@ -161,8 +161,8 @@ func (s *Stream) StoreMirrored(m store.Record) bool {
 // StoreSourced implements source.Stream: it stores a message from a source under a new sequence and timestamp of this
 // stream. [J-93]
 func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload []byte) bool {
-	p := publication{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
-	if !s.prepareSourced(&p) {
+	p := incomingMessage{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
+	if !s.prepareToStoreSourced(&p) {
 		return false
 	}
 	accepted := true
@@ -171,13 +171,13 @@ func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload [
 		accepted = false
 	case s.Config().AllowMsgCounter:
 		if accepted = s.addSourcedCounter(from, &p); accepted {
-			s.accept(&p)
+			s.acceptPublish(&p)
 		}
 	case s.lacksInterest(p.subject):
 		s.skipWithoutInterest(&p)
 		accepted = false
 	default:
-		s.accept(&p)
+		s.acceptPublish(&p)
 	}
 	if accepted {
 		if !s.appendSourced() {
@@ -206,7 +206,7 @@ func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, e
 
 // ReceiveFrom implements source.Stream. It queues a message from the origin of src in the stream's inbox.
 func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {
-	return s.inbox.push(item{
+	return s.inbox.push(inboxItem{
 		kind: itemSource, source: src, attempt: attempt, isResponse: response, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
 	})
 }

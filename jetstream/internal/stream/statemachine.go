@@ -35,10 +35,10 @@ type StateMachine struct {
 	storePartBegun   bool // the first part of the store's snapshot has been received
 }
 
-// Replicate makes an open stream a replica in its Raft group. The stream is a follower until Lead is
+// ConvertToReplica makes an open stream a replica in its Raft group. The stream is a follower until Lead is
 // called. onFailure is called if the replica is the leader and cannot store its changes: another
 // replica must then lead.
-func (s *Stream) Replicate(group Proposer, onFailure func(error)) (*StateMachine, error) {
+func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*StateMachine, error) {
 	err := s.stopLeading(s.commitChanges)
 	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxGroupEvents), onFailure
 	return &StateMachine{stream: s}, err
@@ -62,7 +62,7 @@ const maxGroupEvents = 1 << 20
 // the caller must call Stream.Work or Stream.Notify soon.
 func (s *Stream) RunBetweenTurns(deferWake bool, do func()) bool {
 	if deferWake {
-		return s.groupEvents.PushQuietly(do)
+		return s.groupEvents.PushWithoutSignal(do)
 	}
 	defer s.inbox.signal()
 	return s.groupEvents.Push(do)
@@ -78,18 +78,18 @@ func (sm *StateMachine) Applied() uint64 { return sm.stream.Messages.State().App
 // Once it is saved, the Raft log may be truncated up to its index.
 type Checkpoint struct {
 	Index uint64
-	ids   savedIDs
+	ids   savedMsgIDs
 }
 
 // Checkpoint returns a checkpoint at the replica's last committed entry. A leader may already have applied later entries.
 func (sm *StateMachine) Checkpoint() Checkpoint {
 	s := sm.stream
-	m := Checkpoint{Index: sm.Applied(), ids: savedIDs{Seq: s.Messages.State().LastSeq}}
+	m := Checkpoint{Index: sm.Applied(), ids: savedMsgIDs{Seq: s.Messages.State().LastSeq}}
 	if s.isLeading() {
 		m.Index, m.ids.Seq = s.committed, s.lastCommittedSeq
 	}
 	s.dedupe.expire(s.clock.Read())
-	for _, r := range s.dedupe.rows() {
+	for _, r := range s.dedupe.allRecords() {
 		if r.Seq > 0 && r.Seq <= m.ids.Seq {
 			m.ids.IDs = append(m.ids.IDs, r)
 		}
@@ -107,7 +107,7 @@ func (sm *StateMachine) Save(m *Checkpoint) error {
 	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
 		return err
 	}
-	if err := sm.stream.writeIDs(&m.ids); !errors.Is(err, store.ErrTooLarge) {
+	if err := sm.stream.writeMsgIDs(&m.ids); !errors.Is(err, store.ErrTooLarge) {
 		return err
 	}
 	// The ids are too large to save. After a restart they are recovered from the messages.
@@ -136,7 +136,7 @@ func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
 	metadata, changes, err := ParseEntry(text)
 	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
-		err = format.EachMessage(changes, func(m *store.Record) { ids = appendID(ids, m) })
+		err = format.EachMessage(changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
 	}
 	sm.stream.dedupe.addAll(append(ids, skippedMsgIDs(metadata)...))
 	// If the entry erases a message, record that again for TakeErasureIndex. The earlier record was lost in the
@@ -168,7 +168,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s.initLeaderState()
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.
-	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(existing...))
+	failed := errors.Join(s.applyLimitsToStore(), s.RecoverConsumers(), s.Serve(existing...))
 	if err := s.runUnlessFailed(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
@@ -177,9 +177,9 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	return nil
 }
 
-// adoptLimits applies the limits of the current configuration to the store of a new leader. A follower's store only
-// repeats the leader's removals, so it still has the limits that it was opened with.
-func (s *Stream) adoptLimits() error {
+// applyLimitsToStore applies the limits of the current configuration to the store of a new leader. A follower's store
+// only repeats the leader's removals, so it still has the limits that it was opened with.
+func (s *Stream) applyLimitsToStore() error {
 	before := s.Messages.State().Messages
 	err := s.Messages.SetLimits(layout.LimitsOf(s.Config()))
 	// SetLimits removes messages if the previous leader had not enforced these limits yet. Such removals must be

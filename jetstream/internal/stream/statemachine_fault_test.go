@@ -35,7 +35,7 @@ func (all *simCluster) stepUntil(what string, done func() bool) {
 // transferTo asks the current leader to transfer leadership to a server.
 func (all *simCluster) transferTo(to *member) {
 	for _, m := range all.servers {
-		if m != to && m.host != nil && m.host.Group(groupName).Leads() {
+		if m != to && m.host != nil && m.host.Group(groupName).IsLeader() {
 			_ = m.host.Group(groupName).TransferLeadership(to.name) // the caller retries
 		}
 	}

@@ -175,7 +175,7 @@ func (m *member) start() error {
 	m.bench = newBenchOn(m.cluster.t, m.disk, cfg)
 	m.bench.watch = m.recordReceived
 	var err error
-	m.sm, err = m.bench.stream.Replicate(m, m.recordError)
+	m.sm, err = m.bench.stream.ConvertToReplica(m, m.recordError)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (m *member) start() error {
 	if err != nil || len(m.host.SavedGroups()) == 0 {
 		return err
 	}
-	_, err = m.host.Restart(groupName, x)
+	_, err = m.host.RestartGroup(groupName, x)
 	return err
 }
 
@@ -325,7 +325,7 @@ func (all *simCluster) step() error {
 			m.host.FinishWrite(b, b.Write())
 		}
 	case k < 910:
-		if g != nil && g.Leads() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
+		if g != nil && g.IsLeader() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
 			if err = m.addConsumer(); err == nil {
 				m.runClientAction()
 			}
@@ -378,7 +378,7 @@ func (all *simCluster) allCaughtUp() bool {
 		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommitted() {
 			return false
 		}
-		if m.sm.stream.isLeading() && m.host.Group(groupName).Leads() {
+		if m.sm.stream.isLeading() && m.host.Group(groupName).IsLeader() {
 			leader = m.bench.stream
 		}
 	}
@@ -410,7 +410,7 @@ func (m *member) contents() (list []string) {
 		}
 		list = append(list, fmt.Sprintf("%d %s %q %s", r.Seq, r.Subject, r.Header, r.Payload))
 	}
-	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.rows()), s.dedupe.lastID))
+	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.allRecords()), s.dedupe.lastID))
 }
 
 // run runs one simulation. Once the group has three replicas, it injects faults until the given number of steps has

@@ -55,8 +55,8 @@ type Stream struct {
 	stopping            atomic.Bool                      // set by StopServing, or after a panic
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
-	drain               drain                            // lets maintenance suspend the leader until all its changes are committed
-	maintenance         maintenance
+	drain               drainRequest                     // lets maintenance suspend the leader until all its changes are committed
+	maintenance         maintenanceState
 
 	busy sync.Mutex // held while the stream processes input; guards the fields below
 
@@ -77,9 +77,9 @@ type Stream struct {
 	committed        uint64 // log index of the latest committed changes
 	dedupe           msgIDs // message ids in the duplicate window, including those of removed messages
 
-	broken  error    // set when this replica fails to apply or commit an entry; see runUnlessFailed
-	haltErr error    // set after a panic in the stream; see halt.go
-	divert  Diverter // intercepts publishes during a leader change; otherwise nil
+	broken  error              // set when this replica fails to apply or commit an entry; see runUnlessFailed
+	haltErr error              // set after a panic in the stream; see halt.go
+	divert  PublishInterceptor // intercepts publishes during a leader change; otherwise nil
 
 	subsMu    sync.Mutex           // guards subs if the stream is replicated
 	subs      []*core.Subscription // subscriptions to the stream's subjects and direct gets
@@ -106,8 +106,8 @@ func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
 	s.busy.Lock()
-	if !s.runGuarded(s.runTurns) || s.haltErr != nil {
-		s.halt()
+	if !s.runWithPanicRecovery(s.runTurns) || s.haltErr != nil {
+		s.haltAfterPanic()
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *Stream) runTurns() {
 		}
 		s.input = s.inbox.take(s.reusableInput(), s.turnByteLimit())
 		s.runTurn()
-		s.deliver(deliveryBudget)
+		s.runConsumerDeliveries(deliveryBudget)
 		s.commitDeliveries()
 		s.endTurn()
 	}
@@ -141,7 +141,7 @@ func (s *Stream) runTurns() {
 	}
 	s.publisher.EndBatch()
 	if !s.deleting {
-		s.saveDedupe()
+		s.saveMsgIDs()
 	}
 	s.closeBatches()
 }
@@ -200,7 +200,7 @@ func (s *Stream) Work() {
 		s.inbox.signal()
 		return
 	}
-	if s.haltErr != nil || !s.runGuarded(s.runInlineTurn) {
+	if s.haltErr != nil || !s.runWithPanicRecovery(s.runInlineTurn) {
 		s.busy.Unlock()
 		// The processing has panicked. Wake the stream's goroutine so that it halts the stream.
 		s.inbox.signal()
@@ -223,7 +223,7 @@ func (s *Stream) runInlineTurn() {
 	}
 	s.runTurn()
 	if len(s.runnable) <= maxInlineConsumers {
-		s.deliver(maxInlineDeliveries)
+		s.runConsumerDeliveries(maxInlineDeliveries)
 		s.commitDeliveries()
 	}
 	s.endTurn()
@@ -333,25 +333,25 @@ func (s *Stream) commitTurn() {
 }
 
 // handleItem dispatches one item by its kind.
-func (s *Stream) handleItem(it *item) {
+func (s *Stream) handleItem(it *inboxItem) {
 	switch it.kind {
 	case itemPublish:
 		if it.traced != nil {
-			s.startTraced(it.traced)
+			s.startPublishTrace(it.traced)
 		}
 		switch {
-		case s.divert != nil && s.isDiverted(it):
+		case s.divert != nil && s.interceptPublish(it):
 			// The leader is changing. The publish is stored later, but its trace ends here.
 			o := trace.Outcome{Deferred: true}
 			if it.asksForTrace() {
 				o.Error = ErrNotLeader.Error()
 			}
-			s.queueTraceOutcome(&publication{item: it}, o)
+			s.queueTraceOutcome(&incomingMessage{item: it}, o)
 		case !s.isLeading():
 			// The publish is dropped, and the client retries.
-			s.queueTraceOutcome(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
+			s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 		default:
-			s.publish(it)
+			s.processPublish(it)
 		}
 		return
 	case itemSource:
@@ -368,8 +368,8 @@ func (s *Stream) handleItem(it *item) {
 	}
 }
 
-// deliver lets each runnable consumer deliver at most the given number of messages.
-func (s *Stream) deliver(budget int) {
+// runConsumerDeliveries lets each runnable consumer deliver at most the given number of messages.
+func (s *Stream) runConsumerDeliveries(budget int) {
 	list := s.runnable
 	s.runnable = s.spareRunnable[:0]
 	for _, c := range list {
@@ -403,8 +403,8 @@ func (s *Stream) Wake(c *consumer.Consumer) {
 	}
 }
 
-// shrink frees the memory left over from a period of heavy traffic.
-func (s *Stream) shrink() {
+// releaseIdleMemory frees the memory left over from a period of heavy traffic.
+func (s *Stream) releaseIdleMemory() {
 	if !s.busy.TryLock() {
 		return
 	}
@@ -465,7 +465,7 @@ func (s *Stream) Inspect(fn func()) error {
 // no error and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does anything else.
 func (s *Stream) RunThen(fn, onSuccess func()) error {
 	finished := make(chan error, 1)
-	ok := s.inbox.push(item{kind: itemCall, call: func() {
+	ok := s.inbox.push(inboxItem{kind: itemCall, call: func() {
 		fn()
 		s.effects = append(s.effects, effect{fn: func(err error) {
 			if err == nil && onSuccess != nil {
@@ -493,8 +493,8 @@ func (s *Stream) RunThen(fn, onSuccess func()) error {
 // Now returns the time at which the stream began to process its current input, in Unix nanoseconds.
 func (s *Stream) Now() int64 { return s.clock.Now() }
 
-// Quit returns a channel that is closed when the stream is told to stop.
-func (s *Stream) Quit() <-chan struct{} { return s.quit }
+// Stopping returns a channel that is closed when the stream is told to stop.
+func (s *Stream) Stopping() <-chan struct{} { return s.quit }
 
 // ReleaseUsage subtracts the stream's bytes from the account's usage.
 func (s *Stream) ReleaseUsage() { s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0)) }

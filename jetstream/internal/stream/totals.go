@@ -11,8 +11,8 @@ import (
 // TotalsMismatch is the error for a replica that has diverged: it has applied the same entries as its leader, but its
 // totals (message count, bytes and so on) differ.
 type TotalsMismatch struct {
-	Index       uint64         // the log entry after which the totals differ
-	Leader, Own catchup.Totals // the leader's totals and this replica's
+	Index       uint64                // the log entry after which the totals differ
+	Leader, Own catchup.ReplicaTotals // the leader's totals and this replica's
 }
 
 // Error implements error.

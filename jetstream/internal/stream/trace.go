@@ -18,17 +18,17 @@ type storedTrace struct {
 }
 
 // asksForTrace reports whether the item's own headers asked for its trace. Only then may tracing change them. [D-21]
-func (it *item) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
+func (it *inboxItem) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
 
 // newStoredTrace returns nil unless the item asks for a trace. The result has the trace's destination subject only if
 // the trace belongs to the stream's account.
-func (s *Stream) newStoredTrace(it *item) *storedTrace {
+func (s *Stream) newStoredTrace(it *inboxItem) *storedTrace {
 	if !it.asksForTrace() {
 		return nil
 	}
 	t := new(storedTrace)
 	if r := it.traced.recorder; s.Env.TraceLifecycle && r.View() == trace.ViewFull { // [D-9] [D-11]
-		t.span = events.StoreSpan(r, it.traced.event)
+		t.span = events.ParentSpanToStore(r, it.traced.event)
 		if r.Account() == s.Env.Account.Name() {
 			t.dest, t.insider = r.Dest(), s.Env.Account.OutsiderView() != trace.ViewFull
 		}
@@ -86,11 +86,11 @@ func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
 
 // hasLifecycle reports whether the lifecycle of m is traced.
 func (s *Stream) hasLifecycle(m *store.Record) bool {
-	return s.Env.TraceLifecycle && s.lifecycle().Follows(m.Header)
+	return s.Env.TraceLifecycle && s.lifecycle().MayHaveEvents(m.Header)
 }
 
-func (s *Stream) lifecycle() *events.Lifecycle {
-	return &events.Lifecycle{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
+func (s *Stream) lifecycle() *events.LifecyclePublisher {
+	return &events.LifecyclePublisher{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
 }
 
 // TraceSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next

@@ -56,7 +56,7 @@ func (b *bench) finishesTrace(reply, header string) bool {
 func (b *bench) publishTraced(reply, header string) *trace.Recorder {
 	r := trace.NewRecorder(trace.Headers{Dest: "traces"}, trace.Ingress{Kind: trace.Client}, len(header), time.Now())
 	b.turn(action{do: func(b *bench) {
-		b.stream.ingest(b.client, nil, &core.Msg{
+		b.stream.receivePublish(b.client, nil, &core.Msg{
 			Account: b.account, Subject: []byte("a"), Reply: []byte(reply), Wire: []byte(header + "\r\n"), HdrLen: len(header), Trace: r,
 		})
 	}})
@@ -90,7 +90,7 @@ func TestTraceNamesDropReason(t *testing.T) {
 		expect(b.publishTraced(reply, api.HeaderVersion+"\r\nNats-Expected-Stream: T\r\n\r\n"), drops.StreamRefused)
 		expect(unwanted.publishTraced(reply, ""), drops.StreamNoInterest)
 	}
-	b.stream.divert = func(catchup.Publish, bool) bool { return true }
+	b.stream.divert = func(catchup.PendingPublish, bool) bool { return true }
 	expect(b.publishTraced("", ""))
 	b.stream.inbox.maxBytes = 0
 	expect(b.publishTraced("", ""), drops.TooManyRequests)

@@ -32,8 +32,8 @@ func (c *commitTiming) set(written, committed time.Time, majority []string) {
 	*c = commitTiming{written, committed, trace.JoinServerNames(majority)}
 }
 
-// startTraced notes that the stream begins to process a traced message.
-func (s *Stream) startTraced(t *tracedPublish) {
+// startPublishTrace notes that the stream begins to process a traced message.
+func (s *Stream) startPublishTrace(t *tracedPublish) {
 	if s.nextTiming == nil {
 		s.nextTiming = new(commitTiming)
 	}
@@ -41,7 +41,7 @@ func (s *Stream) startTraced(t *tracedPublish) {
 }
 
 // outcome returns the refusal as the outcome of a trace, with the given error text.
-func (why *refusal) outcome(text string) trace.Outcome {
+func (why *publishRefusal) outcome(text string) trace.Outcome {
 	return trace.Outcome{
 		Error: text, Drop: events.DropReason(why.err).String(), StreamDetail: trace.StreamDetail{Seq: why.seq, Duplicate: why.err == nil},
 	}
@@ -54,8 +54,8 @@ func (t *tracedPublish) fail(text string, why drops.Reason) {
 	}
 }
 
-// finishTraced completes the message's trace. err is the result of the commit that the message waited for.
-func (s *Stream) finishTraced(t *tracedPublish, err error) {
+// finishPublishTrace completes the message's trace. err is the result of the commit that the message waited for.
+func (s *Stream) finishPublishTrace(t *tracedPublish, err error) {
 	o, c := &t.outcome, t.commit
 	o.TurnWait = t.started.Sub(t.queued)
 	switch {

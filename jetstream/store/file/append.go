@@ -71,7 +71,7 @@ func (s *Store) checkAtomicLocked(recs []store.Record) error {
 	have, before := s.accountedTotalsLocked(), map[string]uint64{}
 	for i := range recs {
 		r := &recs[i]
-		size, err := s.admitLocked(r, have, before[string(r.Subject)])
+		size, err := s.checkLimitsLocked(r, have, before[string(r.Subject)])
 		if err != nil {
 			for j := range recs {
 				recs[j].Seq, recs[j].Err = 0, err
@@ -89,14 +89,14 @@ func (s *Store) checkAtomicLocked(recs []store.Record) error {
 func (s *Store) CheckRoom(r *store.Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, err := s.admitLocked(r, s.accountedTotalsLocked(), 0)
+	_, err := s.checkLimitsLocked(r, s.accountedTotalsLocked(), 0)
 	return err
 }
 
-// admitLocked checks one message against the limits, given the stream's current totals. It returns the message's
+// checkLimitsLocked checks one message against the limits, given the stream's current totals. It returns the message's
 // store.FileMsgBytes. earlierInBatch counts the messages on the same subject that precede r in its batch and are not
 // stored yet.
-func (s *Store) admitLocked(r *store.Record, have store.Totals, earlierInBatch uint64) (size uint64, err error) {
+func (s *Store) checkLimitsLocked(r *store.Record, have store.Totals, earlierInBatch uint64) (size uint64, err error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
 		return 0, store.ErrTooLarge
 	}
@@ -126,7 +126,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, earlierInBatch u
 
 // appendLocked stages one message, along with the removals that its rollup or the limits cause.
 func (s *Store) appendLocked(r *store.Record) error {
-	size, err := s.admitLocked(r, s.accountedTotalsLocked(), 0)
+	size, err := s.checkLimitsLocked(r, s.accountedTotalsLocked(), 0)
 	if err != nil {
 		return err
 	}
@@ -276,8 +276,8 @@ func (s *Store) prepareToStage(size int64) error {
 			return err
 		}
 	}
-	s.trimTail()
-	s.growTail(int(size))
+	s.trimTailBuffer()
+	s.growTailBuffer(int(size))
 	return s.preallocate(size)
 }
 
@@ -291,7 +291,7 @@ func (s *Store) preallocate(size int64) error {
 	}
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
-		return wrapShortage(err)
+		return wrapResourceShortage(err)
 	}
 	defer s.files.Release(s.active.file)
 	from := max(s.allocatedEnd, s.active.end)
@@ -306,23 +306,23 @@ func (s *Store) preallocate(size int64) error {
 		err = f.Truncate(to) // extend without writing zeros: the batch will fill nearly all of the space
 	}
 	if err != nil {
-		return wrapShortage(err)
+		return wrapResourceShortage(err)
 	}
 	s.allocatedEnd = to
 	return nil
 }
 
-// wrapShortage wraps err in ErrFull if err reports a full disk or another resource shortage. It returns other errors
-// unchanged.
-func wrapShortage(err error) error {
+// wrapResourceShortage wraps err in ErrFull if err reports a full disk or another resource shortage. It returns other
+// errors unchanged.
+func wrapResourceShortage(err error) error {
 	if vfs.IsShortage(err) && !errors.Is(err, store.ErrFull) {
 		return fmt.Errorf("%w: %w", store.ErrFull, err)
 	}
 	return err
 }
 
-// trimTail drops the older half of the in-memory tail of the log.
-func (s *Store) trimTail() {
+// trimTailBuffer drops the older half of the in-memory tail of the log.
+func (s *Store) trimTailBuffer() {
 	if len(s.tail.buf) < 2*s.opt.TailBytes {
 		return
 	}
@@ -340,9 +340,9 @@ func (s *Store) trimTail() {
 	}
 }
 
-// growTail makes space for size more bytes in the in-memory tail of the log. It grows the buffer in large steps. The
-// built-in append would copy a busy stream's tail twenty times, and each new buffer would cause page faults.
-func (s *Store) growTail(size int) {
+// growTailBuffer makes space for size more bytes in the in-memory tail of the log. It grows the buffer in large steps.
+// The built-in append would copy a busy stream's tail twenty times, and each new buffer would cause page faults.
+func (s *Store) growTailBuffer(size int) {
 	need := len(s.tail.buf) + size
 	if need <= cap(s.tail.buf) || len(s.tail.buf) < smallTailBytes {
 		return

@@ -35,7 +35,7 @@ type cachedFile struct {
 	file         vfs.File
 	readers      int // calls of Acquire that have not been released yet
 	recentlyUsed bool
-	retired      bool // close the file when readers drops to 0; see Retire
+	retired      bool // close the file when readers drops to 0; see CloseWhenUnused
 }
 
 // Acquire returns the file of a handle, opening it if necessary. The caller must call Release when it is done with
@@ -48,21 +48,21 @@ func (p *fileCache) Acquire(h *cachedFile) (vfs.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("open %s: %w", h.Name, err)
 		}
-		p.adoptLocked(h, f)
+		p.addOpenFileLocked(h, f)
 	}
 	h.recentlyUsed = true
 	h.readers++
 	return h.file, nil
 }
 
-// Adopt adds the already open file f to the cache, as the file of the handle h.
-func (p *fileCache) Adopt(h *cachedFile, f vfs.File) {
+// AddOpenFile adds the already open file f to the cache, as the file of the handle h.
+func (p *fileCache) AddOpenFile(h *cachedFile, f vfs.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.adoptLocked(h, f)
+	p.addOpenFileLocked(h, f)
 }
 
-func (p *fileCache) adoptLocked(h *cachedFile, f vfs.File) {
+func (p *fileCache) addOpenFileLocked(h *cachedFile, f vfs.File) {
 	h.file = f
 	if len(p.open) >= maxOpenFiles {
 		p.evictLocked()
@@ -107,8 +107,8 @@ func (p *fileCache) Release(h *cachedFile) {
 	}
 }
 
-// Retire closes the file as soon as its last reader is done.
-func (p *fileCache) Retire(h *cachedFile) {
+// CloseWhenUnused closes the file as soon as its last reader is done.
+func (p *fileCache) CloseWhenUnused(h *cachedFile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.retired = true

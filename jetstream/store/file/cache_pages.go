@@ -16,7 +16,7 @@ type pageCache struct {
 	slots     []pageSlot
 	slotByKey map[pageKey]int
 	clockHand int // the next slot to consider for eviction
-	// usedSinceIdleCheck is set when a page is requested, and cleared by DropIfIdle.
+	// usedSinceIdleCheck is set when a page is requested, and cleared by ClearIfIdle.
 	usedSinceIdleCheck bool
 }
 
@@ -72,21 +72,21 @@ func (c *pageCache) Put(k pageKey, data []byte) {
 	c.clockHand = (c.clockHand + 1) % len(c.slots)
 }
 
-// Drop releases all pages.
-func (c *pageCache) Drop() {
+// Clear releases all pages.
+func (c *pageCache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.slotByKey)
 	c.slots, c.clockHand = nil, 0
 }
 
-// DropIfIdle drops all pages if no page has been requested since the previous call.
-func (c *pageCache) DropIfIdle() {
+// ClearIfIdle drops all pages if no page has been requested since the previous call.
+func (c *pageCache) ClearIfIdle() {
 	c.mu.Lock()
 	wanted := c.usedSinceIdleCheck
 	c.usedSinceIdleCheck = false
 	c.mu.Unlock()
 	if !wanted {
-		c.Drop()
+		c.Clear()
 	}
 }

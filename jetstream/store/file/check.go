@@ -98,7 +98,7 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 
 func (c *checker) close() {
 	for _, g := range c.r.segments {
-		c.s.files.Retire(g.file)
+		c.s.files.CloseWhenUnused(g.file)
 	}
 	_ = c.unlock() // the error does not matter, since nothing was written
 }
@@ -200,7 +200,7 @@ func (c *checker) reportProblem(d Damage) *Damage {
 func (c *checker) checkIndex(g *segment) {
 	h := &cachedFile{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
-	defer c.s.files.Retire(h)
+	defer c.s.files.CloseWhenUnused(h)
 	for n := 0; ; n++ {
 		got, err := c.s.files.ReadAt(h, b, int64(n)*format.PageBytes)
 		if got == 0 && (n > 0 || errors.Is(err, vfs.ErrNotExist)) {
@@ -224,7 +224,7 @@ func (c *checker) checkCheckpoint() error {
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil
 	}
-	defer c.s.files.Retire(h)
+	defer c.s.files.CloseWhenUnused(h)
 	if err == nil {
 		defer c.s.files.Release(h)
 		var size int64

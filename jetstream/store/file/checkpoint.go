@@ -129,7 +129,7 @@ func (s *Store) writeCheckpoint() error {
 	}
 	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
 		s.diskFull = s.diskFull || trash > 0 && vfs.IsNoSpace(err)
-		return fmt.Errorf("checkpoint: %w", wrapShortage(err))
+		return fmt.Errorf("checkpoint: %w", wrapResourceShortage(err))
 	}
 	s.diskFull = false
 	s.mu.Lock()
@@ -147,7 +147,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	if err != nil {
 		return err
 	}
-	defer s.files.Retire(h)
+	defer s.files.CloseWhenUnused(h)
 	defer s.files.Release(h)
 	size, err := f.Size()
 	if err != nil || size > math.MaxInt32 {

@@ -29,12 +29,12 @@ func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	err := s.shortageError()
+	err := s.resourceShortageError()
 	if err == nil {
 		err = s.stageErr
 	}
 	if s.stageErr = nil; err != nil {
-		return s.undoUnwritten(err)
+		return s.discardUnwrittenChanges(err)
 	}
 	if err := s.checkWritable(); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 		}
 		if err := s.prepareToStageNonMessage(); err != nil {
 			if errors.Is(err, store.ErrFull) {
-				return s.undoUnwritten(err)
+				return s.discardUnwrittenChanges(err)
 			}
 			return err
 		}
@@ -87,9 +87,9 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	// used up the preallocated zeros, so add more if necessary.
 	err := s.recordDiskFull(s.preallocate(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
-		return s.undoUnwritten(err)
+		return s.discardUnwrittenChanges(err)
 	} else if err != nil {
-		return s.fail(err)
+		return s.markFailed(err)
 	}
 	if err := s.flush(); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 			return err
 		}
 	}
-	return s.overwriteErased()
+	return s.overwriteErasedMessages()
 }
 
 // finishBatchLocked appends the frames that list the batch's removed, erased and lost messages, followed by the
@@ -150,18 +150,18 @@ func (s *Store) flush() error {
 	if s.writtenEnd >= end {
 		return nil
 	}
-	err := s.recordDiskFull(s.writeActive(end))
+	err := s.recordDiskFull(s.writeActiveSegment(end))
 	if vfs.IsShortage(err) {
-		return s.undoUnwritten(err)
+		return s.discardUnwrittenChanges(err)
 	} else if err != nil {
-		return s.fail(fmt.Errorf("write segment %d: %w", s.active.id, err))
+		return s.markFailed(fmt.Errorf("write segment %d: %w", s.active.id, err))
 	}
 	s.writtenEnd = end
 	return nil
 }
 
-// writeActive writes the unwritten part of the log, up to the offset end, to the active segment's file.
-func (s *Store) writeActive(end int64) error {
+// writeActiveSegment writes the unwritten part of the log, up to the offset end, to the active segment's file.
+func (s *Store) writeActiveSegment(end int64) error {
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
 		return err
@@ -171,10 +171,10 @@ func (s *Store) writeActive(end int64) error {
 	return err
 }
 
-// undoUnwritten discards all unwritten changes by reloading the state from disk, typically because the disk is full. None of
-// these changes was acknowledged. The next batch starts a new segment, so nothing is appended after a partial write. If
-// the reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
-func (s *Store) undoUnwritten(cause error) error {
+// discardUnwrittenChanges discards all unwritten changes by reloading the state from disk, typically because the disk
+// is full. None of these changes was acknowledged. The next batch starts a new segment, so nothing is appended after a
+// partial write. If the reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
+func (s *Store) discardUnwrittenChanges(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.undoCount.Add(1)
@@ -186,18 +186,18 @@ func (s *Store) undoUnwritten(cause error) error {
 		s.state = before
 		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedPart has listed the ranges that still need a sync
 		s.brokenErr.Store(&err)
-		return wrapShortage(cause)
+		return wrapResourceShortage(cause)
 	} else if err != nil {
-		return s.fail(errors.Join(cause, err))
+		return s.markFailed(errors.Join(cause, err))
 	}
 	s.limits = limits
-	return wrapShortage(cause)
+	return wrapResourceShortage(cause)
 }
 
-// fail makes the stream read-only and returns err wrapped in ErrFailed. The result never matches ErrFull or
+// markFailed makes the stream read-only and returns err wrapped in ErrFailed. The result never matches ErrFull or
 // vfs.IsShortage, even if a shortage caused the failure. Those errors would tell the caller that the batch was undone
 // and the stream is still usable.
-func (s *Store) fail(err error) error {
+func (s *Store) markFailed(err error) error {
 	if errors.Is(err, store.ErrFull) || vfs.IsShortage(err) {
 		err = errors.New(err.Error())
 	}
@@ -214,13 +214,13 @@ func (s *Store) sync() error {
 	}
 	err := s.syncEarlierSegments()
 	if err == nil && s.active != nil && s.syncedEnd < s.writtenEnd {
-		err = s.syncActive()
+		err = s.syncActiveSegment()
 		s.syncFailed = err != nil
 	}
 	if vfs.IsShortage(err) {
-		return wrapShortage(err)
+		return wrapResourceShortage(err)
 	} else if err != nil {
-		return s.fail(fmt.Errorf("sync: %w", err))
+		return s.markFailed(fmt.Errorf("sync: %w", err))
 	}
 	if s.active != nil {
 		s.syncedEnd = s.writtenEnd
@@ -286,17 +286,17 @@ func (s *Store) eraseStagedLocked() {
 	})
 }
 
-// overwriteErased overwrites the erased messages whose removal is durable. Each message frame is replaced by a void frame of
-// the same size, so the neighbouring frames are not affected. An erasure that fails for lack of disk space or file
-// descriptors is retried with the next batch. [J-14: erase]
-func (s *Store) overwriteErased() error {
+// overwriteErasedMessages overwrites the erased messages whose removal is durable. Each message frame is replaced by a
+// void frame of the same size, so the neighbouring frames are not affected. An erasure that fails for lack of disk
+// space or file descriptors is retried with the next batch. [J-14: erase]
+func (s *Store) overwriteErasedMessages() error {
 	for len(s.batch.erasures) > 0 {
 		e := &s.batch.erasures[0]
 		if err := s.overwriteMessage(e); vfs.IsShortage(err) {
 			e.isRetry = true
 			return nil
 		} else if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-			return s.fail(fmt.Errorf("erase in segment %d: %w", e.seg.id, err))
+			return s.markFailed(fmt.Errorf("erase in segment %d: %w", e.seg.id, err))
 		}
 		s.batch.erasures = s.batch.erasures[1:]
 	}
@@ -312,7 +312,7 @@ func (s *Store) finishErasures() error {
 	if len(s.unsyncedParts) > 0 {
 		return nil
 	}
-	return s.overwriteErased()
+	return s.overwriteErasedMessages()
 }
 
 func (s *Store) overwriteMessage(e *erasure) error {

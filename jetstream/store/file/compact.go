@@ -89,7 +89,7 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 {
 		return nil, store.ErrUncommitted
 	}
-	if err := s.sealActive(); err != nil {
+	if err := s.sealActiveSegment(); err != nil {
 		return nil, err
 	}
 	if err := s.writeCheckpoint(); err != nil {
@@ -192,14 +192,14 @@ func (s *Store) compact(run []compactionInput) error {
 			return s.reindexLocked(e.seg)
 		}
 	}
-	if ok, err := c.acceptRepair(run[0].seg); !ok {
+	if ok, err := c.shouldAcceptRepair(run[0].seg); !ok {
 		return err
 	}
 	c.finish()
 	tmp := format.SegmentName(c.newSeg.id) + format.TempSuffix
 	data := append(c.newSeg.header.Encode(), c.buf...)
 	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), data, true); err != nil {
-		return wrapShortage(err)
+		return wrapResourceShortage(err)
 	}
 	return c.replaceSegments(run, tmp)
 }

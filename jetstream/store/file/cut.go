@@ -64,7 +64,7 @@ func (s *Store) resetState() {
 func (r *recoverer) quarantineFrom(i int) error {
 	s := r.s
 	for _, g := range r.segments[i:] {
-		s.files.Retire(g.file)
+		s.files.CloseWhenUnused(g.file)
 		s.maxInvalidSegmentID = max(s.maxInvalidSegmentID, g.header.Last)
 		if err := s.quarantineAndDropIndex(g.id); err != nil {
 			return err

@@ -48,7 +48,7 @@ func failCall(seed uint64, n int, cause error) error {
 		if errors.Is(err, store.ErrFull) {
 			// After ErrFull the change was never started, has been undone, or is undone by the next commit. In each
 			// case the stream continues from its last successful commit.
-			if s.shortageError() != nil {
+			if s.resourceShortageError() != nil {
 				if err := runner.Commit(); !errors.Is(err, store.ErrFull) {
 					return fmt.Errorf("a commit of what is half staged: %w", err)
 				}

@@ -40,7 +40,7 @@ func (s *Store) failBatch(err error) error {
 	if errors.Is(err, store.ErrFull) {
 		s.stageErr = err
 	} else if s.checkWritable() == nil {
-		return s.fail(err)
+		return s.markFailed(err)
 	}
 	return err
 }

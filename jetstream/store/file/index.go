@@ -59,9 +59,9 @@ func (x *index) position(page, off int) (format.Position, error) {
 	return format.ParsePosition(p[off:]), nil
 }
 
-// row returns the ith row of the index's subject table: the subject's hash, and the range of the subject's entries in
-// the index's array of message positions.
-func (x *index) row(i int) (hash uint64, first, count int, err error) {
+// subjectRow returns the ith row of the index's subject table: the subject's hash, and the range of the subject's
+// entries in the index's array of message positions.
+func (x *index) subjectRow(i int) (hash uint64, first, count int, err error) {
 	page, off := x.RowAt(i)
 	p, err := x.page(page)
 	if err != nil {
@@ -83,7 +83,7 @@ func (x *index) findSubject(hash uint64) (first, count int, err error) {
 	lo, hi := 0, x.Rows
 	mid := min(int(float64(hash)/(1<<64)*float64(x.Rows)), x.Rows-1)
 	for step := 8; lo < hi; step *= 2 {
-		h, f, c, err := x.row(mid)
+		h, f, c, err := x.subjectRow(mid)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -110,7 +110,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 	h := &cachedFile{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
 	if _, err := s.files.ReadAt(h, b, 0); err != nil {
-		s.files.Retire(h)
+		s.files.CloseWhenUnused(h)
 		return nil, fmt.Errorf("%w: %w", format.ErrIndex, err)
 	}
 	ih, err := format.DecodeIndexHeader(b)
@@ -125,7 +125,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 		}
 	}
 	if err != nil {
-		s.files.Retire(h)
+		s.files.CloseWhenUnused(h)
 		return nil, err
 	}
 	return x, nil

@@ -94,13 +94,13 @@ func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 // subjects.None if the subject is unknown.
 func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 	if g.idx == nil {
-		if i, err := g.seek(seq); err == nil && i < len(g.subjectIDs) {
+		if i, err := g.searchPosition(seq); err == nil && i < len(g.subjectIDs) {
 			return g.subjectIDs[i]
 		}
 		return subjects.None
 	}
 	for i := range g.idx.Rows {
-		hash, first, count, err := g.idx.row(i)
+		hash, first, count, err := g.idx.subjectRow(i)
 		if err != nil {
 			return subjects.None
 		}

@@ -13,13 +13,13 @@ import (
 
 // This file is on the hot path of message handling.
 
-// cursor is the state that the store caches in a Filter: the matching subjects, the positions of the matching
+// filterCursor is the state that the store caches in a Filter: the matching subjects, the positions of the matching
 // messages in the segment being read, and a read-ahead window over that segment's file.
 //
 // Reading a message takes one step through these positions and usually no disk read. Moving to another segment takes
 // one index lookup for each matching subject that the segment may contain. Neither cost depends on the length of the
 // stream or on the number of messages that do not match.
-type cursor struct {
+type filterCursor struct {
 	match *subjects.Match
 
 	seg            *segment          // the segment being read
@@ -31,13 +31,13 @@ type cursor struct {
 	window readAhead // data read ahead from the segment's file
 }
 
-func (s *Store) cursorFor(f *store.Filter) *cursor {
+func (s *Store) cursorFor(f *store.Filter) *filterCursor {
 	if f == nil {
-		return &cursor{match: subjects.NewMatch(nil)}
+		return &filterCursor{match: subjects.NewMatch(nil)}
 	}
-	c, ok := f.Cache.(*cursor)
+	c, ok := f.Cache.(*filterCursor)
 	if !ok {
-		c = &cursor{match: subjects.NewMatch(f.Subjects())}
+		c = &filterCursor{match: subjects.NewMatch(f.Subjects())}
 		f.Cache = c
 	}
 	return c
@@ -59,7 +59,7 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 			return seq, err
 		}
 		if err = at.err; !at.loaded {
-			err = s.loadThroughWindow(c, g, off, at.end, f != nil, into)
+			err = s.loadWithReadAhead(c, g, off, at.end, f != nil, into)
 		}
 		if err != nil || into.Seq != seq {
 			if err = s.handleReadError(g, seq, off, err); err != nil {
@@ -77,13 +77,13 @@ func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uin
 // locateNext finds the cursor's next matching message whose sequence is at least fromSeq. If the message is still in
 // the in-memory tail, locateNext also reads it. On an error seq is 0, except that with ErrLost it is the sequence of
 // the lost message.
-func (s *Store) locateNext(c *cursor, fromSeq uint64, into *store.Record) (seq uint64, at location, err error) {
+func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) (seq uint64, at messageLocation, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
 		return 0, at, store.ErrClosed
 	}
-	seq, at.seg, at.off, err = s.nextLocked(c, fromSeq)
+	seq, at.seg, at.off, err = s.nextMatchLocked(c, fromSeq)
 	if i := s.lost.Search(fromSeq); i < len(s.lost.Ranges) && !s.opt.Replicated {
 		if l := max(s.lost.Ranges[i].First, fromSeq); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
 			return l, at, store.ErrLost
@@ -99,10 +99,10 @@ func (s *Store) locateNext(c *cursor, fromSeq uint64, into *store.Record) (seq u
 	return seq, at, nil
 }
 
-// loadThroughWindow reads a message through the cursor's read-ahead buffer (the window). With prefetch set, a miss just
+// loadWithReadAhead reads a message through the cursor's read-ahead buffer (the window). With prefetch set, a miss just
 // past the previous read refills the window, starting at the message. The window never extends past endOff: later data
 // is in memory and may not be in the file yet.
-func (s *Store) loadThroughWindow(c *cursor, g *segment, off, endOff int64, prefetch bool, into *store.Record) error {
+func (s *Store) loadWithReadAhead(c *filterCursor, g *segment, off, endOff int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
 	if f == nil && prefetch && w.isNear(g, off) {
@@ -118,9 +118,9 @@ func (s *Store) loadThroughWindow(c *cursor, g *segment, off, endOff int64, pref
 	return s.loadFromDisk(g, off, into)
 }
 
-// nextLocked finds the first matching live message whose sequence is at least fromSeq. It returns the message's
+// nextMatchLocked finds the first matching live message whose sequence is at least fromSeq. It returns the message's
 // sequence, segment and offset.
-func (s *Store) nextLocked(c *cursor, fromSeq uint64) (uint64, *segment, int64, error) {
+func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segment, int64, error) {
 	fromSeq = max(fromSeq, s.firstLiveSeq)
 	last := s.nextSeq - 1
 	c.match.Update(&s.subjects)
@@ -166,9 +166,9 @@ func (s *Store) matchBoundsLocked(m *subjects.Match) (first, last uint64) {
 }
 
 // nextInSegmentLocked finds the first matching live message of one segment.
-func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.Position, bool, error) {
+func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from uint64) (format.Position, bool, error) {
 	if c.match.MatchesAllSeen() {
-		k, err := g.seek(from)
+		k, err := g.searchPosition(from)
 		for n := g.numPositions(); err == nil && k < n; k++ {
 			var e format.Position
 			if e, err = g.positionAt(k); err == nil && !g.isRemoved(g.seqOf(e)) {
@@ -194,7 +194,7 @@ func (s *Store) nextInSegmentLocked(c *cursor, g *segment, from uint64) (format.
 
 // collectMatchesLocked updates the cursor to list the positions of all matching messages in segment g. c.match must
 // be up to date.
-func (s *Store) collectMatchesLocked(c *cursor, g *segment) error {
+func (s *Store) collectMatchesLocked(c *filterCursor, g *segment) error {
 	if c.seg != g {
 		c.seg, c.numScanned, c.matchPositions = g, 0, c.matchPositions[:0]
 	}
@@ -220,7 +220,7 @@ func (s *Store) collectMatchesLocked(c *cursor, g *segment) error {
 
 // collectIndexMatchesLocked collects the positions of the matching messages from a sealed segment's index. If few subjects
 // match, it looks up each of them; otherwise it scans all subjects in the index.
-func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
+func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 	runs := 0
 	add := func(first, count int) error {
 		for k := first; k < first+count; k++ {
@@ -249,7 +249,7 @@ func (s *Store) collectIndexMatchesLocked(c *cursor, g *segment) error {
 		}
 	} else {
 		for i := range g.idx.Rows {
-			hash, first, count, err := g.idx.row(i)
+			hash, first, count, err := g.idx.subjectRow(i)
 			if err != nil {
 				return err
 			}
@@ -320,7 +320,7 @@ func (s *Store) nextOfSubjectLocked(id subjects.ID, fromSeq uint64) (uint64, err
 			continue
 		}
 		if g.idx == nil {
-			k, _ := g.seek(fromSeq)
+			k, _ := g.searchPosition(fromSeq)
 			for ; k < len(g.subjectIDs); k++ {
 				if g.subjectIDs[k] == id && !g.isRemoved(g.seqOf(g.positions[k])) {
 					return g.seqOf(g.positions[k]), nil
@@ -358,7 +358,7 @@ func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error)
 			continue
 		}
 		if g.idx == nil {
-			k, _ := g.seek(upTo + 1)
+			k, _ := g.searchPosition(upTo + 1)
 			for k--; k >= 0; k-- {
 				if g.subjectIDs[k] == id && !g.isRemoved(g.seqOf(g.positions[k])) {
 					return g.seqOf(g.positions[k]), nil

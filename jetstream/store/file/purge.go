@@ -64,10 +64,10 @@ func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 
 	c := s.cursorFor(f)
 	seq := s.firstLiveSeq
 	for range have - numToKeep {
-		at, g, _, err := s.nextLocked(c, seq)
+		at, g, _, err := s.nextMatchLocked(c, seq)
 		if errors.Is(err, format.ErrIndex) {
 			if err = s.reindexLocked(g); err == nil {
-				at, _, _, err = s.nextLocked(c, seq)
+				at, _, _, err = s.nextMatchLocked(c, seq)
 			}
 		}
 		if err != nil {
@@ -158,7 +158,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 	}
 	var drops []drop
 	for i := range g.idx.Rows {
-		hash, first, count, err := g.idx.row(i)
+		hash, first, count, err := g.idx.subjectRow(i)
 		if err != nil {
 			return false
 		}

@@ -22,7 +22,7 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 	}
 	// Log the lost sequences first, because the damaged regions are the evidence of the loss, and the rewrite removes
 	// them.
-	if err := s.logLost(g.base, g.lastSeq); err != nil {
+	if err := s.writeLostRange(g.base, g.lastSeq); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -46,8 +46,8 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 	return c.replaceSegments(run, tmp)
 }
 
-// logLost writes the lost sequences in [first, last] to the log, and syncs it.
-func (s *Store) logLost(first, last uint64) error {
+// writeLostRange writes the lost sequences in [first, last] to the log, and syncs it.
+func (s *Store) writeLostRange(first, last uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.prepareToStage(batchReserveBytes); err != nil {

@@ -119,7 +119,7 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	match := s.cursorFor(f).match
 	if err := s.withIndexRetry(func() (err error) {
-		n, err = s.numPendingLocked(&cursor{match: match}, from)
+		n, err = s.numPendingLocked(&filterCursor{match: match}, from)
 		return err
 	}); err != nil {
 		return 0
@@ -128,7 +128,7 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 }
 
 // numPendingLocked counts the matching messages whose sequence is at least fromSeq.
-func (s *Store) numPendingLocked(c *cursor, fromSeq uint64) (n uint64, err error) {
+func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err error) {
 	if fromSeq <= s.firstLiveSeq {
 		c.match.Update(&s.subjects)
 		if c.match.MatchesAllSeen() {
@@ -157,7 +157,7 @@ func (s *Store) numPendingLocked(c *cursor, fromSeq uint64) (n uint64, err error
 }
 
 // countInSegmentLocked counts the matching messages of one segment.
-func (s *Store) countInSegmentLocked(c *cursor, g *segment, from uint64) (n uint64, err error) {
+func (s *Store) countInSegmentLocked(c *filterCursor, g *segment, from uint64) (n uint64, err error) {
 	if g.numLive == 0 {
 		return 0, nil
 	}
@@ -226,10 +226,10 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 	return func(yield func(store.SeqRange) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		c := &cursor{match: subjects.NewMatch(nil)}
+		c := &filterCursor{match: subjects.NewMatch(nil)}
 		at := s.firstLiveSeq
 		for at < s.nextSeq {
-			seq, _, _, err := s.nextLocked(c, at)
+			seq, _, _, err := s.nextMatchLocked(c, at)
 			if err != nil {
 				seq = s.nextSeq
 			}

@@ -19,7 +19,7 @@ const initialReadBytes = 1024
 // replica.
 func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 	for {
-		at, err := s.locate(seq, into)
+		at, err := s.locateMessage(seq, into)
 		g, off := at.seg, at.off
 		if err != nil {
 			if g != nil && errors.Is(err, format.ErrIndex) {
@@ -41,8 +41,8 @@ func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 	}
 }
 
-// location is where a message is stored.
-type location struct {
+// messageLocation is where a message is stored.
+type messageLocation struct {
 	seg    *segment
 	off    int64
 	end    int64 // offset up to which seg's file may be read; set by locateNext
@@ -50,8 +50,8 @@ type location struct {
 	err    error // error of that read, if loaded is set
 }
 
-// locate finds a message, and reads it if it is still in memory.
-func (s *Store) locate(seq uint64, into *store.Record) (at location, err error) {
+// locateMessage finds a message, and reads it if it is still in memory.
+func (s *Store) locateMessage(seq uint64, into *store.Record) (at messageLocation, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if at.seg, at.off, err = s.findLocked(seq); err == nil {
@@ -75,7 +75,7 @@ func (s *Store) findLocked(seq uint64) (*segment, int64, error) {
 		return nil, 0, s.missingErrorLocked(seq)
 	}
 	g := s.segs[i]
-	off, err := g.locate(seq)
+	off, err := g.messageOffset(seq)
 	if err == nil && off == 0 {
 		err = s.missingErrorLocked(seq)
 	}

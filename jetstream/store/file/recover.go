@@ -103,7 +103,7 @@ func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	s.batch, s.uncommitted = batch{}, nil
 	s.brokenErr.Store(nil)
 	s.removalWindow = readAhead{}
-	s.indexCache.Drop()
+	s.indexCache.Clear()
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
 	r.tornTailUnacked = tornTailUnacked
@@ -154,7 +154,7 @@ func (r *recoverer) run() error {
 		r.reindexedSegs = nil
 		for _, g := range r.segments { // reset the segments, which the bad checkpoint may have partly filled in
 			if g.idx != nil {
-				s.files.Retire(g.idx.file)
+				s.files.CloseWhenUnused(g.idx.file)
 			}
 			*g = segment{header: g.header, id: g.id, base: g.base, lastSeq: g.base - 1, file: g.file, codec: g.codec, end: g.header.End}
 		}
@@ -218,7 +218,7 @@ func (r *recoverer) readHeaders() error {
 	kept := r.segments[:0]
 	for _, g := range r.segments {
 		if n := len(kept); n > 0 && g.id <= kept[n-1].header.Last {
-			s.files.Retire(g.file)
+			s.files.CloseWhenUnused(g.file)
 			_ = s.opt.FS.Remove(s.path(format.SegmentName(g.id))) // on failure, the next recovery retries
 			_ = s.opt.FS.Remove(s.path(format.IndexName(g.id)))
 			continue
@@ -255,7 +255,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	}
 	if err != nil {
 		// Leave the file with the invalid header in place, and make sure that its segment number is not reused.
-		s.files.Retire(h)
+		s.files.CloseWhenUnused(h)
 		s.maxInvalidSegmentID = max(s.maxInvalidSegmentID, id)
 		r.reportDamage(Damage{File: name, Bytes: int64(n), What: err.Error()})
 		return nil, nil

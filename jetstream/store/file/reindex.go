@@ -71,7 +71,7 @@ func (s *Store) rebuildIndexLocked(g *segment) error {
 		}
 	}
 	if g.idx != nil {
-		s.files.Retire(g.idx.file)
+		s.files.CloseWhenUnused(g.idx.file)
 		g.idx = nil
 	}
 	if g.positions, g.subjectIDs = ents, names; !short {
@@ -157,7 +157,7 @@ func (s *Store) recountSubjectsLocked() {
 			continue
 		}
 		for i := range g.idx.Rows {
-			hash, first, n, err := g.idx.row(i)
+			hash, first, n, err := g.idx.subjectRow(i)
 			if err != nil {
 				break // the damaged index is rebuilt when it is next used
 			}

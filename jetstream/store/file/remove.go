@@ -205,7 +205,7 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 		if g.numLive == 0 {
 			continue
 		}
-		k, err := g.seek(seq)
+		k, err := g.searchPosition(seq)
 		for ; err == nil && k < g.numPositions(); k++ {
 			var e format.Position
 			if e, err = g.positionAt(k); err != nil {

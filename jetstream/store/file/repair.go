@@ -135,10 +135,10 @@ func (c *compaction) fetchMissing(g *segment, below uint64) {
 	}
 }
 
-// acceptRepair reports whether the repaired segment should replace the old segment g. A complete repair is always
-// accepted. An incomplete repair is accepted only if it has fetched at least one message; acceptRepair then first saves
-// a copy of the old file.
-func (c *compaction) acceptRepair(g *segment) (bool, error) {
+// shouldAcceptRepair reports whether the repaired segment should replace the old segment g. A complete repair is always
+// accepted. An incomplete repair is accepted only if it has fetched at least one message; shouldAcceptRepair then first
+// saves a copy of the old file.
+func (c *compaction) shouldAcceptRepair(g *segment) (bool, error) {
 	if len(c.unrepairedSeqs) == 0 {
 		return true, nil
 	}

@@ -48,7 +48,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	// Log all lost sequences now. rewriteDamagedSegment logs them only up to a segment's last sequence, and messages
 	// that were lost at the end of a segment lie beyond that.
 	if s.State().Lost.Count > 0 {
-		if err := s.logLost(0, math.MaxUint64); err != nil {
+		if err := s.writeLostRange(0, math.MaxUint64); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
 	}
@@ -59,7 +59,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 		}
 		progress(int64(i+1), total)
 	}
-	if err := s.quarantineHeaderless(); err != nil {
+	if err := s.quarantineHeaderlessSegments(); err != nil {
 		return nil, errors.Join(fmt.Errorf("repair: %w", err), s.Close())
 	}
 	report.Lost = s.State().Lost
@@ -78,13 +78,13 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	return report, nil
 }
 
-// quarantineHeaderless renames the segment files without a readable header to lost-* names. Such a file is the only
-// evidence of the sequences that it had, so the lost and skipped sequences are logged first.
-func (s *Store) quarantineHeaderless() error {
+// quarantineHeaderlessSegments renames the segment files without a readable header to lost-* names. Such a file is the
+// only evidence of the sequences that it had, so the lost and skipped sequences are logged first.
+func (s *Store) quarantineHeaderlessSegments() error {
 	if len(s.headerlessSegments) == 0 {
 		return nil
 	}
-	if err := s.logLost(0, math.MaxUint64); err != nil {
+	if err := s.writeLostRange(0, math.MaxUint64); err != nil {
 		return err
 	}
 	for _, id := range s.headerlessSegments {
@@ -136,7 +136,7 @@ func prepareRepair(opt *Options) ([]Damage, error) {
 			return nil, errors.Join(err, s.Close())
 		}
 	}
-	return s.Recovery().Damage, errors.Join(s.logLost(0, math.MaxUint64), s.Close())
+	return s.Recovery().Damage, errors.Join(s.writeLostRange(0, math.MaxUint64), s.Close())
 }
 
 // markUnreadableFrom reads all messages from seq on, which marks the damaged ones as lost.

@@ -66,7 +66,7 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 	if err != nil {
 		return
 	}
-	defer s.files.Retire(x.file)
+	defer s.files.CloseWhenUnused(x.file)
 	known := false
 	for i := range x.Entries {
 		p, err := x.entry(i)
@@ -178,7 +178,7 @@ func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 		return s.replayConsumer(k, b)
 	case format.KindLost:
 		return format.EachRange(b, func(first, last uint64) bool {
-			r.replayLost(first, last)
+			r.replayLostRange(first, last)
 			return true
 		})
 	case format.KindCommit:
@@ -251,7 +251,7 @@ func (r *recoverer) replayErase(v *format.Void) {
 	if v.Seq < g.base || g.isRemoved(v.Seq) || g.numLive == 0 || s.lost.Has(v.Seq) && !s.opt.Replicated {
 		return
 	}
-	off, err := g.locate(v.Seq)
+	off, err := g.messageOffset(v.Seq)
 	if err == nil && off == 0 && g.id > s.checkpoint.segment {
 		return // a compaction dropped the message, so the replay has not counted it
 	}
@@ -276,9 +276,9 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 	}
 }
 
-// replayLost replays a KindLost frame: it marks the sequences in [first, last] as lost. Their messages were found
+// replayLostRange replays a KindLost frame: it marks the sequences in [first, last] as lost. Their messages were found
 // unreadable before the restart.
-func (r *recoverer) replayLost(first, last uint64) {
+func (r *recoverer) replayLostRange(first, last uint64) {
 	s := r.s
 	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		if g, off, err := s.findLocked(seq); err == nil {
@@ -322,7 +322,7 @@ func (s *Store) reindex(g *segment) error {
 
 // reindexAllLocked reads every index and rebuilds those that are damaged.
 func (s *Store) reindexAllLocked() error {
-	s.indexCache.Drop()
+	s.indexCache.Clear()
 	for _, g := range slices.Clone(s.segs) {
 		if g.idx == nil {
 			continue

@@ -82,7 +82,7 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // KindLost describes damage on this replica only
 			var ok bool
 			if b, ok = s.active.codec.AppendFrameChange(b, frame, off); !ok {
-				return nil, s.fail(fmt.Errorf("frame at %d cannot be read back", off))
+				return nil, s.markFailed(fmt.Errorf("frame at %d cannot be read back", off))
 			}
 		}
 		off += int64(n)
@@ -102,7 +102,7 @@ func (s *Store) IsSegmentFull() bool {
 // and may grow up to maxSegmentBytes; at that size sealIfCommitted returns ErrUncommitted.
 func (s *Store) sealIfCommitted() error {
 	if len(s.uncommitted) == 0 {
-		return s.sealActive()
+		return s.sealActiveSegment()
 	}
 	if s.active.end >= maxSegmentBytes {
 		return store.ErrUncommitted
@@ -148,7 +148,7 @@ func (s *Store) Rollback() error {
 	}
 	spoiled := s.stageErr != nil
 	s.stageErr = nil
-	if !spoiled && len(s.uncommitted) == 0 && !s.batch.dirty && len(s.changedConsumers) == 0 && s.shortageError() == nil {
+	if !spoiled && len(s.uncommitted) == 0 && !s.batch.dirty && len(s.changedConsumers) == 0 && s.resourceShortageError() == nil {
 		return nil
 	}
 	return s.rollback()
@@ -167,15 +167,15 @@ func (s *Store) rollback() error {
 			return err
 		}
 	}
-	if err := s.undoUnwritten(nil); err != nil {
+	if err := s.discardUnwrittenChanges(nil); err != nil {
 		return err
 	}
-	if err := s.shortageError(); err != nil || s.applied >= committed || !s.opt.Replicated {
+	if err := s.resourceShortageError(); err != nil || s.applied >= committed || !s.opt.Replicated {
 		return err
 	}
 	// The reloaded state lacks changes that Raft has committed. Mark the store as failed, which forces the replica to
 	// be reopened. Only reopening tells the Raft group that this replica has lost those changes.
-	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
+	return s.markFailed(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
 // Apply applies and commits a batch that another server has encoded with Changes. The store must have no staged or
@@ -197,7 +197,7 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // starting a new segment may have staged frames
 	}
-	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, tornTailUnacked: true}, nextSeq: c.Next, onMessage: onMessage}
+	r := &changeApplier{recoverer: recoverer{s: s, report: &Recovery{}, tornTailUnacked: true}, nextSeq: c.Next, onMessage: onMessage}
 	s.withLock(func() {
 		s.beginBatch()
 		s.recovering = true
@@ -221,21 +221,21 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 // sequence, a new segment is started.
 func (s *Store) prepareForChanges(next uint64, size int64) error {
 	if s.active != nil && next-s.active.base > math.MaxInt32/2 {
-		if err := s.sealActive(); err != nil {
+		if err := s.sealActiveSegment(); err != nil {
 			return err
 		}
 	}
 	return s.prepareToStage(size + batchReserveBytes)
 }
 
-// applier applies the changes from a leader, using the code with which recovery replays the log.
-type applier struct {
+// changeApplier applies the changes from a leader, using the code with which recovery replays the log.
+type changeApplier struct {
 	recoverer
 	nextSeq   uint64 // the next sequence after the changes
 	onMessage func(m *store.Record)
 }
 
-func (r *applier) applyChanges(v *store.Varints) bool {
+func (r *changeApplier) applyChanges(v *store.Varints) bool {
 	for len(v.Rest) > 0 {
 		k, flags, b, ok := format.ReadChange(v)
 		if !ok || !r.applyChange(k, flags, b) || r.s.nextSeq > r.nextSeq {
@@ -246,7 +246,7 @@ func (r *applier) applyChanges(v *store.Varints) bool {
 }
 
 // applyChange applies one frame and appends it to this replica's log.
-func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
+func (r *changeApplier) applyChange(k format.Kind, flags byte, b []byte) bool {
 	s := r.s
 	switch k {
 	case format.KindErase:
@@ -288,7 +288,7 @@ func (s *Store) removeRangeLocked(first, last uint64) bool {
 
 // applyErase applies the leader's erase frame: it removes the message and schedules it to be overwritten on this
 // replica too.
-func (r *applier) applyErase(b []byte) bool {
+func (r *changeApplier) applyErase(b []byte) bool {
 	s := r.s
 	if len(b) != format.VoidBodyBytes {
 		return false

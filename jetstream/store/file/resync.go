@@ -23,8 +23,8 @@ type unsyncedPart struct {
 	from, to int64 // offsets of the start and end of the part
 }
 
-// syncActive syncs the active segment. REQUIRES: wmu.
-func (s *Store) syncActive() error {
+// syncActiveSegment syncs the active segment. REQUIRES: wmu.
+func (s *Store) syncActiveSegment() error {
 	if s.syncFailed {
 		return s.rewriteUnsyncedPart(&unsyncedPart{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
 	}
@@ -98,15 +98,15 @@ func (s *Store) undoWrite(cause error, from int64) error {
 		s.files.Release(s.active.file)
 	}
 	if err != nil {
-		return s.fail(errors.Join(cause, err))
+		return s.markFailed(errors.Join(cause, err))
 	}
 	s.writtenEnd = from
-	return s.undoUnwritten(cause)
+	return s.discardUnwrittenChanges(cause)
 }
 
-// shortageError returns ErrFull if the store is marked as broken only because a read failed for lack of a resource,
-// such as file descriptors. It returns nil otherwise.
-func (s *Store) shortageError() error {
+// resourceShortageError returns ErrFull if the store is marked as broken only because a read failed for lack of a
+// resource, such as file descriptors. It returns nil otherwise.
+func (s *Store) resourceShortageError() error {
 	if b := s.brokenErr.Load(); b != nil && vfs.IsShortage(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)
 	}

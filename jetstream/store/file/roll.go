@@ -42,7 +42,7 @@ func (s *Store) startSegment() error {
 	h.Last = h.ID
 	g, err := s.createSegment(&h, format.SegmentName(h.ID))
 	if err != nil {
-		return fmt.Errorf("start segment %d: %w", h.ID, wrapShortage(err))
+		return fmt.Errorf("start segment %d: %w", h.ID, wrapResourceShortage(err))
 	}
 	s.mu.Lock()
 	s.segs = append(s.segs, g)
@@ -84,13 +84,13 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 		_ = s.opt.FS.Remove(tmp) // report the first error instead
 		return nil, err
 	}
-	s.files.Adopt(g.file, f)
+	s.files.AddOpenFile(g.file, f)
 	return g, nil
 }
 
-// sealActive closes the active segment to further writes. It syncs the segment, writes its index file and frees the
-// in-memory positions. REQUIRES: wmu, nothing staged.
-func (s *Store) sealActive() error {
+// sealActiveSegment closes the active segment to further writes. It syncs the segment, writes its index file and frees
+// the in-memory positions. REQUIRES: wmu, nothing staged.
+func (s *Store) sealActiveSegment() error {
 	g := s.active
 	if g == nil {
 		return nil

@@ -117,9 +117,10 @@ func (g *segment) positionAt(i int) (format.Position, error) {
 	return g.positions[i], nil
 }
 
-// seek returns the index of the first position whose sequence is at least seq, or the number of positions if there is
-// none. It first tries the index that seq would have in a segment without gaps, and falls back to binary search.
-func (g *segment) seek(seq uint64) (int, error) {
+// searchPosition returns the index of the first position whose sequence is at least seq, or the number of positions if
+// there is none. It first tries the index that seq would have in a segment without gaps, and falls back to binary
+// search.
+func (g *segment) searchPosition(seq uint64) (int, error) {
 	n := g.numPositions()
 	if n == 0 || seq <= g.base {
 		return 0, nil
@@ -155,12 +156,12 @@ func (g *segment) seek(seq uint64) (int, error) {
 	return i, err
 }
 
-// locate returns the offset of a live message, or 0 if the segment has no live message with this sequence.
-func (g *segment) locate(seq uint64) (off int64, err error) {
+// messageOffset returns the offset of a live message, or 0 if the segment has no live message with this sequence.
+func (g *segment) messageOffset(seq uint64) (off int64, err error) {
 	if seq < g.base || seq > g.lastSeq || g.isRemoved(seq) {
 		return 0, nil
 	}
-	i, err := g.seek(seq)
+	i, err := g.searchPosition(seq)
 	if err != nil || i >= g.numPositions() {
 		return 0, err
 	}

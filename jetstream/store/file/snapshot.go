@@ -86,7 +86,7 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 		if from >= below {
 			break
 		}
-		live, _, _, err := s.nextLocked(c, from)
+		live, _, _, err := s.nextMatchLocked(c, from)
 		if errors.Is(err, store.ErrNotFound) {
 			live = below
 		} else if err != nil {

@@ -217,10 +217,10 @@ func (s *Store) retireAllFiles() {
 // retireSegmentFiles closes the files of one segment when their readers are done.
 func (s *Store) retireSegmentFiles(g *segment) {
 	if g.file != nil { // nil if the segment is missing on disk
-		s.files.Retire(g.file)
+		s.files.CloseWhenUnused(g.file)
 	}
 	if g.idx != nil {
-		s.files.Retire(g.idx.file)
+		s.files.CloseWhenUnused(g.idx.file)
 	}
 }
 
@@ -240,7 +240,7 @@ func (s *Store) checkWritable() error {
 		return store.ErrClosed
 	}
 	if s.writeErr == nil {
-		if err := s.shortageError(); err != nil {
+		if err := s.resourceShortageError(); err != nil {
 			return err // the error is temporary, because the next commit reloads the state
 		}
 		if b := s.brokenErr.Load(); b != nil {
@@ -317,7 +317,7 @@ func (s *Store) closeCleanly() error {
 	if err := s.sync(); err != nil {
 		return err
 	}
-	if err := s.sealActive(); err != nil {
+	if err := s.sealActiveSegment(); err != nil {
 		return err
 	}
 	if s.isCheckpointCurrent() {

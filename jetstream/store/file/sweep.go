@@ -22,11 +22,11 @@ type Sweep struct {
 func (s *Store) HoldsRemoved() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, (*segment).holdsRemoved)
+	return len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, (*segment).containsRemovedMessages)
 }
 
-// holdsRemoved reports whether the segment's file still contains removed messages.
-func (g *segment) holdsRemoved() bool {
+// containsRemovedMessages reports whether the segment's file still contains removed messages.
+func (g *segment) containsRemovedMessages() bool {
 	if g.idx != nil {
 		return uint64(g.idx.Entries) > g.numLive
 	}
@@ -88,7 +88,7 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	if !due {
 		return nil, nil
 	}
-	if err := s.sealActive(); err != nil {
+	if err := s.sealActiveSegment(); err != nil {
 		return nil, err
 	}
 	if err := s.writeCheckpoint(); err != nil {
@@ -109,5 +109,5 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 
 // needsRewrite reports whether this pass still has to rewrite the segment g.
 func (w *Sweep) needsRewrite(g *segment) bool {
-	return g.lastSeq >= w.fromSeq && g.base < w.endSeq && !g.damaged && g.holdsRemoved()
+	return g.lastSeq >= w.fromSeq && g.base < w.endSeq && !g.damaged && g.containsRemovedMessages()
 }

@@ -10,7 +10,7 @@ const idleBytes = 64 << 10
 // scratch buffers, cached index pages and open files. A server may have thousands of streams, of which only a few are
 // busy at a time.
 func (s *Store) releaseIfIdle() {
-	s.indexCache.DropIfIdle()
+	s.indexCache.ClearIfIdle()
 	s.firstTimeCache.mu.Lock()
 	s.firstTimeCache.rec = store.Record{}
 	s.firstTimeCache.mu.Unlock()

@@ -110,7 +110,7 @@ func streamNames(nc *nats.Conn) []string {
 }
 
 // readStreams returns all streams of an account, with their contents.
-func readStreams(nc *nats.Conn, pending outstanding) (streams []stream) {
+func readStreams(nc *nats.Conn, pending unackedDeliveries) (streams []stream) {
 	for _, name := range streamNames(nc) {
 		s := stream{Name: name, Messages: []message{}}
 		check(requestWithRetry(nc, "STREAM.INFO."+name, `{"deleted_details":true}`, &s))

@@ -22,15 +22,15 @@ const (
 
 // job holds the state of generating one sample.
 type job struct {
-	recipe
+	sampleSpec
 	workDir   string // working directory of the servers
 	sampleDir string // what goes into the archive
 	expect    expectation
 	servers   []*server
 }
 
-func newJob(r recipe) *job {
-	j := &job{recipe: r, workDir: must(os.MkdirTemp("", "midge-sample"))}
+func newJob(r sampleSpec) *job {
+	j := &job{sampleSpec: r, workDir: must(os.MkdirTemp("", "midge-sample"))}
 	j.sampleDir = filepath.Join(j.workDir, "sample")
 	check(os.Mkdir(j.sampleDir, 0o700))
 	version := must(exec.Command(*releases[r.release()], "--version").Output())

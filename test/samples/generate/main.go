@@ -19,33 +19,33 @@ import (
 // encryptionKey is the key of all encrypted samples.
 const encryptionKey = "a key for samples only"
 
-// recipe says how a sample is made. Its name starts with the release that makes it.
-type recipe struct {
+// sampleSpec says how a sample is made. Its name starts with the release that makes it.
+type sampleSpec struct {
 	name, note string
 	make       func(*job)
 	cipher     string
 	small      bool // omit the streams that only demonstrate further features
 }
 
-var recipes = []recipe{
-	{name: "2.9-plain", make: makeStopped, note: "stopped in order"},
-	{name: "2.9-aes", make: makeStopped, cipher: "aes", small: true, note: "encrypted, stopped in order"},
-	{name: "2.9-killed", make: makeKilled, small: true, note: "kill -9 right after the last acknowledgement"},
-	{name: "2.9-upgraded", make: makeUpgraded, small: true, note: "written by 2.9, then started once by 2.15, some more messages and deletes, stopped in order"},
-	{name: "2.9-backup", make: makeBackup, note: "nats account backup"},
-	{name: "2.11-plain", make: makeStopped, note: "stopped in order; PACKED is compressed"},
-	{name: "2.11-chacha", make: makeStopped, cipher: "chachapoly", small: true, note: "encrypted, stopped in order"},
-	{name: "2.11-lostkey", make: makeLostKey, cipher: "aes", note: "encrypted, kill -9, started again, stopped in order: the server has " +
+var recipes = []sampleSpec{
+	{name: "2.9-plain", make: makeCleanShutdownSample, note: "stopped in order"},
+	{name: "2.9-aes", make: makeCleanShutdownSample, cipher: "aes", small: true, note: "encrypted, stopped in order"},
+	{name: "2.9-killed", make: makeKilledServerSample, small: true, note: "kill -9 right after the last acknowledgement"},
+	{name: "2.9-upgraded", make: makeUpgradeSample, small: true, note: "written by 2.9, then started once by 2.15, some more messages and deletes, stopped in order"},
+	{name: "2.9-backup", make: makeBackupSample, note: "nats account backup"},
+	{name: "2.11-plain", make: makeCleanShutdownSample, note: "stopped in order; PACKED is compressed"},
+	{name: "2.11-chacha", make: makeCleanShutdownSample, cipher: "chachapoly", small: true, note: "encrypted, stopped in order"},
+	{name: "2.11-lostkey", make: makeLostKeySample, cipher: "aes", note: "encrypted, kill -9, started again, stopped in order: the server has " +
 		"overwritten meta.key and cannot read meta.inf any more; what is expected here is what it had before the stop"},
-	{name: "2.11-backup", make: makeBackup, note: "nats account backup"},
-	{name: "2.15-plain", make: makeStopped, note: "stopped in order; PACKED is compressed"},
-	{name: "2.15-chacha", make: makeStopped, cipher: "chachapoly", note: "encrypted and compressed, stopped in order"},
-	{name: "2.15-aes", make: makeStopped, cipher: "aes", small: true, note: "encrypted, stopped in order"},
-	{name: "2.15-killed", make: makeKilled, small: true, note: "kill -9 right after the last acknowledgement"},
-	{name: "2.15-torn", make: makeTorn, small: true, note: "as 2.15-killed, then the newest block of ORDERS cut by 5 bytes"},
-	{name: "2.15-accounts", make: makeAccounts, note: "two accounts, SHOP and BANK"},
-	{name: "2.15-cluster", make: makeCluster, note: "a stream with three replicas and one with one; the directories of all three servers, stopped in order"},
-	{name: "2.15-backup", make: makeBackup, note: "nats account backup"},
+	{name: "2.11-backup", make: makeBackupSample, note: "nats account backup"},
+	{name: "2.15-plain", make: makeCleanShutdownSample, note: "stopped in order; PACKED is compressed"},
+	{name: "2.15-chacha", make: makeCleanShutdownSample, cipher: "chachapoly", note: "encrypted and compressed, stopped in order"},
+	{name: "2.15-aes", make: makeCleanShutdownSample, cipher: "aes", small: true, note: "encrypted, stopped in order"},
+	{name: "2.15-killed", make: makeKilledServerSample, small: true, note: "kill -9 right after the last acknowledgement"},
+	{name: "2.15-torn", make: makeTornWriteSample, small: true, note: "as 2.15-killed, then the newest block of ORDERS cut by 5 bytes"},
+	{name: "2.15-accounts", make: makeAccountsSample, note: "two accounts, SHOP and BANK"},
+	{name: "2.15-cluster", make: makeClusterSample, note: "a stream with three replicas and one with one; the directories of all three servers, stopped in order"},
+	{name: "2.15-backup", make: makeBackupSample, note: "nats account backup"},
 }
 
 // The programs that make samples.
@@ -74,29 +74,29 @@ func main() {
 	}
 }
 
-func (r recipe) release() string {
+func (r sampleSpec) release() string {
 	release, _, _ := strings.Cut(r.name, "-")
 	return release
 }
 
 // hasPrograms reports whether the programs for a sample are there.
-func (r recipe) hasPrograms() bool {
+func (r sampleSpec) hasPrograms() bool {
 	return *releases[r.release()] != "" &&
 		(samples.KindOf(r.name) != samples.Backup || *natsCommand != "") &&
 		(r.name != "2.9-upgraded" || *releases["2.15"] != "")
 }
 
 // generate makes a sample and returns its archive.
-func (r recipe) generate() []byte {
+func (r sampleSpec) generate() []byte {
 	j := newJob(r)
 	defer j.cleanUp()
 	r.make(j)
 	j.expect.write(filepath.Join(j.sampleDir, samples.ExpectFile))
-	return pack(os.DirFS(j.sampleDir))
+	return archiveFiles(os.DirFS(j.sampleDir))
 }
 
-// pack archives files without their owners and times.
-func pack(dir fs.FS) []byte {
+// archiveFiles archives files without their owners and times.
+func archiveFiles(dir fs.FS) []byte {
 	var archive bytes.Buffer
 	compressor := must(gzip.NewWriterLevel(&archive, gzip.BestCompression))
 	files := tar.NewWriter(compressor)

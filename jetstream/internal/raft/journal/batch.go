@@ -14,7 +14,7 @@ import (
 type Batch struct {
 	journal *Journal
 	writes  []write
-	purges  []purge
+	purges  []purgeRequest
 	sync    bool // whether the batch must be synced
 	sweep   bool // whether to physically remove the purged records from the files afterwards
 }
@@ -29,9 +29,9 @@ type write struct {
 	seq     uint64  // assigned by the store
 }
 
-// purge is a request to remove a log's old records from the store. It names the first record to keep. That record is
-// either in the store already, or written by the same batch.
-type purge struct {
+// purgeRequest is a request to remove a log's old records from the store. It names the first record to keep. That
+// record is either in the store already, or written by the same batch.
+type purgeRequest struct {
 	log          string  // the name of the log
 	firstKept    *record // the first record to keep, or nil
 	writeIndex   int     // if firstKept is nil: the index in Batch.writes of the first record to keep
@@ -55,15 +55,15 @@ func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 // stagePurge makes the next batch remove the records that a log no longer needs. The caller must then stage a record
 // with the log's state.
 func (j *Journal) stagePurge(l *Log) {
-	p := purge{log: l.name, writeIndex: len(j.nextBatch.writes)}
+	p := purgeRequest{log: l.name, writeIndex: len(j.nextBatch.writes)}
 	if len(l.records) > 0 {
 		p.firstKept = l.records[0]
 	}
 	j.nextBatch.purges = append(j.nextBatch.purges, p)
 }
 
-// TakeBatch returns the next batch to write, or nil if there is nothing to write. Finish must have been called for the
-// previous batch.
+// TakeBatch returns the next batch to write, or nil if there is nothing to write. FinishBatch must have been called for
+// the previous batch.
 func (j *Journal) TakeBatch() *Batch {
 	if len(j.nextBatch.writes) == 0 && len(j.nextBatch.purges) == 0 && !j.nextBatch.sync {
 		return nil
@@ -136,7 +136,7 @@ func (b *Batch) Write() error {
 }
 
 // purgeBound returns the sequence below which a purge removes records.
-func (b *Batch) purgeBound(p *purge) uint64 {
+func (b *Batch) purgeBound(p *purgeRequest) uint64 {
 	if p.earlierBound > 0 {
 		return p.earlierBound
 	}
@@ -153,8 +153,8 @@ func (b *Batch) purgeBound(p *purge) uint64 {
 	return b.journal.store.State().LastSeq + 1
 }
 
-// Finish updates the journal after a batch has been written successfully.
-func (j *Journal) Finish(b *Batch) {
+// FinishBatch updates the journal after a batch has been written successfully.
+func (j *Journal) FinishBatch(b *Batch) {
 	for i := range b.writes {
 		w := &b.writes[i]
 		if w.record != nil {
@@ -167,7 +167,7 @@ func (j *Journal) Finish(b *Batch) {
 	}
 	for _, p := range b.purges {
 		if !p.done {
-			j.nextBatch.purges = append(j.nextBatch.purges, purge{log: p.log, earlierBound: p.bound})
+			j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: p.log, earlierBound: p.bound})
 			j.nextBatch.sweep = j.nextBatch.sweep || b.sweep
 		}
 	}

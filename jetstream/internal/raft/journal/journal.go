@@ -157,7 +157,7 @@ func (j *Journal) Remove(name string) {
 	}
 	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
-	j.nextBatch.purges = append(j.nextBatch.purges, purge{log: name, writeIndex: len(j.nextBatch.writes)})
+	j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: name, writeIndex: len(j.nextBatch.writes)})
 	j.stageSweep()
 }
 
@@ -226,7 +226,7 @@ func (j *Journal) readEntries(r *record) ([]Entry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read record %d: %w", r.seq, err)
 	}
-	for len(c.entries) > 0 && c.entries[0].Index < r.first() {
+	for len(c.entries) > 0 && c.entries[0].Index < r.firstIndex() {
 		c.entries = c.entries[1:]
 	}
 	if len(c.entries) < len(r.entries) {

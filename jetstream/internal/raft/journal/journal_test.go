@@ -50,7 +50,7 @@ func flush(j *Journal) error {
 	if err := b.Write(); err != nil {
 		return err
 	}
-	j.Finish(b)
+	j.FinishBatch(b)
 	return nil
 }
 
@@ -64,9 +64,9 @@ func makeEntries(first, term uint64, data ...string) []Entry {
 
 // formatLog formats a log's base, entries and state as a string.
 func formatLog(l *Log) string {
-	b := fmt.Appendf(nil, "%d/%d:", l.Base().Index, l.Base().Term)
-	if l.Last().Index > l.Base().Index {
-		list, err := l.Entries(l.Base().Index+1, l.Last().Index, 1<<30)
+	b := fmt.Appendf(nil, "%d/%d:", l.LastCompacted().Index, l.LastCompacted().Term)
+	if l.Last().Index > l.LastCompacted().Index {
+		list, err := l.Entries(l.LastCompacted().Index+1, l.Last().Index, 1<<30)
 		if err != nil {
 			return err.Error()
 		}
@@ -145,7 +145,7 @@ func TestUnsyncedEntries(t *testing.T) {
 			}
 			if b := j.TakeBatch(); err != nil || b.Write() != nil {
 				t.Fatal(err)
-			} else if j.Finish(b); b.WaitsForDisk() {
+			} else if j.FinishBatch(b); b.WaitsForDisk() {
 				synced = i
 			}
 		}
@@ -204,7 +204,7 @@ func TestFullDisk(t *testing.T) {
 	if err := b.Write(); err != nil {
 		t.Fatalf("writing again: %v", err)
 	}
-	j.Finish(b)
+	j.FinishBatch(b)
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -275,8 +275,8 @@ func (m *modelLog) check(l *Log) error {
 	if l == nil {
 		return errors.New("log is missing")
 	}
-	if l.Base() != m.base || l.Last() != m.last() || string(l.State()) != m.state {
-		return fmt.Errorf("log is %v to %v %q, want %v to %v %q", l.Base(), l.Last(), l.State(), m.base, m.last(), m.state)
+	if l.LastCompacted() != m.base || l.Last() != m.last() || string(l.State()) != m.state {
+		return fmt.Errorf("log is %v to %v %q, want %v to %v %q", l.LastCompacted(), l.Last(), l.State(), m.base, m.last(), m.state)
 	}
 	for at := 0; at < len(m.entries); {
 		got, err := l.Entries(m.entries[at].Index, m.last().Index, 700)

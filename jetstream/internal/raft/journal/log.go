@@ -44,19 +44,19 @@ func newRecord(entries []Entry) *record {
 	return r
 }
 
-func (r *record) first() uint64     { return r.entries[0].Index }
-func (r *record) last() LogPosition { return r.entries[len(r.entries)-1].LogPosition }
+func (r *record) firstIndex() uint64        { return r.entries[0].Index }
+func (r *record) lastPosition() LogPosition { return r.entries[len(r.entries)-1].LogPosition }
 
 // State returns the last state that was set.
 func (l *Log) State() []byte { return l.state }
 
-// Base returns the position of the last compacted entry, or the zero LogPosition if nothing was compacted.
-func (l *Log) Base() LogPosition { return l.base }
+// LastCompacted returns the position of the last compacted entry, or the zero LogPosition if nothing was compacted.
+func (l *Log) LastCompacted() LogPosition { return l.base }
 
 // Last returns the position of the last entry. For an empty log, it returns that of the last compacted entry.
 func (l *Log) Last() LogPosition {
 	if n := len(l.records); n > 0 {
-		return l.records[n-1].last()
+		return l.records[n-1].lastPosition()
 	}
 	return l.base
 }
@@ -76,16 +76,16 @@ func (l *Log) Term(index uint64) (uint64, bool) {
 		return l.base.Term, true
 	}
 	r := l.findRecord(index)
-	if r == len(l.records) || index < l.records[r].first() {
+	if r == len(l.records) || index < l.records[r].firstIndex() {
 		return 0, false
 	}
-	return l.records[r].entries[index-l.records[r].first()].Term, true
+	return l.records[r].entries[index-l.records[r].firstIndex()].Term, true
 }
 
 // findRecord returns the position in l.records of the first record whose last entry is at index or later.
 func (l *Log) findRecord(index uint64) int {
 	i, _ := slices.BinarySearchFunc(l.records, index, func(r *record, index uint64) int {
-		if r.last().Index < index {
+		if r.lastPosition().Index < index {
 			return -1
 		}
 		return 1
@@ -169,7 +169,7 @@ func (l *Log) appendEntries(entries []Entry, sync bool) error {
 
 // addRecord appends a record to the log, replacing the entries from its first index on.
 func (l *Log) addRecord(r *record) {
-	l.dropFrom(r.first())
+	l.dropFrom(r.firstIndex())
 	l.records = append(l.records, r)
 	l.journal.cacheRecord(r)
 }
@@ -180,8 +180,8 @@ func (l *Log) dropFrom(from uint64) {
 	if i == len(l.records) {
 		return
 	}
-	if r := l.records[i]; r.first() < from {
-		r.entries = r.entries[:from-r.first()]
+	if r := l.records[i]; r.firstIndex() < from {
+		r.entries = r.entries[:from-r.firstIndex()]
 		i++
 	}
 	l.dropRecords(i, len(l.records))
@@ -211,9 +211,9 @@ func (l *Log) Compact(index uint64, state []byte) error {
 func (l *Log) dropThrough(base LogPosition) {
 	l.dropRecords(0, l.findRecord(base.Index+1))
 	l.base = base
-	if len(l.records) > 0 && l.records[0].first() <= base.Index {
+	if len(l.records) > 0 && l.records[0].firstIndex() <= base.Index {
 		r := l.records[0]
-		r.entries = r.entries[base.Index+1-r.first():]
+		r.entries = r.entries[base.Index+1-r.firstIndex():]
 	}
 }
 

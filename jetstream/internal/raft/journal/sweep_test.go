@@ -41,7 +41,7 @@ func TestExpunge(t *testing.T) {
 			check(flush(j))
 			for cut := range uint64(3) {
 				check(l.Compact(cut, nil))
-				if got := l.Expunge(1); got != (cut == 2) {
+				if got := l.ScheduleErasure(1); got != (cut == 2) {
 					t.Errorf("after compacting at %d Expunge returns %v", cut, got)
 				}
 			}

@@ -133,7 +133,7 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	into.Seq, into.Time, into.TTL = h.seq, h.time, time.Duration(h.ttl)
 	into.Rollup, into.Err = store.RollupNone, nil
 	if f[5]&flagS2 != 0 {
-		return unpack(&h, area, into)
+		return decompressRecord(&h, area, into)
 	}
 	into.Subject = area[:h.subjectLen:h.subjectLen]
 	into.Header = area[h.subjectLen : h.subjectLen+h.headerLen : h.subjectLen+h.headerLen]
@@ -176,9 +176,9 @@ func Pack(r *store.Record, scratch *[]byte) []byte {
 
 var unpackPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// unpack fills a record from src, which holds the subject followed by the compressed header and payload. Because src
-// aliases the record's buffer, it is first copied to a temporary buffer.
-func unpack(h *messageHead, src []byte, into *store.Record) error {
+// decompressRecord fills a record from src, which holds the subject followed by the compressed header and payload.
+// Because src aliases the record's buffer, it is first copied to a temporary buffer.
+func decompressRecord(h *messageHead, src []byte, into *store.Record) error {
 	if n, err := s2.DecodedLen(src[h.subjectLen:]); err != nil || n != h.headerLen+h.payloadLen {
 		return ErrFrame
 	}
