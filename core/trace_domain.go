@@ -12,14 +12,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// The limits of the entry server of an opaque domain. Past either, it publishes what it knows. [D-5]
+// These constants limit the time and the memory that the entry server of an opaque domain spends on waiting for
+// reports. At either limit, the server publishes the trace without the missing reports. [D-5]
 const (
 	domainReportTimeout  = time.Second
 	maxDomainReportBytes = 64 << 20
 )
 
-// domainTrace is the state of a trace that passes through a tracing domain. A trace has none if neither the server nor
-// the account has a setting about views.
+// domainTrace is the state of a trace that passes through a tracing domain. It exists only if the server or the
+// account has configured a domain, a view or insiders.
 type domainTrace struct {
 	reporter
 	view       trace.View
@@ -30,15 +31,16 @@ type domainTrace struct {
 // hides reports whether the trace must not show the domain's inside. d may be nil.
 func (d *domainTrace) hides() bool { return d != nil && d.view != trace.ViewFull }
 
-// enterDomain decides the view of a traced message that was received on c, or takes it from the mark among the queue
-// group names. If the view hides the inside, the headers are those from outside the domain, and h is corrected by the
-// mark. [D-1] [D-2] [D-4]
+// enterDomain returns the domainTrace for a traced message that was received on c, or nil if none is needed. The
+// entry server chooses the view. The domain's other servers read the view from the mark in queues (see
+// trace_mark.go). They also update h from the mark, because a hidden trace keeps the headers with which it entered
+// the domain. [D-1] [D-2] [D-4]
 func (c *Conn) enterDomain(acc *Account, h *trace.Headers, queues [][]byte) *domainTrace {
 	inside := c.isInsideDomain()
 	if k, ok := findTraceMark(queues, domainMarkPrefix); ok && inside {
 		d := &domainTrace{reporter: reporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}, view: k.view, fromClient: k.fromClient}
 		if d.hides() && k.inbox == "" {
-			d.view = trace.ViewNone // this server must not take itself for the entry server
+			d.view = trace.ViewNone // with an empty inbox, isEntry would wrongly report true
 		}
 		if h.Parent = k.parent; d.hides() && k.fromClient {
 			h.Hop = ""
@@ -51,7 +53,8 @@ func (c *Conn) enterDomain(acc *Account, h *trace.Headers, queues [][]byte) *dom
 	d := &domainTrace{view: acc.OutsiderView(), fromClient: c.Kind().IsClient()}
 	switch {
 	case inside && d.hides():
-		// As the entry server of an opaque trace, this server would reveal its name.
+		// The message comes from inside the domain, but has no mark. An opaque trace that started here would reveal the
+		// name of this inner server.
 		d.view = trace.ViewNone
 	case h.FullView && c.isInsider():
 		d.view = trace.ViewFull
@@ -59,8 +62,8 @@ func (c *Conn) enterDomain(acc *Account, h *trace.Headers, queues [][]byte) *dom
 	return d
 }
 
-// removeViewHeader removes everything that a service could read as trace.ViewHeader. An insider that copies a request's
-// headers would otherwise ask for a full trace on an outsider's behalf. [D-2]
+// removeViewHeader removes trace.ViewHeader from m, in any spelling that a client library might accept. Otherwise a
+// service that is an insider and copies a request's headers would ask for a full trace on an outsider's behalf. [D-2]
 func (m *Msg) removeViewHeader() {
 	if m.Account != nil && m.Account.hasViews() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
 		normalized := protocol.AppendWithIdentity(nil, m.Header(), trace.ViewHeader, "")
@@ -99,7 +102,7 @@ func (p *Publisher) sendHidden(t *linkTarget, m *Msg, d *domainTrace) string {
 	k := traceMark{view: d.view, fromClient: d.fromClient, hop: strings.TrimPrefix(d.Hop+"."+strconv.Itoa(d.innerHops), ".")}
 	reports := d.view == trace.ViewOpaque && r.Dest() != ""
 	if reports {
-		k.inbox, reports = d.address(p.broker, &p.broker.domainReports, r)
+		k.inbox, reports = d.reportAddress(p.broker, &p.broker.domainReports, r)
 		k.id = d.ID
 	}
 	if e := r.Export(); e != nil {
@@ -122,11 +125,11 @@ func (p *Publisher) finishOpaque(server *trace.Server, r *trace.Recorder, d *dom
 	summary := r.Summarize()
 	d.Receivers, d.FirstDelivery = summary.Receivers, summary.FirstDelivery
 	if !d.isEntry() {
-		d.send(p)
+		d.sendReport(p)
 		return
 	}
 	opaque, domain := r.Opaque(), cmp.Or(p.broker.tracePolicy.Load().Domain, server.Cluster, server.Name)
-	d.await(p, &p.broker.domainReports, func(p *Publisher, reports []*tracereport.Report, _ int) {
+	d.awaitReports(p, &p.broker.domainReports, func(p *Publisher, reports []*tracereport.Report, _ int) {
 		for _, x := range mergeExits(reports, domain) {
 			opaque.AddOpaqueEgress(trace.Egress{Kind: x.Kind, Name: x.Name, Hop: x.Hop, Error: x.Error}, x.Time)
 		}
@@ -134,8 +137,9 @@ func (p *Publisher) finishOpaque(server *trace.Server, r *trace.Recorder, d *dom
 	})
 }
 
-// mergeExits returns the egresses of an opaque domain: those over links, and one that stands for all receivers inside.
-// They are sorted by time, so that their order does not show which left from the same server. [D-7]
+// mergeExits returns the egress events of an opaque domain: one for each copy that left the domain over a link, and
+// one for all receivers inside the domain. The events are sorted by time, so that their order does not reveal which
+// copies left from the same server. [D-7]
 func mergeExits(reports []*tracereport.Report, domain string) (exits []tracereport.Exit) {
 	var first time.Time
 	for _, r := range reports {

@@ -19,17 +19,17 @@ const (
 	domainMarkPrefix = traceMarkPrefix + "D:"
 	watchMarkPrefix  = traceMarkPrefix + "W:"
 
-	markFields = 6  // after the prefix; further ones are ignored
-	markBase   = 36 // of the numbers in a mark
+	markFields = 6  // number of fields after the prefix; additional fields are ignored
+	markBase   = 36 // numbers in a mark are written in this base
 )
 
 // traceMark is the content of a mark.
 type traceMark struct {
 	view       trace.View
-	fromClient bool   // the message entered the domain from a client, so its hop header does not count [T-29]
+	fromClient bool   // the message entered the domain from a client, so its hop header is ignored [T-29]
 	inbox      string // the entry server's reportInbox; empty if it wants no report
-	id         uint64 // of the entry server's reportSet
-	hop        string // identifies the receiver's report
+	id         uint64 // identifies the message's reportSet on the entry server
+	hop        string // the hop id that the receiving server puts in its report
 	parent     string // the sender's span, as in a trace.ParentHeader; may be empty
 }
 

@@ -22,7 +22,7 @@ type TracePolicy struct {
 // SetTracePolicy replaces the policy for all later messages.
 func (b *Broker) SetTracePolicy(p TracePolicy) { b.tracePolicy.Store(&p) }
 
-// SetTraceView sets the account's view, which counts only if it is stricter than the server's. [D-2]
+// SetTraceView sets the account's view, which applies only if it is stricter than the server's. [D-2]
 func (a *Account) SetTraceView(v trace.View) { a.traceView.Store(uint32(v)) }
 
 // OutsiderView returns the view of the account's messages for everybody but insiders: the stricter of the server's and
@@ -31,7 +31,7 @@ func (a *Account) OutsiderView() trace.View {
 	return max(a.broker.tracePolicy.Load().View, trace.View(a.traceView.Load()))
 }
 
-// hasViews reports whether the server or the account has any setting about views.
+// hasViews reports whether the server or the account has configured a tracing domain, a view or insiders.
 func (a *Account) hasViews() bool {
 	p := a.broker.tracePolicy.Load()
 	return p.Domain != "" || len(p.Insiders) > 0 || a.OutsiderView() != trace.ViewFull
@@ -58,18 +58,18 @@ func (c *Conn) WidestTraceView() trace.View {
 	return c.Account().OutsiderView()
 }
 
-// TracePeer is what the other server of a link has announced about tracing.
+// TracePeer holds the tracing settings that the server at the other end of a link has announced.
 type TracePeer struct {
 	ServerID string
 	Domain   string // empty if it announced none, and always for a leafnode [D-1]
-	Watches  bool   // it supports watches and tracing domains [D-22]
+	Watches  bool   // the server supports watches and tracing domains [D-22]
 }
 
 // SetTracePeer records the announcement of the other server. It may be called at any time, from any goroutine.
 func (c *Conn) SetTracePeer(p TracePeer) { c.tracePeer.Store(&p) }
 
-// isInsideDomain reports whether c leads to another server of this server's tracing domain. The servers of a cluster that
-// announce no domain form one, so that an account's view needs no other setting. [D-1] [D-13]
+// isInsideDomain reports whether c leads to another server of this server's tracing domain. Servers of one cluster
+// that have no domain name count as one domain, so an account's view works without a configured domain. [D-1] [D-13]
 func (c *Conn) isInsideDomain() bool {
 	peer := c.tracePeer.Load()
 	if peer == nil || !peer.Watches || peer.Domain != c.broker.tracePolicy.Load().Domain {

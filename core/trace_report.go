@@ -11,13 +11,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// An opaque domain and a watch both publish one message about a whole path. The server at which the traced message
-// entered assembles it from reports, which the other servers send to it in the system account. [D-5] [D-23]
+// An opaque tracing domain and a watch both describe a message's path across several servers in a single message. The
+// entry server, which is the first to trace the message, assembles that description from reports that the other
+// servers send to it in the system account. [D-5] [D-23]
 
-// reportPrefix begins the subject on which a server receives reports. Its reportInbox follows.
+// reportPrefix, followed by Broker.reportInbox, is the subject on which a server receives reports.
 const reportPrefix = "$SYS.TRACE.REPORT."
 
-// reporter is the part of a Recorder's state that gets this server's report to the entry server.
+// reporter holds this server's report about one message, and the address of the entry server that collects the
+// reports.
 type reporter struct {
 	tracereport.Report
 	inbox string     // the entry server's reportInbox; empty on the entry server itself
@@ -26,8 +28,9 @@ type reporter struct {
 
 func (r *reporter) isEntry() bool { return r.inbox == "" }
 
-// address returns the address to which further servers report, or false if the entry server cannot wait for them.
-func (r *reporter) address(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
+// reportAddress returns the inbox to which the next servers on the message's path must report. It returns false if
+// this is the entry server and the table t cannot take another message.
+func (r *reporter) reportAddress(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
 	if !r.isEntry() {
 		return r.inbox, true
 	}
@@ -40,12 +43,12 @@ func (r *reporter) address(b *Broker, t *reportTable, rec *trace.Recorder) (inbo
 	return b.reportInbox, true
 }
 
-// assembler builds and publishes the message about a whole path. The entry server's report is the first, and missing
-// counts the servers that have not reported.
+// assembler combines the reports about one message, and publishes the outcome. reports[0] is the entry server's own
+// report, and missing is the number of servers that have not reported.
 type assembler func(p *Publisher, reports []*tracereport.Report, missing int)
 
-// await calls assemble on the entry server when all reports have arrived, or at the table's timeout.
-func (r *reporter) await(p *Publisher, t *reportTable, assemble assembler) {
+// awaitReports calls assemble on the entry server when all reports have arrived, or at the table's timeout.
+func (r *reporter) awaitReports(p *Publisher, t *reportTable, assemble assembler) {
 	if r.set == nil {
 		assemble(p, []*tracereport.Report{&r.Report}, 0)
 		return
@@ -56,8 +59,8 @@ func (r *reporter) await(p *Publisher, t *reportTable, assemble assembler) {
 	})
 }
 
-// send publishes the report to the entry server.
-func (r *reporter) send(p *Publisher) {
+// sendReport publishes the report to the entry server.
+func (r *reporter) sendReport(p *Publisher) {
 	acc := p.broker.systemAccount.Load()
 	if acc == nil {
 		return
@@ -71,7 +74,8 @@ func (r *reporter) send(p *Publisher) {
 	p.PublishInternalWithIntent(IntentServer, acc, dest, nil, nil, body)
 }
 
-// initReports prepares a new broker to be an entry server. Its inbox is random, and so reveals nothing about it.
+// initReports prepares a new broker to collect reports. The name of the inbox is random, so that it does not identify
+// the server.
 func (b *Broker) initReports() {
 	b.reportInbox = strconv.FormatUint(rand.Uint64(), markBase)
 	b.domainReports.timeout, b.domainReports.maxBytes = domainReportTimeout, maxDomainReportBytes
@@ -116,8 +120,8 @@ type reportSet struct {
 	bytes       int
 }
 
-// open adds a set for a message whose state takes the given memory. It returns nil if the table is full, or if no
-// report can arrive.
+// open adds a reportSet for a message whose trace occupies size bytes. It returns nil if the table is full, or if
+// there is no system account in which reports could arrive.
 func (t *reportTable) open(b *Broker, size int) *reportSet {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -105,7 +105,8 @@ func (p *Publisher) publishTraces() {
 	p.traces = p.traces[:0]
 }
 
-// finishRequested publishes as much of a trace as its view allows, and exports all of it. [D-11]
+// finishRequested completes a trace that the message's headers requested. The trace destination receives only the
+// events that the view allows, but the span exporter receives all events. [D-11]
 func (p *Publisher) finishRequested(server *trace.Server, r *trace.Recorder, now time.Time) {
 	switch {
 	case server == nil || r.Dest() == "":

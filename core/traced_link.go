@@ -96,7 +96,7 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 }
 
 // peerMightExecute reports whether the other server of the link c might act on a trace-only message with the given
-// subject. The releases of midge that ignore such messages are those that announce watches. [trace.md 13]
+// subject. Only servers that announce support for watches are known not to. [trace.md 13]
 func (c *Conn) peerMightExecute(subject []byte) bool {
 	peer := c.tracePeer.Load()
 	return (peer == nil || !peer.Watches) && trace.IsServiceSubject(string(subject))

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
-// WatchConfig says what a watch selects, and where its results go.
+// WatchConfig configures a watch: the messages to trace, and the destinations of the results.
 type WatchConfig struct {
 	watch.Spec
 	// Dest is the subject, in the system account, on which each watch.Result is published.
@@ -55,7 +55,7 @@ func (b *Broker) StartWatch(cfg WatchConfig) *Watch {
 	return w
 }
 
-// Stop ends the watch. Results of messages that are still on their way may follow.
+// Stop ends the watch. Results may still be published for messages that were matched earlier.
 func (w *Watch) Stop() {
 	b := w.broker
 	b.mu.Lock()
@@ -130,16 +130,17 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 		return false
 	}
 	g := c.Grant()
-	// Reports and results of other servers arrive like this. Watching them would produce more of them.
+	// Other servers send their reports and results on these subjects. Watching such a message would produce another
+	// report, in an endless loop.
 	if g.Account.IsSystem() && c.Kind().IsLeafnode() && subject.HasPrefix(subj, "$SYS.TRACE.") {
 		return false
 	}
 	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && subject.Matches(subj, cfg.Subject)
 }
 
-// admit reports whether a matching message is to be traced. A watch with a filter counts a message against its rate
-// only when it knows the outcome; see keep. [D-23]
-func (w *Watch) admit(now time.Time) bool {
+// shouldTrace reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does
+// not count the message against its rate here, but in shouldPublish, when the outcome is known. [D-23]
+func (w *Watch) shouldTrace(now time.Time) bool {
 	if acc := w.broker.systemAccount.Load(); w.config.Export == nil && (acc == nil || !acc.HasInterest(w.dest)) {
 		w.skipped.Add(1)
 		return false
@@ -147,9 +148,9 @@ func (w *Watch) admit(now time.Time) bool {
 	return w.checkRate(now, !w.hasFilter())
 }
 
-// keep reports whether the result of an admitted message is to be published. partial is set if a limit kept the
-// message from being followed to its end.
-func (w *Watch) keep(r *watch.Result, partial bool) bool {
+// shouldPublish reports whether to publish the result of a traced message, and counts the message in the watch's
+// Stats. partial is set if a limit ended the trace before the message reached all its receivers.
+func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower; {
 	case discard && partial:
 		w.skipped.Add(1)
@@ -164,9 +165,9 @@ func (w *Watch) keep(r *watch.Result, partial bool) bool {
 
 func (w *Watch) hasFilter() bool { return w.config.Failed || w.config.Slower > 0 }
 
-// checkRate reports whether the rate allows another result, and if use is set, counts one. If the rate allows none, it
-// counts the message as skipped.
-func (w *Watch) checkRate(now time.Time, use bool) bool {
+// checkRate reports whether the watch's rate allows another result in the current second. If so, and if consume is
+// set, the result is counted against the rate. If not, the message is counted as skipped.
+func (w *Watch) checkRate(now time.Time, consume bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !now.Before(w.windowEnd) {
@@ -176,14 +177,15 @@ func (w *Watch) checkRate(now time.Time, use bool) bool {
 		w.skipped.Add(1)
 		return false
 	}
-	if use {
+	if consume {
 		w.used++
 	}
 	return true
 }
 
-// skipBurst counts the repeated messages of a burst as skipped. A burst of matching messages forms only if its first
-// message was skipped, so a watch on a busy subject does not slow down the messages beyond its rate.
+// skipBurst counts the messages of the current burst (consecutive messages to one subject) as skipped by the watches
+// that match them. A traced message never starts a burst, so these watches have already skipped the burst's first
+// message. Skipping the rest in one step keeps a busy subject fast.
 func (p *Publisher) skipBurst(watches []*Watch) {
 	for _, w := range watches {
 		if w.matches(p.conn, p.burst.subject) {

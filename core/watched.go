@@ -12,8 +12,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// A watched message has a Recorder of its own, which also sees what the publisher's trace may not. If the publisher
-// traces the message too, Msg.Trace is the publisher's Recorder, which copies its events to the watch's. [D-11] [D-21]
+// A watch records a message in a separate trace.Recorder, because a watch also shows events that are hidden from the
+// publisher. If the publisher traces the message too, Msg.Trace is the publisher's Recorder, which copies its events
+// to the watch's Recorder. The entry server, where the watch first matched the message, publishes the result. [D-11]
+// [D-21]
 
 const (
 	// maxWatchReportBytes limits the memory of the watched messages that await reports. Further messages are traced on
@@ -23,13 +25,13 @@ const (
 	maxWatchTraceBytes = 16 << 10
 )
 
-// watchedMsg is the state of a watch's Recorder.
+// watchedMsg is this server's state for one watched message. It is stored in the watch's Recorder.
 type watchedMsg struct {
 	reporter
-	handled bool          // the server itself has taken the message, as it does a request to the JetStream API
+	handled bool          // a service of this server, such as the JetStream API, has accepted the message
 	export  *trace.Export // this server's span, if it exports the message regardless of the watch
-	// keptInDomain is set if the message was denied to another JetStream domain. That happens to successful requests too,
-	// so it counts as a drop only if the message went nowhere else.
+	// keptInDomain is set if a leafnode connection refused to carry the message into another JetStream domain. That
+	// happens to successful requests too, so it counts as a drop only if the message had no other receiver.
 	keptInDomain bool
 
 	// Only on the entry server.
@@ -58,7 +60,7 @@ func (c *Conn) MatchWatches(m *Msg) {
 	}
 }
 
-// addWatch makes m a message of w, unless it is trace-only or beyond the rate.
+// addWatch starts to record m for the watch w, unless m is trace-only or exceeds the watch's rate.
 func (c *Conn) addWatch(m *Msg, w *Watch) {
 	if trace.Wanted(m.Header(), false) {
 		if h, _ := trace.Scan(m.Header()); h.Only {
@@ -66,7 +68,7 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 		}
 	}
 	s := m.watchState()
-	if s != nil && !s.isEntry() || !w.admit(c.publisher.now()) {
+	if s != nil && !s.isEntry() || !w.shouldTrace(c.publisher.now()) {
 		return
 	}
 	if s == nil {
@@ -82,7 +84,7 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 // ContinueWatch starts to record m, which another server has marked as watched. Call it before MatchWatches.
 func (c *Conn) ContinueWatch(m *Msg) {
 	k, ok := findTraceMark(m.Queues, watchMarkPrefix)
-	if !ok || k.inbox == "" || c.whyWatchEnds() != "" {
+	if !ok || k.inbox == "" || c.watchEndWarning() != "" {
 		return
 	}
 	if acc := c.broker.systemAccount.Load(); acc != nil && acc.HasInterest([]byte(reportPrefix+k.inbox)) {
@@ -96,8 +98,9 @@ func (c *Conn) recordWatched(m *Msg, s *watchedMsg) {
 	m.Trace.SetState(s)
 }
 
-// whyWatchEnds returns the warning with which a watch's trace ends at the link c, or "" if it continues. [D-22]
-func (c *Conn) whyWatchEnds() string {
+// watchEndWarning returns a warning that explains why a watch cannot follow a message over the link c, or "" if the
+// watch can follow it. [D-22]
+func (c *Conn) watchEndWarning() string {
 	peer, isMember := c.tracePeer.Load(), c.broker.isSystemMember.Load()
 	switch {
 	case peer == nil || !peer.Watches:
@@ -113,8 +116,8 @@ func (c *Conn) whyWatchEnds() string {
 func (p *Publisher) sendWatched(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
 	r := m.Trace.Watch()
 	e := t.conn.newEgress(r.NextHop())
-	if e.Error = t.conn.whyWatchEnds(); e.Error == "" {
-		inbox, ok := s.address(p.broker, &p.broker.watchReports, r)
+	if e.Error = t.conn.watchEndWarning(); e.Error == "" {
+		inbox, ok := s.reportAddress(p.broker, &p.broker.watchReports, r)
 		k := traceMark{inbox: inbox, id: s.ID, hop: e.Hop}
 		if !ok || !p.addTraceMark(t, m, k.encode(watchMarkPrefix)) {
 			e.Error, s.partial = trace.DeliveredWatchLimit, true
@@ -147,7 +150,8 @@ func (p *Publisher) handleWatched(h MsgHandler, sub *Subscription, m *Msg, s *wa
 	return accepted
 }
 
-// recordDrop notes why m was dropped, if m is watched. to is the intended receiver, or nil.
+// recordDrop records the reason why m was dropped, if m is watched. The last argument is the intended receiver, or
+// nil.
 func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 	switch s := m.watchState(); {
 	case s == nil:
@@ -172,8 +176,9 @@ func appendDistinct(list []string, more ...string) []string {
 	return list
 }
 
-// finishWatched reports the completed Recorder of a watch to the entry server, and frees it. The entry server publishes
-// the result when it has all reports.
+// finishWatched is called when this server has finished with a watched message. The entry server then waits for the
+// other servers' reports and publishes the result; any other server sends its report. finishWatched takes ownership
+// of r.
 func (p *Publisher) finishWatched(r *trace.Recorder) {
 	s, summary := r.State().(*watchedMsg), r.Summarize()
 	if s.Receivers += summary.Receivers; s.handled {
@@ -183,20 +188,21 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 		s.Drops = appendDistinct(s.Drops, drops.PublishDenied.String())
 	}
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
-	// The trace message names the span, so that nobody exports it again. It is set only now, because a Recorder with
-	// an Export makes streams store a header. [D-26]
+	// If this server has exported a span for the message, the trace message names that span, so that the watch does not
+	// export a duplicate. SetExport must not be called before delivery, because streams would then add a header to the
+	// stored message. [D-26]
 	r.SetExport(s.export)
 	if !s.isEntry() {
 		s.TraceMessage = p.encodeWatched(r)
-		s.send(p)
+		s.sendReport(p)
 		r.Free()
 		return
 	}
 	s.result.Time = summary.Start
-	s.await(p, &p.broker.watchReports, func(p *Publisher, reports []*tracereport.Report, missing int) {
+	s.awaitReports(p, &p.broker.watchReports, func(p *Publisher, reports []*tracereport.Report, missing int) {
 		defer r.Free()
 		sumReports(&s.result, reports, missing)
-		s.watches = slices.DeleteFunc(s.watches, func(w *Watch) bool { return !w.keep(&s.result, s.partial) })
+		s.watches = slices.DeleteFunc(s.watches, func(w *Watch) bool { return !w.shouldPublish(&s.result, s.partial) })
 		if len(s.watches) == 0 {
 			return
 		}
@@ -219,8 +225,8 @@ func (b *Broker) describeServer() *trace.Server {
 	return new(trace.Server)
 }
 
-// encodeWatched returns this server's trace message of a watched message. It takes no number from NextSeq, because the
-// gaps would show in the publisher's own traces.
+// encodeWatched returns this server's trace message for a watched message. Its sequence number is 0: using
+// Broker.NextSeq would leave gaps in the sequence numbers of the traces that publishers request.
 func (p *Publisher) encodeWatched(r *trace.Recorder) []byte {
 	server, now := p.broker.describeServer(), time.Now()
 	text := r.Append(make([]byte, 0, 2*smallTraceBytes), server, 0, now)
@@ -232,13 +238,15 @@ func (p *Publisher) encodeWatched(r *trace.Recorder) []byte {
 	return text
 }
 
-// sumReports fills in the outcome of a watched message. [D-23]
+// sumReports combines the servers' reports about a message into result. missing is the number of servers that did not
+// report. [D-23]
 func sumReports(result *watch.Result, reports []*tracereport.Report, missing int) {
 	waited := time.Since(result.Time)
 	for _, r := range reports {
 		result.Receivers += r.Receivers
 		result.Drops = appendDistinct(result.Drops, r.Drops...)
-		// End comes from another clock. Elapsed and waited are each measured on one clock, and bound its error.
+		// r.End was read from another server's clock, which may differ from ours. The true duration is at least r.Elapsed
+		// and at most waited, each of which was measured on a single clock.
 		result.Duration = max(result.Duration, r.Elapsed, min(r.End.Sub(result.Time), waited))
 	}
 	if result.Missing = missing; missing > 0 {

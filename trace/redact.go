@@ -24,7 +24,8 @@ func (h *Headers) Redact(names []string) {
 		if !ok {
 			break
 		}
-		// A line without a colon becomes part of the next header's name, and must not shield that header. [T-4]
+		// The parser treats a line without a colon as part of the next header's name. Ignore such lines here, so that the
+		// next header is still redacted. [T-4]
 		plain := strings.TrimSpace(name[strings.LastIndexByte(name, '\n')+1:])
 		if matchesHeader(names, plain) && !matchesHeader(neverRedacted, plain) {
 			value = Redacted

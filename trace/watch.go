@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Warnings of an egress at which a watch stops following a message. The message itself is forwarded. [D-22]
+// These warnings appear in an egress event if the message was forwarded to another server, but the watch could not
+// follow it there. [D-22]
 const (
 	DeliveredNoWatch     = "Message delivered but remote does not support watches so the trace ends here"
 	DeliveredOtherSystem = "Message delivered but remote belongs to another system so the trace ends here"
@@ -16,8 +17,9 @@ const (
 // maxWatchHeaderBytes limits how much of a watched message's header block is recorded.
 const maxWatchHeaderBytes = 2 << 10
 
-// WatchHeaders returns the Headers for a watch's Recorder of a message with the header block hdr, which may be empty.
-// A watch has hop ids of its own, so hop replaces the one of the publisher's trace. It is empty on the entry server.
+// WatchHeaders returns the Headers with which a watch records a message. hdr is the message's header block, and may
+// be empty. A watch numbers its hops independently of the publisher's trace, so hop replaces any hop id in hdr. hop
+// is empty on the first server of the path.
 func WatchHeaders(hdr []byte, hop string) Headers {
 	var block strings.Builder
 	if end := indexCRLF(hdr); end >= 0 {
@@ -44,8 +46,8 @@ func writeHeader(block *strings.Builder, name, value string) {
 	block.WriteString("\r\n")
 }
 
-// SetWatch names the Recorder of the watch that follows the same message. That Recorder then gets a copy of every
-// event, except egresses to other servers, whose hop ids differ. A watch's own Recorder names itself.
+// SetWatch links r to w, the Recorder of a watch that follows the same message. w then gets a copy of every event of
+// r, except egresses to other servers, whose hop ids differ. r.SetWatch(r) marks r itself as the Recorder of a watch.
 func (r *Recorder) SetWatch(w *Recorder) { r.watch, r.start = w, w.start }
 
 // Watch returns the Recorder of the watch that follows the message, which may be r itself. It returns nil if the
@@ -61,7 +63,7 @@ func (r *Recorder) Watch() *Recorder {
 // that of a watch, which must not change the message or what happens to it. [D-21]
 func (r *Recorder) Requested() bool { return r != nil && r.watch != r }
 
-// Summary is what became of a message on one server.
+// Summary describes the outcome of a message on one server.
 type Summary struct {
 	// Receivers counts the subscriptions and streams that got the message, or would have if it is trace-only.
 	Receivers int

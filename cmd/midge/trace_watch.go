@@ -89,9 +89,10 @@ as without the watch, and payloads are never shown. The servers log who watches.
 	return c
 }
 
-// allowWatchAsSubject removes the watch command from root if args ask to trace a message on the subject "watch". That
-// is so if they are valid for midge trace, which has no --account, unless they look like a watch that only lacks that
-// flag.
+// allowWatchAsSubject resolves an ambiguity: "midge trace watch" can also mean tracing a message on the subject
+// "watch". If args are valid for midge trace, which has no --account flag, the watch command is removed from root.
+// The exception is a next word that looks like a subject rather than a payload: the user has then probably forgotten
+// --account.
 func (p *program) allowWatchAsSubject(root *cobra.Command, args []string) {
 	c, rest, err := root.Find(args)
 	if err != nil || c.Name() != "watch" {

@@ -48,7 +48,7 @@ type watchLease struct {
 	totals  watch.Stats             // the sum over all servers, including those that have left
 }
 
-// watchServer is the latest that one server has said about the watch.
+// watchServer is the state of the watch on one server, according to that server's latest response.
 type watchServer struct {
 	name     string
 	status   watch.Status
@@ -101,7 +101,7 @@ func (f *watchFlags) connectWatch(request watch.Request, log *lineLog) (*watchLe
 	return l, err
 }
 
-// start starts the watch. It returns when all known servers watch, or the user has been told of those that do not.
+// start starts the watch. It waits for all known servers to respond, and warns about each server that does not.
 func (l *watchLease) start(ctx context.Context) error {
 	l.inbox = l.nc.NewInbox() + "."
 	if _, err := l.nc.ChanSubscribe(l.inbox+"*", l.responses); err != nil {

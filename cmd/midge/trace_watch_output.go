@@ -173,7 +173,7 @@ func (o *watchOutput) writePage(counts string) error {
 	return os.WriteFile(o.flags.html, b.Bytes(), 0o644)
 }
 
-// describePublisher returns the connection name and the user of a message's publisher, as far as it has them.
+// describePublisher returns the connection name and the user of a message's publisher, if it has them.
 func describePublisher(r *watch.Result, root *link.Node) string {
 	name := r.Client
 	if name == "" && root != nil {
@@ -193,7 +193,7 @@ func padColumn(text string, width *int) string {
 	return fmt.Sprintf("%-*s", *width, text)
 }
 
-// displayText truncates a stranger's text, and quotes it if a terminal could interpret any of its characters.
+// displayText truncates untrusted text, and quotes it if a terminal could interpret any of its characters.
 func displayText(s string) string {
 	if utf8.RuneCountInString(s) > maxDisplayTextRunes {
 		s = fmt.Sprintf("%.*s…", maxDisplayTextRunes, s)

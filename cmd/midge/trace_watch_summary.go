@@ -76,7 +76,8 @@ func (s *watchSummary) sortedPaths() []*pathSummary {
 	return append(slices.SortedFunc(maps.Values(s.failed), byCount), slices.SortedFunc(maps.Values(s.delivered), byCount)...)
 }
 
-// describeCounts says how many messages were shown, and how many were not. totals are the servers' counts. [D-20]
+// describeCounts returns the summary's first line, with the numbers of messages that were and were not shown. totals
+// is the sum of the servers' counts. [D-20]
 func (s *watchSummary) describeCounts(totals watch.Stats, spec *watch.Spec) string {
 	text := fmt.Sprintf("%s shown, %d failed; %d left out", formatCount(int(s.count), "message"), s.numFailed, totals.Skipped)
 	if totals.Skipped > 0 {

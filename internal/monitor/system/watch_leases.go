@@ -48,7 +48,8 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 		return nil, &watchError{http.StatusTooManyRequests, fmt.Sprintf("%d watches are already running, which is the limit", watch.MaxWatches)}
 	case l == nil:
 		l = s.startLease(p, r)
-	// The log and the events must stay true, so a watch keeps its user and its Spec. Its connection may change.
+	// The user and the Spec were logged when the watch started, so a renewal must not change them. A renewal may come
+	// from another connection.
 	case l.requester.User != r.Requester.User, !r.Stop && l.request.Spec != r.Spec:
 		return nil, &watchError{http.StatusConflict, "a watch with this id is running for another user or with other settings"}
 	case r.Stop:

@@ -17,7 +17,7 @@ import (
 // [D-20] [D-24] [P-32]
 const watchSuffix = ".WATCH"
 
-// Limits on what a server adds to a watch request or response.
+// Size limits for the fields that a server adds to a watch request or response.
 const (
 	maxRequesterTextBytes = 256  // the user and the connection name
 	maxListedPeers        = 4096 // keeps the response below the default max_payload
@@ -27,8 +27,9 @@ const (
 type watchRequest struct {
 	watch.Request
 	Requester watchRequester `json:"requester"`
-	// Reply is not sent as the message's reply subject, because gateways route such replies ahead of interest. This
-	// way, a response proves to the client that the server also knows its earlier subscription to the results.
+	// Reply is the client's reply subject. It travels in the body, because gateways route the response to a real reply
+	// subject even before they know of the client's subscriptions. A response to Reply arrives only once they do, which
+	// proves that the watch's results will reach the client too.
 	Reply string `json:"reply"`
 }
 

@@ -1,5 +1,5 @@
-// Package tracereport defines the report in which a server tells the entry server of an opaque domain or a watch what it
-// did with a message. [D-5] [D-23]
+// Package tracereport defines the reports that servers send about a message that is watched, or traced in an opaque
+// domain. The entry server, which is the first to trace the message, collects the reports. [D-5] [D-23]
 package tracereport
 
 import (
@@ -10,11 +10,11 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Report is what one server did with a message. On the wire it is one line of JSON, followed by TraceMessage.
+// Report describes how one server handled a message. On the wire it is one line of JSON, followed by TraceMessage.
 type Report struct {
 	ID        uint64   `json:"id"`                  // chosen by the entry server for the message
 	Hop       string   `json:"hop"`                 // identifies the report among those about the message
-	Forwarded []string `json:"forwarded,omitempty"` // hop ids of the further servers that will report
+	Forwarded []string `json:"forwarded,omitempty"` // hop ids of the next servers on the path, which will report too
 	Receivers int      `json:"receivers,omitempty"`
 
 	// Only for an opaque domain.
@@ -25,7 +25,7 @@ type Report struct {
 	End          time.Time     `json:"end,omitzero"`      // time of the last event
 	Elapsed      time.Duration `json:"elapsed,omitempty"` // from this server's ingress to End
 	Drops        []string      `json:"drops,omitempty"`
-	TraceMessage []byte        `json:"-"` // not parsed on arrival, because a filter discards most
+	TraceMessage []byte        `json:"-"` // not parsed on arrival, because a watch's filter discards most messages
 }
 
 // Exit is a copy of a message that left a domain over a link. [D-7]

@@ -10,8 +10,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// A client holds a watch as a lease: it repeats its request every RenewInterval, and a server ends the watch after
-// LeaseDuration without one. That leaves two of the promised ten seconds for a request in transit. [D-24]
+// A watch is a lease: the client repeats its request every RenewInterval, and a server ends the watch after
+// LeaseDuration without a request. A watch must end within ten seconds of its client's death, and LeaseDuration
+// allows two of those seconds for a last request that is still in transit. [D-24]
 const (
 	RenewInterval = time.Second
 	LeaseDuration = 8 * time.Second
@@ -50,7 +51,8 @@ type Status struct {
 	Stats
 	// HasAccount is set if the server has loaded the watched account.
 	HasAccount bool `json:"has_account"`
-	// AccountKey is set if the request gave the name in an account's JWT instead of its public key. It is that key.
+	// AccountKey is the account's public key. It is set only if the request wrongly used the name from the account's
+	// JWT.
 	AccountKey string `json:"account_key,omitempty"`
 	// Peers lists the other servers of the system, so that the client knows whose responses to wait for.
 	Peers []Peer `json:"peers,omitempty"`
@@ -97,7 +99,7 @@ func (r *Request) Validate() error {
 	return nil
 }
 
-// Describe returns the messages that s selects, in words, for a log or a terminal.
+// Describe returns a description of the messages that s selects, for a log or a terminal.
 func (s *Spec) Describe() string {
 	text := fmt.Sprintf("%q in account %q", s.Subject, s.Account)
 	if s.Client != "" {

@@ -33,7 +33,7 @@ type Spec struct {
 	Slower time.Duration `json:"slower,omitempty"`
 }
 
-// Stats counts what a watch did with the matching messages that entered at one server.
+// Stats counts the messages that matched a watch on one server.
 type Stats struct {
 	Reported uint64 `json:"reported"`
 	Filtered uint64 `json:"filtered"` // discarded by Spec.Failed or Spec.Slower
