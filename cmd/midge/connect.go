@@ -40,8 +40,8 @@ type connectFlags struct {
 
 	// Set by connect.
 	loaded     *natsContext // nil if no context is used
-	jwtAccount string       // public key of the account of a user who has a JWT
-	publicKey  string       // of a user who has a seed
+	jwtAccount string       // the account's public key, if the user has a JWT
+	publicKey  string       // the user's public key, if the user has a seed
 }
 
 // register adds the connection flags to a command. Their defaults come from environment variables. Some of these
@@ -86,9 +86,9 @@ func (p *program) applyTimeoutVariable(c *cobra.Command, _ []string) error {
 	return nil
 }
 
-// resolve completes the settings from the context. If a flag names a user, another user's key from an environment
-// variable is dropped, since the server would prefer it. A credentials file is kept beside a password or token, because
-// an auth callout in operator mode needs both.
+// resolve fills in unset settings from the nats CLI context. If credentials were given as flags, it first discards keys
+// that came from environment variables, because the server would use those keys instead. The exception is a credentials
+// file combined with a password or token: an auth callout in operator mode needs both.
 func (c *connectFlags) resolve() error {
 	if c.loaded != nil {
 		return nil
@@ -185,7 +185,7 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 	}
 	nc, err := nats.Connect(c.server, append(o, more...)...)
 	if errors.Is(err, nats.ErrAuthorization) && c.flags != nil && c.user != "" && c.password == "" && c.token == "" {
-		// The nats command takes a user without a password for a token.
+		// Retry with the user name as a token, because the nats CLI accepts a token in --user.
 		c.user, c.token = "", c.user
 		nc, err = nats.Connect(c.server, slices.Concat(o, more, []nats.Option{nats.UserInfo("", ""), nats.Token(c.token)})...)
 	}

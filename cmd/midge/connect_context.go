@@ -34,7 +34,8 @@ type natsContext struct {
 	JSDomain    string `json:"jetstream_domain"`
 	JSAPIPrefix string `json:"jetstream_api_prefix"`
 
-	// midge does not support these. Ignoring them would connect as another user, or to another host.
+	// midge rejects a context that sets any of the following fields. If it ignored them, it would connect as the wrong
+	// user or to the wrong host.
 	NSC              string `json:"nsc"`
 	SocksProxy       string `json:"socks_proxy"`
 	WindowsCertStore string `json:"windows_cert_store"`
@@ -66,7 +67,7 @@ func (c *connectFlags) contextName() (string, error) {
 	}
 	file := filepath.Join(c.natsConfigDir(), "context.txt")
 	if _, err := os.Stat(file); err != nil {
-		return "", nil // this includes a home directory that a service's user cannot enter
+		return "", nil // not an error: a service may be unable to read its home directory
 	}
 	name, err := textfile.Read(file, maxContextBytes)
 	return strings.TrimSpace(name), err
@@ -106,7 +107,8 @@ func (c *connectFlags) loadContext() error {
 	c.server, c.inboxPrefix = cmp.Or(c.server, x.URL), cmp.Or(c.inboxPrefix, x.InboxPrefix)
 	c.tlsCert, c.tlsKey = cmp.Or(c.tlsCert, c.expandPath(x.Cert)), cmp.Or(c.tlsKey, c.expandPath(x.Key))
 	c.tlsCA, c.tlsFirst = cmp.Or(c.tlsCA, c.expandPath(x.CA)), c.tlsFirst || x.TLSFirst
-	// If another user is named, none of the context's credentials are sent, since the server might prefer them.
+	// Credentials from flags or variables replace all of the context's credentials. If both were sent, the server might
+	// use the wrong ones.
 	if c.token+c.creds+c.nkey+c.jwt == "" && (c.user == "" || c.user == x.User) {
 		if x.NSC != "" {
 			return errors.New("nsc is not supported: give the user's credentials file with --creds")
@@ -136,7 +138,7 @@ func (c *connectFlags) expandPath(path string) string {
 	return path
 }
 
-// readSecret returns the content of a location, which is a path, file://PATH or env://VARIABLE.
+// readSecret reads a secret from a location of the form PATH, file://PATH or env://VARIABLE.
 func (c *connectFlags) readSecret(location string) ([]byte, error) {
 	if variable, ok := strings.CutPrefix(location, "env://"); ok && c.getenv != nil {
 		value := c.getenv(variable)

@@ -34,7 +34,7 @@ func (c *connectFlags) userOptions() (o []nats.Option, err error) {
 	}
 	switch {
 	case token != "":
-		if claims, err := jwt.DecodeUserClaims(token); err == nil { // otherwise the server refuses it
+		if claims, err := jwt.DecodeUserClaims(token); err == nil { // the server will reject an invalid JWT
 			c.jwtAccount = cmp.Or(claims.IssuerAccount, claims.Issuer)
 		}
 		o = append(o, nats.UserJWT(func() (string, error) { return token, nil }, sign))
@@ -87,8 +87,9 @@ func (c *connectFlags) readUserKeys() (token string, keys nkeys.KeyPair, err err
 	return token, keys, nil
 }
 
-// parseUserJWT returns the JWT in text. The nkeys package returns all of a text in which it finds no BEGIN line. That
-// may include a seed, so it must not be sent to the server unchecked.
+// parseUserJWT extracts the JWT from the contents of a credentials file or JWT file. It checks that the result looks
+// like a JWT, because ParseDecoratedJWT returns its whole input if there is no BEGIN line. That input may include the
+// user's seed, which must never be sent to the server.
 func parseUserJWT(text []byte) (string, error) {
 	token, err := nkeys.ParseDecoratedJWT(text)
 	token = strings.TrimSpace(token)

@@ -8,13 +8,14 @@ import (
 // demoDomain holds the trace options that make the demo's two clusters one opaque tracing domain.
 const demoDomain = `domain: "acme-hub", view: opaque, insiders: ["SHOP/engineer"]`
 
-// withDemoInsider adds the user that demoDomain names to a demo server's configuration.
+// withDemoInsider adds a user to a demo server's configuration: the one that demoDomain lists as an insider.
 func withDemoInsider(config string) string {
 	const shopUser = "{ user: shop, password: demo }"
 	return strings.Replace(config, shopUser, shopUser+", { user: engineer, password: demo }", 1)
 }
 
-// withoutDemoImports comments out the imports of a demo server, because a customer's leafnode does not have the hub's.
+// withoutDemoImports comments out the imports in a demo server's configuration. It is for the leafnode, which plays a
+// customer's server and so would not share the hub's imports.
 func withoutDemoImports(config string) string {
 	return strings.ReplaceAll(config, "imports:", "# imports:")
 }

@@ -176,7 +176,7 @@ func (t *demoTraffic) startStreams() error {
 			const batchSize = 5000
 			if batch, err := c.FetchNoWait(batchSize); err == nil {
 				for m := range batch.Messages() {
-					_ = m.Ack() // otherwise the message is part of a later batch
+					_ = m.Ack() // if this fails, the message is redelivered in a later batch
 				}
 			}
 		})

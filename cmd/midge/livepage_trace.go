@@ -30,7 +30,7 @@ const pageTraceTimeout = 3 * time.Second
 // errHasSideEffects is the error for a request that the server would execute even if it is sent as trace-only.
 var errHasSideEffects = errors.New("subjects below $JS. and $SYS. are not traced here: the server might carry out the request")
 
-// errNoTraceView is the error for a user to whom the tracing domain shows nothing. [D-10]
+// errNoTraceView is the error for a user whose trace view is "none", and who therefore gets no traces. [D-10]
 var errNoTraceView = errors.New(`this user's trace view is "none": only the insiders in the server's trace block get a trace`)
 
 // trace returns the path that a message would take, and the configuration rules that determine that path.
@@ -49,7 +49,7 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 	if err != nil {
 		return nil, fmt.Errorf("id of the tracing connection: %w", err)
 	}
-	// The page receives the traces itself, because a user with an allow list may not trace to an inbox. [T-14]
+	// Receive the traces directly from the server, because the user may lack permission to use an inbox. [T-14]
 	var closeInbox func()
 	var view trace.View
 	tr, err := tracer.NewWithInbox(nc, request, refusals, func(inbox string, traces chan *nats.Msg) (err error) {

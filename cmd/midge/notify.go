@@ -28,7 +28,7 @@ func notify(socket, state string) error {
 	if err != nil {
 		return fmt.Errorf("notify service manager: %w", err)
 	}
-	defer conn.Close() //nolint:errcheck // all is sent, or was lost
+	defer conn.Close() //nolint:errcheck // a datagram socket has nothing to flush
 	if _, err := conn.Write([]byte(state)); err != nil {
 		return fmt.Errorf("notify service manager: %w", err)
 	}

@@ -184,8 +184,8 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 
 // finishTrace prints the explanation requested with --explain, and writes the files requested with --html and --svg.
 // The files are written even if getting the explanation fails.
-func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, unexplained error) {
-	why, unexplained = f.fetchExplanation(r, s)
+func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, explainErr error) {
+	why, explainErr = f.fetchExplanation(r, s)
 	text := !f.json && !f.mermaid
 	if why != nil && text {
 		fmt.Fprintln(p.stdout)
@@ -199,5 +199,5 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 	if files := f.pages.names(); len(files) > 0 && text {
 		fmt.Fprintf(p.stdout, "\nDiagram: %s\n", strings.Join(files, ", "))
 	}
-	return why, unexplained
+	return why, explainErr
 }

@@ -84,7 +84,7 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 func comparableSteps(root *link.Node, servers bool, stable func(string) string) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {
-		area, place := stable(areaOf(n)), stable(areaOf(n))
+		area, place := stable(clusterOrDomainName(n)), stable(clusterOrDomainName(n))
 		if servers && n.Domain() == "" && !n.IsGap() {
 			place = stable(n.Message.Server.Name)
 		}
@@ -104,8 +104,8 @@ func comparableSteps(root *link.Node, servers bool, stable func(string) string) 
 			case trace.JetStreamType:
 				add("%q: stream %q, subject %q%s", area, e.Stream, e.StoredSubject, outcome)
 			case trace.EgressType:
-				if child := n.Child(e); child != nil && areaOf(child) != areaOf(n) {
-					add("%q: by %v to %q%s", area, e.Kind, stable(areaOf(child)), outcome)
+				if child := n.Child(e); child != nil && clusterOrDomainName(child) != clusterOrDomainName(n) {
+					add("%q: by %v to %q%s", area, e.Kind, stable(clusterOrDomainName(child)), outcome)
 				} else if child == nil && e.Kind != trace.Client {
 					add("%q: by %v to %q%s", place, e.Kind, stable(e.Name), outcome)
 				} else if child == nil && n.Domain() != "" {
@@ -122,24 +122,24 @@ func comparableSteps(root *link.Node, servers bool, stable func(string) string) 
 	return list
 }
 
-// areaOf returns the name of the node's cluster or opaque domain, or of its server if it has neither.
-func areaOf(n *link.Node) string {
+// clusterOrDomainName returns the name of the node's cluster or opaque domain, or of its server if it has neither.
+func clusterOrDomainName(n *link.Node) string {
 	if n.IsGap() {
 		return "(gap)"
 	}
 	return cmp.Or(n.Message.Server.Cluster, n.Message.Server.Name)
 }
 
-// generatedClusterName matches the random name that a cluster without a name gets at each start. A chosen name can have
-// this form too, but is then made of words, or is the same in both traces.
+// generatedClusterName matches the random name that an unnamed cluster gets at each start. A configured name can match
+// too, so stableNames applies further checks.
 var generatedClusterName = regexp.MustCompile(`^[0-9A-Za-z]{22}$`)
 
-// minGeneratedCapitals is how many of the 22 characters of a generated name are at least capitals or digits. A random
-// name has 13 on average, and fewer than this once in thousands of times.
+// minGeneratedCapitals is the minimum number of capitals and digits for a name to be considered random. A random name
+// has 22 characters, of which 13 are capitals or digits on average. Only one in thousands falls below this minimum.
 const minGeneratedCapitals = 5
 
-// stableNames returns a function that replaces the names that servers generate at each start, for a comparison of the
-// traces a and b.
+// stableNames returns a function that replaces randomly generated server and cluster names with fixed ones, so that the
+// traces a and b compare equal across a restart.
 func stableNames(a, b *link.Node) func(string) string {
 	inA, inBoth := map[string]bool{}, map[string]bool{}
 	a.Walk(func(n *link.Node) { inA[n.Message.Server.Cluster] = true })

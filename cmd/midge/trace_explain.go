@@ -46,8 +46,9 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	return why, err
 }
 
-// explainWithoutTrace prints the rules that --explain asks for, although the trace has failed. It returns that failure,
-// with the place in the configuration if a permission for the inbox caused it.
+// explainWithoutTrace prints the output of --explain after the trace itself has failed, and returns the trace's error.
+// If the trace failed because the user may not publish to its inbox, the returned error also names the line of the
+// configuration that has this permission.
 func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure error) error {
 	why, err := f.fetchExplanation(r, nil)
 	if err != nil {
@@ -73,12 +74,13 @@ func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure e
 	return failure
 }
 
-// userName returns the name or nkey by which a configuration file knows the user, or "" if there is none.
+// userName returns the name or nkey under which the user would be listed in a configuration file. It returns "" for a
+// user who connects with a JWT, a token or no credentials.
 func (c *connectFlags) userName() string {
 	if c.jwtAccount != "" {
 		return ""
 	}
-	// A URL's user overrides the flags. Without a password, it is a token.
+	// Credentials in the URL override the flags. A name without a password is a token, not a user name.
 	if u := firstURL(c.server).User; u != nil {
 		if _, ok := u.Password(); ok {
 			return u.Username()
@@ -87,8 +89,8 @@ func (c *connectFlags) userName() string {
 	return cmp.Or(c.publicKey, c.user)
 }
 
-// forURL returns the settings for a second connection, whose user is in the URL. It keeps c's TLS settings if the URL
-// asks for TLS or names the same server.
+// forURL returns the settings for a second connection, to a URL that includes its own credentials. The TLS settings are
+// copied from c if the URL has the scheme tls or names the same server as c.
 func (c *connectFlags) forURL(server string) connectFlags {
 	if u := firstURL(server); u.Scheme != "tls" && u.Host != firstURL(c.server).Host {
 		return connectFlags{server: server}
@@ -96,7 +98,7 @@ func (c *connectFlags) forURL(server string) connectFlags {
 	return connectFlags{server: server, tls: c.tls, tlsFirst: c.tlsFirst, tlsCA: c.tlsCA, tlsCert: c.tlsCert, tlsKey: c.tlsKey}
 }
 
-// firstURL parses the first of a comma-separated list of servers. It returns an empty URL if that is invalid.
+// firstURL parses the first of a comma-separated list of servers. It returns an empty URL if parsing fails.
 func firstURL(servers string) *url.URL {
 	first, _, _ := strings.Cut(cmp.Or(servers, nats.DefaultURL), ",")
 	if !strings.Contains(first, "://") {

@@ -24,10 +24,10 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)
 	}
 	shown := 0
-	var unwritten error
+	var writeErr error
 	show := func() bool {
 		if shown < len(msg.Events) {
-			unwritten = updateFiles()
+			writeErr = updateFiles()
 		}
 		for ; shown < len(msg.Events); shown++ {
 			if s := &msg.Events[shown]; f.json {
@@ -36,13 +36,13 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 				fmt.Fprintln(p.stdout, s)
 			}
 		}
-		return unwritten != nil
+		return writeErr != nil
 	}
 	if err := t.Follow(f.follow, show); err != nil {
 		return err
 	}
-	if unwritten != nil {
-		return unwritten
+	if writeErr != nil {
+		return writeErr
 	}
 	if shown == 0 && !f.json {
 		fmt.Fprintln(p.stdout, "none; the stream's server has to be midge with trace { jetstream: lifecycle }")

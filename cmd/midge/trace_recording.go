@@ -26,7 +26,7 @@ const maxRecordingBytes = 64 << 20
 type recording struct {
 	Subject   string            `json:"subject"`
 	Reply     string            `json:"reply,omitempty"`
-	Size      int               `json:"size,omitempty"` // of the payload, in bytes
+	Size      int               `json:"size,omitempty"` // payload size in bytes
 	Delivered bool              `json:"delivered"`
 	Complete  bool              `json:"complete"`
 	Messages  []json.RawMessage `json:"messages"`
@@ -59,14 +59,14 @@ func readRecording(file string) (*recording, error) {
 	return r, nil
 }
 
-// request returns a message like the recorded one. A header among the flags replaces the recorded one of that name.
+// request rebuilds the recorded message. A header given with --header replaces the recorded header of the same name.
 func (r *recording) request(f *traceFlags) (tracer.Request, error) {
 	f.reply = r.Reply
 	request, err := f.request([]string{r.Subject})
 	if err != nil {
 		return request, err
 	}
-	// Like the recording, it does not ask for compression: that header would count against size limits.
+	// Do not ask for compression. The recorded message did not, and the extra header would count against size limits.
 	request.Payload, request.Compress = make([]byte, r.Size), false
 	for name, values := range r.header() {
 		if request.Header[name] != nil {
@@ -80,14 +80,14 @@ func (r *recording) request(f *traceFlags) (tracer.Request, error) {
 	return request, nil
 }
 
-// header returns the headers that the user gave the recorded message. If a stream stored that message, it leaves out
-// those that are good for only one message, since the stream would now refuse them.
+// header returns the headers that the user set on the recorded message. If a stream stored that message, single-use
+// headers such as Nats-Msg-Id are left out, because the stream would reject a second message with them.
 func (r *recording) header() nats.Header {
 	var header nats.Header
 	stored := false
 	r.root.Walk(func(n *link.Node) {
 		if header == nil {
-			header = maps.Clone(n.Message.Request.Header) // nil for a gap
+			header = maps.Clone(n.Message.Request.Header) // nil if this hop sent no trace
 		}
 		stored = stored || r.Delivered && (n.Domain() != "" ||
 			slices.ContainsFunc(n.Message.Events, func(e trace.Event) bool { return e.Type == trace.JetStreamType && e.Error == "" }))

@@ -82,7 +82,7 @@ type routeServerStats struct {
 	name, ingressKind string          // ingressKind is the kind of connection that the messages arrived on
 	numSent           int             // messages sent to this server, whether or not their traces arrived
 	roundTrips        []time.Duration // round-trip times of the traces that arrived
-	isGap             bool            // a domain that sends no traces, so none are lost
+	isGap             bool            // a tracing domain that never sends traces; not counted as loss
 	children          []*routeServerStats
 }
 

@@ -152,7 +152,7 @@ func (p *textWriter) writeStream(n *link.Node, e *trace.Event, depth int) {
 	p.writeField("stream", e.Stream)
 	p.writeField("subject", e.StoredSubject)
 	p.writeField("error", e.Error)
-	if e.Error == "" || e.Duplicate { // the waits of a refusal would only distract from its reason
+	if e.Error == "" || e.Duplicate { // for a rejected message, wait times would distract from the error
 		p.writeStreamDetail(&e.StreamDetail)
 	}
 }

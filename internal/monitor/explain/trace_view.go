@@ -14,8 +14,8 @@ var viewEffects = map[trace.View]string{
 	trace.ViewNone:   "a trace shows nothing of the tracing domain",
 }
 
-// traceViewNotes returns notes on the settings that decide what a trace shows to a user of acc, or nil if nothing
-// restricts it. The user's name may be empty. [D-2] [D-14]
+// traceViewNotes returns notes on the settings that limit how much of a trace a user of acc sees. It returns nil if the
+// user sees full traces. userName may be empty. [D-2] [D-14]
 func (w *Model) traceViewNotes(acc *conf.Account, userName string) []Step {
 	view, owner, at := w.msgTrace.View, "the server", w.msgTrace.ViewPos
 	if acc.TraceView > view {

@@ -187,7 +187,7 @@ func parseMillis(s string) (time.Duration, error) {
 	return time.Duration(n) * time.Millisecond, nil
 }
 
-// parseTimeout is like parseMillis, but takes 0, and any time longer than a day, for no limit.
+// parseTimeout is like parseMillis, except that 0 and values above one day mean "no timeout".
 func parseTimeout(s string) (time.Duration, error) {
 	if n, err := strconv.ParseUint(s, 10, 64); err == nil && (n == 0 || n > maxMillis) {
 		return conf.OTLPNoTimeout, nil

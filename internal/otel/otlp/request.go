@@ -31,7 +31,7 @@ type target struct {
 	version    string // midge's version, for the User-Agent header
 	transport  http.RoundTripper
 	secrets    secrets
-	ctx        context.Context    // for its requests
+	ctx        context.Context    // context of all requests to this target
 	cancel     context.CancelFunc // may be called from any goroutine
 	gzipWriter *gzip.Writer       // reused, because a gzip.Writer is far larger than a request
 }

@@ -72,7 +72,8 @@ func (s *Sender) Configure(next *Settings) {
 		t.transport = newTransport(next.TLS)
 	}
 	s.queue.resize(next.Queue)
-	// A request without a time limit could keep the sender from ever using the next settings, so they cancel it.
+	// Without a timeout, a hung request would keep the sender on these settings forever. The next call to Configure
+	// therefore cancels such a request.
 	t.ctx, t.cancel = s.ctx, func() {}
 	if next.Timeout == conf.OTLPNoTimeout {
 		t.ctx, t.cancel = context.WithCancel(s.ctx)

@@ -51,7 +51,8 @@ func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 // ParentSpanID returns the id of the span that directly precedes this server's span: the span of the previous server,
 // or of the publisher. Unless the message's headers name that span, its id is derived by hashing. [O-19]
 //
-// A private tracing domain is skipped, because it has no span if it is silent, and that cannot be seen from here. [D-11]
+// If the previous hop is a tracing domain that hides its servers, the hop before it becomes the parent. A domain with
+// the view "none" has no span, and the hop id does not tell which view the domain has. [D-11]
 func (p *Place) ParentSpanID() trace.SpanID {
 	at := p.Position
 	for trace.LeftDomain(at) && parentPosition(at) != p.HeaderSpanPosition {

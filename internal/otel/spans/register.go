@@ -57,8 +57,9 @@ type generation struct {
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
 
-	// lastForwards is like forwards, but ignores the message's key and holds only the latest span. It serves where one of
-	// two servers redacts headers, so that they report different keys for one message. [D-12]
+	// lastForwards is like forwards, but ignores Place.MessageKey and holds only the latest span. It is the fallback
+	// for servers that redact headers: MessageKey is a hash of the headers, so it then differs between two servers that
+	// handled the same message. [D-12]
 	lastForwards map[forwardKey]forwardingSpan
 }
 
@@ -116,7 +117,7 @@ func (r *Registry) AssignIDsWithPlace(m *trace.Message, p *Place, now time.Time)
 	if r.isAssigned(spanKey{p.Trace, id}) {
 		seq := m.Server.Seq
 		if m.IsOpaque() {
-			seq = uint64(m.Ingress().Time.UnixNano()) // a domain has neither id nor sequence [D-6]
+			seq = uint64(m.Ingress().Time.UnixNano()) // an opaque domain reports no server id or sequence [D-6]
 		}
 		id = deriveID("again", p.Trace.String(), id.String(), m.Server.ID, strconv.FormatUint(seq, 10))
 		if r.isAssigned(spanKey{p.Trace, id}) {

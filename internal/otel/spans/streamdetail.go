@@ -15,7 +15,7 @@ const (
 	replicasKey     = "messaging.nats.replicas"
 )
 
-// addStreamDetail adds the sequence, the waits and the replicas of d, as far as they are set.
+// addStreamDetail adds attributes for the sequence number, wait times and replicas in d. Unset fields are skipped.
 func (a *attributes) addStreamDetail(d *trace.StreamDetail) {
 	if d.Seq != 0 {
 		a.addInt(streamSeqKey, int64(d.Seq))

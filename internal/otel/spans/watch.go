@@ -13,9 +13,9 @@ const (
 	randomTraceIDFlag = 2
 )
 
-// WatchSpans builds the spans of all servers on the path of a watched message, as one tree. root may be nil. The tree
-// hangs below the span in the message's traceparent; without one, it is a new trace. A server that has exported the
-// message itself gets no second span. [D-26]
+// WatchSpans builds one tree of spans for all servers on the path of a message that a watch has sampled. root may be
+// nil. The tree's parent is the span in the message's traceparent header; without that header, the tree starts a new
+// trace. Servers that have already exported their own span for the message are skipped. [D-26]
 func (k *Maker) WatchSpans(root *link.Node) []*tracepb.ResourceSpans {
 	if root == nil {
 		return nil
@@ -34,7 +34,7 @@ func (k *Maker) appendWatchSpans(list []*tracepb.ResourceSpans, n *link.Node, pa
 	} else if !n.Missing {
 		ids := IDs{Span: parent, Parent: parent.SpanID, Stream: func(int) trace.SpanID { return trace.NewSpanID() }}
 		ids.Span.SpanID = trace.NewSpanID()
-		// A server with impossible times is skipped, like one that did not report.
+		// Skip a server whose timestamps are out of range, as if its trace were missing.
 		if made, err := k.Spans(n.Message, ids); err == nil {
 			list, parent = append(list, made), ids.Span
 		}

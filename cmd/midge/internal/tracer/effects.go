@@ -14,18 +14,20 @@ import (
 // trace-only. [trace.md 13]
 func (r *Request) HasSideEffects() bool { return trace.IsServiceSubject(r.Subject) }
 
-// isOtherServer reports whether n's trace shows that it is nats-server or an early release of midge.
-func isOtherServer(n *link.Node) bool { return !n.Missing && !n.Message.Midge && n.Domain() == "" }
+// mayExecuteTraceOnly reports whether n's trace shows that it is nats-server or an early release of midge.
+func mayExecuteTraceOnly(n *link.Node) bool {
+	return !n.Missing && !n.Message.Midge && n.Domain() == ""
+}
 
-// requireMidge returns an error unless the connected server ignores trace-only requests. Such a server also keeps them
-// from the servers behind it that do not. INFO does not tell servers apart, so requireMidge traces a harmless message to
-// the tracer's own inbox.
+// requireMidge returns an error unless the connected server is a current midge. A current midge does not execute
+// trace-only API requests, and does not forward them to servers that would. INFO does not identify midge, so
+// requireMidge traces a harmless message to the tracer's own inbox and inspects the trace.
 func (t *Tracer) requireMidge(ctx context.Context) error {
 	s, err := t.sendRequest(&Request{Subject: t.inbox + ".0"}, false, "")
 	if err != nil {
 		return err
 	}
-	t.sent = nil // it must not become the result
+	t.sent = nil // keep Trace from returning this test message as its result
 	arrived := func() bool { _, ok := s.RoundTrips[""]; return ok }
 	if err := t.await(ctx, arrived); err != nil {
 		return err
@@ -33,7 +35,7 @@ func (t *Tracer) requireMidge(ctx context.Context) error {
 	if !arrived() {
 		return t.errNoTrace()
 	}
-	if isOtherServer(s.Collector.Root()) {
+	if mayExecuteTraceOnly(s.Collector.Root()) {
 		return remedy.With(fmt.Errorf("%q is not traced: server %q might execute the request even if it is only traced",
 			t.request.Subject, link.ShortName(t.nc.ConnectedServerName())),
 			"nothing was published on that subject; connect to a current midge, or send the request for real with midge trace --deliver")
@@ -41,9 +43,9 @@ func (t *Tracer) requireMidge(ctx context.Context) error {
 	return nil
 }
 
-// checkNoEffects returns an error if a mapping or import has turned the trace-only message s into a request to a server
-// that executes such requests. That cannot be known beforehand, but the message must not be sent again or be
-// reported as harmless.
+// checkNoEffects returns an error if the trace of s shows that a mapping or import turned the message into an API
+// request, on a server that executes such requests even if they are trace-only. By then the request may have run. The
+// error stops further probes and tells the user.
 func (t *Tracer) checkNoEffects(s *Message) (err error) {
 	root := s.Collector.Root()
 	if root == nil {
@@ -52,7 +54,7 @@ func (t *Tracer) checkNoEffects(s *Message) (err error) {
 	root.Walk(func(n *link.Node) {
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
-			if to := cmp.Or(e.To, e.Subject); isOtherServer(n) && trace.IsServiceSubject(to) {
+			if to := cmp.Or(e.To, e.Subject); mayExecuteTraceOnly(n) && trace.IsServiceSubject(to) {
 				err = remedy.With(fmt.Errorf("%q became %q on server %q, which may have executed the request although it was only traced",
 					t.request.Subject, to, n.Name()), "only a current midge ignores such requests")
 			}

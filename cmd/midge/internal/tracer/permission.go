@@ -12,8 +12,8 @@ import (
 
 // InboxError reports that the user may not use the subjects on which traces are received. [T-14]
 type InboxError struct {
-	Dest      string // one of those subjects
-	Pattern   string // what to allow, such as _INBOX.>
+	Dest      string // an example of a trace destination in the inbox
+	Pattern   string // the subject to add to the permissions, such as _INBOX.>
 	Subscribe bool   // the subscription was refused; otherwise only the permission to publish is missing
 	Err       error  // the server's error
 }

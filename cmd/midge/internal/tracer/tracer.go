@@ -51,7 +51,7 @@ type Message struct {
 }
 
 // pathSignature returns a string that describes the shape of the message's tree and marks the servers whose trace is
-// missing. It has no hop ids, because those behind a private domain differ from one probe to the next. [D-8]
+// missing. It omits hop ids, because a tracing domain that hides its servers assigns random ones to each message. [D-8]
 func (s *Message) pathSignature() string {
 	root := s.Collector.Root()
 	if root == nil {
@@ -73,10 +73,10 @@ type Tracer struct {
 	asyncErrors <-chan error // asynchronous errors of the connection
 
 	// The following fields need no lock, because only one method runs at a time.
-	sent          []*Message          // all messages sent so far, including probes
-	byDest        map[string]*Message // the messages in sent, by trace destination
-	hasNoViews    bool                // the connected server does not know trace.ViewHeader, and would pass it to subscribers
-	permissionErr error               // permission violation caused by the publish; reported if no trace arrives
+	sent           []*Message          // all messages sent so far, including probes
+	byDest         map[string]*Message // the messages in sent, by trace destination
+	omitViewHeader bool                // the connected server does not know trace.ViewHeader, and would pass it to subscribers
+	permissionErr  error               // permission violation caused by the publish; reported if no trace arrives
 }
 
 // New returns a Tracer that is subscribed to a new inbox. The channel asyncErrors must deliver the connection's
@@ -88,8 +88,8 @@ func New(nc *nats.Conn, request Request, asyncErrors <-chan error) (*Tracer, err
 	})
 }
 
-// NewWithInbox is like New, but does not subscribe on nc. Instead, subscribe must arrange for the messages on the
-// subjects one token below inbox to be sent to the channel.
+// NewWithInbox is like New, but calls subscribe instead of subscribing on nc. The subscribe function must arrange for
+// all messages that match inbox+".*" to be sent to the traces channel.
 func NewWithInbox(nc *nats.Conn, request Request, asyncErrors <-chan error, subscribe func(inbox string, traces chan *nats.Msg) error) (*Tracer, error) {
 	if err := checkTracingSupport(nc); err != nil {
 		return nil, err
@@ -118,7 +118,8 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		}
 	}
 	if t.request.HasSideEffects() && t.request.Deliver {
-		// Some servers would execute each probe.
+		// Wait for a fixed time instead of sending probes, because some servers would execute the request once for each
+		// probe.
 		if err := t.receiveUntil(ctx, propagationDelay, func() bool { return false }); err != nil {
 			return nil, err
 		}
@@ -127,7 +128,8 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		// A probe without any trace does not stop the real message: a private domain reports late, or never. [D-5] [D-10]
+		// Send the real message even if no probe was answered. A tracing domain that hides its servers may send its
+		// trace late, or not at all. [D-5] [D-10]
 		root, isResult := probe.Collector.Root(), !t.request.Deliver && t.request.Reply == ""
 		switch {
 		case root == nil && (isResult || t.permissionErr != nil):
@@ -135,7 +137,7 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		case isResult:
 			return probe, nil
 		}
-		t.hasNoViews = root != nil && isOtherServer(root)
+		t.omitViewHeader = root != nil && mayExecuteTraceOnly(root)
 	}
 	final, err := t.send(t.request.Deliver, t.request.Reply)
 	if err != nil {
@@ -259,7 +261,7 @@ func (t *Tracer) sendRequest(r *Request, deliver bool, reply string) (*Message, 
 	}
 	m.Header.Set(trace.DestHeader, s.dest)
 	m.Header.Set(trace.DetailHeader, "true")
-	if !t.hasNoViews && m.Header[trace.ViewHeader] == nil {
+	if !t.omitViewHeader && m.Header[trace.ViewHeader] == nil {
 		m.Header.Set(trace.ViewHeader, trace.ViewFull.String()) // [D-2]
 	}
 	if !deliver {

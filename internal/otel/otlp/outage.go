@@ -37,10 +37,11 @@ func (t *outage) end(log Log, what string) {
 	*t = outage{}
 }
 
-// warningInterval is the shortest time between two of a collector's warnings in the log.
+// warningInterval is the minimum time between two log lines that report a warning from the collector.
 const warningInterval = time.Minute
 
-// lastWarning is the latest logged warning of a collector that has accepted all spans. [O-34]
+// lastWarning remembers the most recently logged warning from the collector. A collector can attach a warning to a
+// response even if it accepts all spans. [O-34]
 type lastWarning struct {
 	text string
 	at   time.Time
