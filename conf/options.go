@@ -180,7 +180,11 @@ type Options struct {
 	StreamMaxBufferedMsgs                               int
 	StreamMaxBufferedSize                               int64
 
-	StoreDir     string
+	StoreDir string
+	// StoreDirIsDefault is set by the midge command when it fills in StoreDir with DefaultStoreDir. The server may then
+	// choose another directory if that one is in use.
+	StoreDirIsDefault bool
+
 	SyncInterval time.Duration
 	SyncAlways   bool
 	Websocket    WebsocketOpts

@@ -47,9 +47,14 @@ func (acc *account) recordIgnoredDir(dir, why string) {
 	acc.ignoredDirs = append(acc.ignoredDirs, dir+" "+why)
 }
 
+var errMemoryOnly = errors.New("the server has no directory that it can write to: use memory storage, or set store_dir")
+
 // chooseStreamDir returns an unused directory for a new stream. It also avoids collisions on case-insensitive file
 // systems.
 func (acc *account) chooseStreamDir(streamName string) (dir string, err error) {
+	if acc.engine.opts.MemoryOnly {
+		return "", errMemoryOnly
+	}
 	return layout.FindFreeDir(acc.engine.opts.FS, acc.directory(), streamName, func(name string) bool {
 		return acc.anyStream(func(s *stream.Stream) bool { return strings.EqualFold(name, path.Base(s.Dir)) })
 	})

@@ -20,6 +20,8 @@ type Options struct {
 	WallClock func(time.Time) int64
 	// Dir is the store directory; it is created when needed.
 	Dir string
+	// MemoryOnly refuses streams with file storage. It is set if FS does not outlast the process.
+	MemoryOnly bool
 	// MigrationSource is the file system from which a nats-server's streams are migrated. It has a directory for each
 	// account. If it is nil, the streams are read from Dir on the real disk.
 	MigrationSource fs.FS

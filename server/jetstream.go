@@ -42,6 +42,9 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) },
 	}
 	o.FS, o.FreeBytes = findDisk(o.Dir)
+	if s.isMemoryOnly(opts) {
+		o.MemoryOnly, o.FS, o.FreeBytes, o.ReserveBytes = true, vfs.NewMem(), nil, 0
+	}
 	if hasLinks(opts) && isJetStreamClustered(opts) {
 		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.leafCluster(opts), opts.Tags, opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countJetStreamServers(s.getOpts()) }
@@ -322,14 +325,14 @@ func (s *Server) restartJetStream() {
 // startJetStream starts the engine, which recovers the streams on disk before it serves any requests.
 func (s *Server) startJetStream(opts *Options) error {
 	s.log.Noticef("Starting JetStream")
-	if dir := s.effectiveStoreDir(opts); dir == conf.DefaultStoreDir() {
+	if dir := s.effectiveStoreDir(opts); dir == conf.DefaultStoreDir() && !s.isMemoryOnly(opts) {
 		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
 	}
 	e := s.jetstream.Load()
 	if e == nil {
 		return nil // a reload has disabled JetStream while the server was starting
 	}
-	if err := e.Start(); err != nil {
+	if err := e.Start(); err != nil || s.isMemoryOnly(opts) {
 		return err
 	}
 	sync := `always: acknowledged messages are on stable storage (tests are faster with sync_interval: "2m")`

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"net"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // migrateAndStartJetStream migrates the streams that a nats-server has left in this server's store directory, and then
@@ -17,8 +19,26 @@ func (s *Server) migrateAndStartJetStream(opts *Options) error {
 		return err
 	}
 	// A reload may have disabled JetStream while the server was starting.
-	if e := s.jetstream.Load(); e == nil || !e.Migrate(s.stopping) {
+	e := s.jetstream.Load()
+	if e == nil {
 		return nil
+	}
+	if err := checkStoreWritable(s.effectiveStoreDir(opts), e.EnabledAccounts()); err != nil {
+		return err
+	}
+	if !s.isMemoryOnly(opts) && !e.Migrate(s.stopping) {
+		return nil
+	}
+	err := s.startJetStream(opts)
+	if hasStoreDir(opts) || !errors.Is(err, vfs.ErrLocked) {
+		return err
+	}
+	// Another server has taken the default directory since chooseStoreDir found it free.
+	if err := s.switchToTempStoreDir(opts); err != nil {
+		return err
+	}
+	if e := s.jetstream.Load(); e != nil {
+		e.Standby().InitialRole(!hasLinks(opts))
 	}
 	return s.startJetStream(opts)
 }

@@ -1,12 +1,16 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -37,11 +41,13 @@ func (s *Server) StoreDir() string {
 // JetStreamEnabled reports whether JetStream is enabled on this server.
 func (s *Server) JetStreamEnabled() bool { return s.JetStreamConfig() != nil }
 
-// effectiveStoreDir returns the store directory: the configured directory, or else the temporary one, or else the
-// default. If Options.StoreDir names the "jetstream" subdirectory of a store directory, it returns the parent. That
-// happens when a program restarts a server with the value of JetStreamConfig().StoreDir.
+// effectiveStoreDir returns the store directory: the configured directory, or else the temporary directory if the server
+// has created one, or else the default. If Options.StoreDir names the "jetstream" subdirectory of a store
+// directory, it returns the parent. That happens when a program restarts a server with the value of
+// JetStreamConfig().StoreDir.
 func (s *Server) effectiveStoreDir(opts *Options) string {
-	if dir := filepath.Clean(opts.StoreDir); opts.StoreDir != "" {
+	if hasStoreDir(opts) {
+		dir := filepath.Clean(opts.StoreDir)
 		above := filepath.Dir(dir)
 		if filepath.Base(dir) == streamsDirName && exists(filepath.Join(above, lockFile)) && !exists(filepath.Join(dir, streamsDirName)) {
 			return above
@@ -50,20 +56,45 @@ func (s *Server) effectiveStoreDir(opts *Options) string {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.tempStoreDir != "" {
-		return s.tempStoreDir
-	}
-	return conf.DefaultStoreDir()
+	return cmp.Or(s.tempStoreDir, conf.DefaultStoreDir())
 }
 
+// hasStoreDir reports whether the user has chosen a store directory.
+func hasStoreDir(opts *Options) bool { return opts.StoreDir != "" && !opts.StoreDirIsDefault }
+
+// isMemoryOnly reports whether JetStream runs without a store directory.
+func (s *Server) isMemoryOnly(opts *Options) bool { return s.memoryOnly.Load() && !hasStoreDir(opts) }
+
 // chooseStoreDir chooses a store directory if none is configured. It prefers the default directory, which may contain
-// streams from an earlier run. If another server is using that directory, as happens when the tests of several packages
-// run at once, chooseStoreDir creates a temporary directory. The temporary directory is recorded in the caller's options,
-// so that a server restarted with those options finds its streams. [E-3]
+// streams from an earlier run. If another server is using that directory, as happens when tests run in parallel, the
+// server gets a temporary directory. On a read-only file system, a standalone server runs without a directory. [E-3]
 func (s *Server) chooseStoreDir(opts *Options) error {
-	if opts.StoreDir != "" || isDirFree(s.effectiveStoreDir(opts)) {
+	if hasStoreDir(opts) {
 		return nil
 	}
+	dir := s.effectiveStoreDir(opts)
+	err := tryLockDir(dir)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, vfs.ErrLocked):
+		return s.switchToTempStoreDir(opts)
+	case !exists(dir) && !(hasLinks(opts) && isJetStreamClustered(opts)):
+		s.log.Warnf("JetStream: only memory streams are available, because there is no store directory: %v", err)
+		s.memoryOnly.Store(true)
+		s.jetstream.Store(s.newJetStream(opts))
+		return s.enableJetStream(opts)
+	case opts.StoreDirIsDefault:
+		// The directory may be a volume that the user has mounted in order to keep the streams.
+		return newUnwritableError(dir, err)
+	}
+	return s.switchToTempStoreDir(opts)
+}
+
+// switchToTempStoreDir replaces the JetStream engine, which must not be running, with one that uses a new temporary
+// directory. The directory is recorded in the caller's options, so that a server restarted with those options finds its
+// streams.
+func (s *Server) switchToTempStoreDir(opts *Options) error {
 	dir, err := os.MkdirTemp("", "nats-")
 	if err != nil {
 		return fmt.Errorf("jetstream store_dir: %w", err)
@@ -71,20 +102,56 @@ func (s *Server) chooseStoreDir(opts *Options) error {
 	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.effectiveStoreDir(opts), dir)
 	s.mu.Lock()
 	s.tempStoreDir = dir
-	s.callerOptions.StoreDir = dir
+	if !opts.StoreDirIsDefault {
+		s.callerOptions.StoreDir = dir
+	}
 	s.mu.Unlock()
 	s.jetstream.Store(s.newJetStream(opts))
 	return s.enableJetStream(opts)
 }
 
-// isDirFree reports whether no other server uses a directory.
-func isDirFree(dir string) bool {
+// tryLockDir creates a store directory if necessary, locks it and unlocks it again.
+func tryLockDir(dir string) error {
 	disk := vfs.OS{}
-	if disk.MkdirAll(dir) != nil {
-		return false
+	if err := disk.MkdirAll(dir); err != nil {
+		return err
 	}
 	unlock, err := disk.Lock(dir)
-	return err == nil && unlock() == nil
+	if err != nil {
+		return err
+	}
+	return unlock()
+}
+
+// checkStoreWritable returns an error if the server may not write to one of the existing directories in which it creates
+// streams. Other directories, such as lost+found, may belong to anybody. The accounts argument lists the accounts that
+// are known to have JetStream.
+func checkStoreWritable(storeDir string, accounts []string) error {
+	streams := filepath.Join(storeDir, streamsDirName)
+	dirs := []string{storeDir, streams, filepath.Join(storeDir, "cluster"), filepath.Join(storeDir, "readers")}
+	entries, _ := os.ReadDir(streams) // the loop over dirs reports a directory that cannot be read
+	for _, e := range entries {
+		// In operator mode, accounts are loaded on demand and are named by their public keys.
+		if name, err := url.PathUnescape(e.Name()); err == nil && (slices.Contains(accounts, name) || nkeys.IsValidPublicAccountKey(name)) {
+			dirs = append(dirs, filepath.Join(streams, e.Name()))
+		}
+	}
+	for _, dir := range dirs {
+		info, err := os.Stat(dir)
+		switch {
+		case err == nil && info.IsDir():
+			if err := checkDirAccess(dir); err != nil {
+				return newUnwritableError(storeDir, fmt.Errorf("%s: %w", dir, err))
+			}
+		case err == nil && dir == streams:
+			return fmt.Errorf("jetstream store_dir %q: %s is not a directory", storeDir, dir)
+		}
+	}
+	return nil
+}
+
+func newUnwritableError(storeDir string, cause error) error {
+	return fmt.Errorf("jetstream store_dir %q: %w: midge's user has to be allowed to write there", storeDir, cause)
 }
 
 func exists(name string) bool {

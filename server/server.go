@@ -64,6 +64,7 @@ type Server struct {
 	callerOptions    *Options                         // the caller's options; the chosen ports are written back to them
 	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it
 	jetstream        atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
+	memoryOnly       atomic.Bool                      // JetStream runs without a store directory; set by chooseStoreDir
 	portsFileContent atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
 
 	shutdownErr atomic.Pointer[error] // error that made the server shut itself down, or nil

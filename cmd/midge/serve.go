@@ -124,9 +124,8 @@ func (v flagValues) overrideAll(o *conf.Options) error {
 	err := v.override(o)
 	o.NoSigs = true // this command handles signals itself
 	if o.JetStream && o.StoreDir == "" {
-		// Set the default directory explicitly. With an empty StoreDir the server would pick another directory if the
-		// default one is in use, and would then not find its streams after a restart.
-		o.StoreDir = conf.DefaultStoreDir()
+		// With an empty StoreDir, the server would also pick another directory if it may not write to the default one.
+		o.StoreDir, o.StoreDirIsDefault = conf.DefaultStoreDir(), true
 	}
 	return err
 }

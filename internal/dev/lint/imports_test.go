@@ -131,7 +131,7 @@ var graph = []layer{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt,
+			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{packages: []string{"test/conformance"}, mayImport: []string{"test/harness", compress, nkeys}},

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+)
+
+// midgeCommand returns a command that runs midge in a process of its own.
+func midgeCommand(t *testing.T, env []string, args ...string) *exec.Cmd {
+	t.Helper()
+	exe, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), processTimeout)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, exe, args...)
+	cmd.Env = append(append(os.Environ(), runAsMidgeEnvVar+"=1"), env...)
+	return cmd
+}
+
+// storeFirstMessage creates a stream, and checks that a message published to it gets sequence number 1.
+func storeFirstMessage(t *testing.T, url string, storage nats.StorageType) error {
+	t.Helper()
+	nc, err := nats.Connect(url, nats.Timeout(processTimeout))
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	js, _ := nc.JetStream(nats.MaxWait(processTimeout))
+	if _, err := js.AddStream(&nats.StreamConfig{Name: "S", Storage: storage}); err != nil {
+		return err
+	}
+	ack, err := js.Publish("S", nil)
+	if err == nil && ack.Sequence != 1 {
+		t.Errorf("the first message has sequence number %d", ack.Sequence)
+	}
+	return err
+}
+
+// Servers that start at the same time without a store_dir each get a directory. [E-3]
+func TestParallelServersWithoutStoreDir(t *testing.T) {
+	t.Parallel()
+	env := []string{"TMPDIR=" + t.TempDir()}
+	servers := make([]*serverProcess, 4)
+	var started sync.WaitGroup
+	for i := range servers {
+		started.Go(func() { servers[i] = startProcess(t, env, "-js", "-a", "127.0.0.1", "-p", "-1") })
+	}
+	if started.Wait(); t.Failed() {
+		return
+	}
+	for _, p := range servers {
+		if err := storeFirstMessage(t, p.ready.Client, nats.FileStorage); err != nil {
+			t.Error(err)
+		}
+		p.signalAndWait(t, syscall.SIGTERM)
+	}
+}
+
+// If the default store directory cannot be created, memory streams work and file streams are refused.
+func TestMemoryStreamsWithoutStoreDir(t *testing.T) {
+	t.Parallel()
+	p := startProcess(t, []string{"TMPDIR=" + os.DevNull}, "-js", "-a", "127.0.0.1", "-p", "-1")
+	defer p.signalAndWait(t, syscall.SIGTERM)
+	if err := storeFirstMessage(t, p.ready.Client, nats.FileStorage); err == nil || !strings.Contains(err.Error(), "set store_dir") {
+		t.Errorf("file stream: %v", err)
+	}
+	if err := storeFirstMessage(t, p.ready.Client, nats.MemoryStorage); err != nil {
+		t.Errorf("memory stream: %v", err)
+	}
+}
+
+// A server does not start if it may not write to a directory of its store, whether or not -sd names the store.
+func TestUnwritableStore(t *testing.T) {
+	t.Parallel()
+	const nobody = 65534
+	isRoot := os.Getuid() == 0
+	if isRoot && runtime.GOOS != "linux" {
+		t.Skip("root may write everywhere")
+	}
+	for _, locked := range []string{"nats", "nats/jetstream", "nats/jetstream/$G"} {
+		dir := t.TempDir()
+		for _, name := range []string{".", "nats", "nats/jetstream", "nats/jetstream/$G"} {
+			os.Mkdir(filepath.Join(dir, name), 0o777)
+			os.Chmod(filepath.Join(dir, name), 0o777)
+		}
+		os.Chmod(filepath.Join(dir, locked), 0o555)
+		for _, flag := range []string{"-sd=nats", "-js"} {
+			cmd := midgeCommand(t, []string{"TMPDIR=."}, "-js", "-a", "127.0.0.1", "-p", "-1", flag)
+			cmd.Dir = dir
+			if isRoot {
+				// The other user may not search the parents of the test's directories, so reach them through /proc.
+				open, err := os.Open(dir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer open.Close()
+				cmd.Path, cmd.Dir = "/proc/self/exe", "/proc/self/fd/"+strconv.Itoa(int(open.Fd()))
+				cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+			}
+			out, err := cmd.CombinedOutput()
+			if isRoot && cmd.Process == nil {
+				t.Skipf("cannot run as another user: %v", err)
+			}
+			if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "has to be allowed to write there") {
+				t.Errorf("%s with %s: %v\n%s", locked, flag, err, out)
+			}
+		}
+		os.Chmod(filepath.Join(dir, locked), 0o777)
+	}
+}
