@@ -49,6 +49,8 @@ var serverFlags = []flagGroup{
 			help: "With -t, test whether a server that runs with the file of -c could reload this one instead; exit status 3 if it needs a restart"},
 		{names: []string{"signal", "sl"}, kind: textFlag, arg: "signal[=pid]", isAction: true,
 			help: "Send ldm, stop, quit, term, reopen or reload to a running server; pid is a process id, a pid file, or either with a * at its end"},
+		{names: []string{"wait"}, kind: boolFlag, isAction: true,
+			help: "With --signal reload, wait for the result; exit status 1 if the server refuses the configuration. Needs the server's user and TMPDIR"},
 		{names: []string{"client_advertise"}, kind: textFlag, arg: "address", help: "Client address to advertise to other servers"},
 		{names: []string{"ports_file_dir"}, kind: textFlag, arg: "dir", help: "Write <executable>_<pid>.ports with the ports in use to this directory"},
 		{names: []string{"ready-json"}, kind: boolFlag, help: "Print one line of JSON with all addresses to stdout once the server is ready"},

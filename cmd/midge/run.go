@@ -34,10 +34,13 @@ func (p *program) runServer(args []string) int {
 		return p.runPositionalArg(words[0])
 	}
 	if signal, ok := values.text("signal"); ok {
-		if err := p.sendSignal(signal); err != nil {
+		if err := p.sendSignal(signal, values.isTrue("wait")); err != nil {
 			return p.fail(err)
 		}
 		return 0
+	}
+	if values.isTrue("wait") {
+		return p.fail(errWaitWithoutReload)
 	}
 	if err := p.addEnvAndImageFlags(values); err != nil {
 		return p.fail(err)
@@ -100,8 +103,8 @@ func (p *program) runPositionalArg(word string) int {
 	return p.fail(err)
 }
 
-// sendSignal implements --signal. [C-12]
-func (p *program) sendSignal(value string) error {
+// sendSignal implements --signal and --wait. [C-12]
+func (p *program) sendSignal(value string, wait bool) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return errors.New("own executable unknown: give a process id, as in --signal reload=1234")
@@ -110,6 +113,9 @@ func (p *program) sendSignal(value string) error {
 		Program:     p.name,
 		ListServers: func() ([]int, error) { return process.FindServers("/proc", filepath.Base(exe), os.Getpid(), isCommand) },
 		Kill:        process.Kill,
+	}
+	if wait {
+		s.Kill = reloadAndWait
 	}
 	return s.Send(value)
 }

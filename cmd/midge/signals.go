@@ -95,8 +95,7 @@ func (h *signalHandler) shutdown() {
 // reload reloads the configuration. If the new configuration is rejected, the old one remains in effect. [C-17]
 func (h *signalHandler) reload() {
 	h.notify(reloadingNotification(monotonicMicros()))
-	// The server logs the error itself.
-	_ = h.server.Reload()
+	reloadAndReport(h.server.Reload)
 	h.notify(notifyReady)
 }
 
