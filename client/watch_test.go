@@ -42,18 +42,41 @@ func TestWatchCountsEveryMessageOfABurst(t *testing.T) {
 	}
 }
 
+// A publisher remembers a subject that matched no watch. That must not hide its other subjects, or a subject that only
+// one of several watches matches. [D-25]
+func TestRememberedMissHidesNoMatch(t *testing.T) {
+	b := newPipeServer(t, defaults())
+	x, y := startWatch(b.broker, watch.Spec{Subject: "*.x.>"}), startWatch(b.broker, watch.Spec{Subject: "*.y.>"})
+	input := quietConnect
+	for _, token := range "zzxxzyyzxy" {
+		input += "PUB a." + string(token) + ".b reply 0\r\n\r\n"
+	}
+	b.clients.Serve(&repeatingConn{first: input})
+	for _, s := range []watch.Stats{x.Stats(), y.Stats()} {
+		if s.Reported+s.Skipped != 3 {
+			t.Errorf("%+v, want 3 in all", s)
+		}
+	}
+}
+
 // BenchmarkUnwatchedPublish measures what a watch costs the messages that it does not match. They have reply subjects,
 // so that they form no burst. [D-25]
 func BenchmarkUnwatchedPublish(b *testing.B) {
 	payload := strings.Repeat("x", 128) + "\r\n"
-	for kind, msg := range map[string]string{"plain": "PUB perf.a reply 128\r\n", "headers": "HPUB perf.a reply 18 146\r\nNATS/1.0\r\nA: b\r\n\r\n"} {
-		for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new", "sibling": "perf.b.>"} {
+	msg := func(line string) string { return line + "\r\n" + payload }
+	batches := map[string]string{
+		"plain":       strings.Repeat(msg("PUB perf.a reply 128"), 200),
+		"headers":     strings.Repeat(msg("HPUB perf.a reply 18 146\r\nNATS/1.0\r\nA: b\r\n"), 200),
+		"alternating": strings.Repeat(msg("PUB perf.a reply 128")+msg("PUB perf.c reply 128"), 100),
+	}
+	for kind, batch := range batches {
+		for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new", "sibling": "perf.b.>", "inner": "*.x.>"} {
 			b.Run(kind+"/"+name, func(b *testing.B) {
 				s := newPipeServer(b, defaults())
 				if pattern != "" {
 					startWatch(s.broker, watch.Spec{Subject: pattern})
 				}
-				batch, input := strings.Repeat(msg+payload, 200), []io.Reader{strings.NewReader(quietConnect + "SUB perf.a 1\r\n")}
+				input := []io.Reader{strings.NewReader(quietConnect + "SUB perf.a 1\r\nSUB perf.c 2\r\n")}
 				for range b.N/200 + 1 {
 					input = append(input, strings.NewReader(batch))
 				}

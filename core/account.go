@@ -38,6 +38,8 @@ type Account struct {
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
+	hasLeaderlessStream atomic.Bool // see SetHasLeaderlessStream
+
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[[]*StreamImport]
 	responses     atomic.Pointer[responseTable] // created on the first request to an exported service

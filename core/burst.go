@@ -120,6 +120,8 @@ func (p *Publisher) endBurst() {
 		b.account.cache.CountRepeatedMatches(b.repeatCount)
 		if b.clientCount+len(p.links) == 0 {
 			p.countBurstAsDropped()
+		} else if b.account.acc.hasLeaderlessStream.Load() {
+			p.countBurstIfStreamMissed()
 		}
 		if watches := b.account.acc.watches.Load(); watches != nil {
 			p.skipBurst(watches.list)

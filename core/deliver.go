@@ -47,7 +47,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if len(r.Queues) > 0 && p.publishToQueueGroups(r.Queues, m, first) {
 		delivered = true
 	}
-	p.addGatewayTargets(m, p.servedQueues[served:])
+	if p.broker.gateways != nil {
+		p.addGatewayTargets(m, p.servedQueues[served:])
+	}
 	if len(p.links) > first && p.sendToLinks(first, m) {
 		delivered = true
 		if p.MayThrottle(m) {
@@ -60,6 +62,8 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	}
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
+	} else if m.Trace != nil || m.Account.hasLeaderlessStream.Load() {
+		p.dropIfStreamMissed(m, r)
 	}
 	return delivered
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -121,7 +122,7 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropNoInterest(m *Msg) {
-	if !m.From.IsClient() && !m.From.IsLink() || p.dropIfLeaderless(m) || m.Trace != nil && m.Trace.Only() {
+	if !m.From.IsClient() && !m.From.IsLink() || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) || m.IsTraceOnly() {
 		return
 	}
 	m.recordDrop(drops.NoInterest, nil)
@@ -130,6 +131,13 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	if st.noInterest++; st.noInterest == 1 {
 		p.keepDropExample(m.Account.dropLedger(), m.Subject, drops.NoInterest, nil)
 	}
+}
+
+// isForwardedServerEvent reports whether a message is an event or a watch result that another server has published.
+// Such messages keep arriving for a moment after their last subscriber has left.
+func isForwardedServerEvent(from Kind, acc *Account, subj []byte) bool {
+	return from.IsLink() && acc.IsSystem() &&
+		(subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT."))
 }
 
 // countUnsentAsDropped counts a drop for each message that was still queued when the connection closed. If a block was

@@ -34,6 +34,7 @@ type Publisher struct {
 	stallTime              time.Duration      // total time that the publisher was stalled in this batch
 	msgsWrittenAtLastPause int64              // messages written to a slow receiver when the publisher last paused for it
 	permissionCache        access.Cache       // caches checks of the connection's publish permissions
+	unwatched              []byte             // a subject of this batch that matched no watch; see Conn.MatchWatches
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
@@ -96,6 +97,7 @@ func (p *Publisher) EndBatch() {
 	p.stallTime = 0
 	if p.publishState != nil {
 		p.batchTime = time.Time{}
+		p.unwatched = p.unwatched[:0]
 		if len(p.deferredWork) > 0 {
 			p.runDeferredWork()
 		}

@@ -3,9 +3,11 @@ package core
 // This file is on the hot path of message handling.
 
 import (
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -14,10 +16,26 @@ import (
 type Streams interface {
 	// Find returns the name of the stream that captures subject, or "" if there is none.
 	Find(acc *Account, subject []byte) string
+	// Lookup returns the stream that stores the messages published to subject, or nil if there is none. Unlike Find,
+	// it ignores the subjects of pull requests and acknowledgements.
+	Lookup(acc *Account, subject []byte) *StreamInfo
 	// RecordForwarded records that a message with the given subject and size in bytes was forwarded to other servers.
 	// It returns a Throttle that the publisher has to wait for, or nil if the publisher may continue.
 	RecordForwarded(acc *Account, subject []byte, size int) Throttle
 }
+
+// StreamInfo describes a clustered stream. It is immutable.
+type StreamInfo struct {
+	Name     string
+	Subjects []string // the stream's leader subscribes to exactly these
+	// MayBeLedBy reports whether the named server of this cluster could be the stream's leader. The name "" stands for
+	// any server outside this cluster.
+	MayBeLedBy func(server string) bool
+}
+
+// SetHasLeaderlessStream records whether any stream of the account lacks a leader. Only then are untraced messages
+// that reach a subscriber checked for having missed their stream.
+func (a *Account) SetHasLeaderlessStream(has bool) { a.hasLeaderlessStream.Store(has) }
 
 // SetStreams sets the index of clustered streams; nil removes it.
 func (b *Broker) SetStreams(s Streams) {
@@ -54,13 +72,53 @@ func isClientOrLeafnode(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 // it counts and traces m as dropped because the stream has no leader, and returns true.
 func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 	stream := p.findLeaderlessStream(m.From, m.Account, m.Subject)
-	if stream == "" {
-		return false
+	if stream != "" {
+		p.dropForStream(m, stream)
 	}
+	return stream != ""
+}
+
+// lookupStream returns the clustered stream that should store a message, or nil if there is none. It also returns nil
+// for a message from a route or gateway, which the server that first received it has already checked.
+func (p *Publisher) lookupStream(from Kind, acc *Account, subject []byte) *StreamInfo {
+	if s := p.broker.streams.Load(); s != nil && isClientOrLeafnode(from) {
+		return (*s).Lookup(acc, subject)
+	}
+	return nil
+}
+
+// dropIfStreamMissed is like dropIfLeaderless, for a message that was offered to the subscriptions in r.
+func (p *Publisher) dropIfStreamMissed(m *Msg, r *sublist.Result[*Subscription]) {
+	switch stream := p.lookupStream(m.From, m.Account, m.Subject); {
+	case stream == nil:
+	case !p.mayReachLeader(stream, m.Account, m.Subject, r):
+		p.dropForStream(m, stream.Name)
+	default:
+		m.expectStream(stream.Name)
+	}
+}
+
+// mayReachLeader reports whether a message that matches the subscriptions in r may reach the stream's leader. Another
+// server's subscription does not show whether it belongs to a stream or to a client, so the result is true in doubt.
+func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []byte, r *sublist.Result[*Subscription]) bool {
+	for _, sub := range r.Plain {
+		if sub.viaImport != nil || !slices.Contains(stream.Subjects, sub.subject) {
+			continue
+		}
+		if c := sub.conn; c == nil || c.Kind().IsRoute() && stream.MayBeLedBy(c.Name()) || c.Kind().IsLeafnode() && stream.MayBeLedBy("") {
+			return true
+		}
+	}
+	g := p.broker.gateways
+	return g != nil && g.HasInterest(acc, subject) && stream.MayBeLedBy("")
+}
+
+// dropForStream counts and traces m as dropped because the named stream has no leader.
+func (p *Publisher) dropForStream(m *Msg, stream string) {
 	if r := m.Trace; r != nil {
 		r.JetStream(stream).Complete(trace.Outcome{Error: trace.NoLeader, Drop: drops.StreamNoLeader.String()})
 		if r.Only() {
-			return true
+			return
 		}
 	}
 	m.recordDrop(drops.StreamNoLeader, nil)
@@ -72,7 +130,6 @@ func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.describeForDrop(), To: &drops.Party{Kind: "Stream", Name: stream},
 		})
 	}
-	return true
 }
 
 // countBurstAsDropped counts the messages of the current burst (consecutive messages to one subject) as dropped,
@@ -83,5 +140,16 @@ func (p *Publisher) countBurstAsDropped() {
 		b.account.acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
 		return
 	}
-	b.account.stats.noInterest += int64(b.repeatCount)
+	if !isForwardedServerEvent(p.kind, b.account.acc, b.subject) {
+		b.account.stats.noInterest += int64(b.repeatCount)
+	}
+}
+
+// countBurstIfStreamMissed is like countBurstAsDropped, for a burst that has receivers. It counts the messages only if
+// they have missed the leader of their stream.
+func (p *Publisher) countBurstIfStreamMissed() {
+	b, acc := &p.burst, p.burst.account.acc
+	if stream := p.lookupStream(p.kind, acc, b.subject); stream != nil && !p.mayReachLeader(stream, acc, b.subject, b.result) {
+		acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
+	}
 }

@@ -80,6 +80,7 @@ func (b *Broker) initReports() {
 	b.reportInbox = strconv.FormatUint(rand.Uint64(), markBase)
 	b.domainReports.timeout, b.domainReports.maxBytes = domainReportTimeout, maxDomainReportBytes
 	b.watchReports.timeout, b.watchReports.maxBytes = watch.ReportTimeout, maxWatchReportBytes
+	b.watchReports.maxTimeout = watch.MaxReportTimeout
 	b.hiddenTraceWatch = newWatch(b, WatchConfig{Spec: watch.Spec{Rate: watch.DefaultRate}, Dest: watch.SampleSubject})
 }
 
@@ -99,13 +100,16 @@ func (b *Broker) ReceiveReports(acc *Account) (*Subscription, error) {
 type reportTable struct {
 	// Immutable after construction.
 	timeout time.Duration
+	// maxTimeout is the limit to which the timeout is extended while reports arrive late. Zero means no extension.
+	maxTimeout time.Duration
 	// maxBytes is the memory at which the table refuses new messages. It refuses reports at twice that.
 	maxBytes int
 
 	// Guarded by mu, as are the sets.
-	mu    sync.Mutex
-	sets  map[uint64]*reportSet
-	bytes int
+	mu             sync.Mutex
+	sets           map[uint64]*reportSet
+	bytes          int
+	lastLateReport time.Time // when a report last arrived that had taken more than a third of the timeout
 }
 
 // reportSet collects the reports about one message. They arrive in any order, even before the entry server's own.
@@ -116,7 +120,9 @@ type reportSet struct {
 	outstanding int             // number of false values in arrived
 	assemble    assembler       // nil until the entry server has finished with the message
 	timer       *time.Timer
+	opened      time.Time
 	expired     bool
+	overflowed  bool // a report arrived, but the table had no space for it
 	bytes       int
 }
 
@@ -131,15 +137,25 @@ func (t *reportTable) open(b *Broker, size int) *reportSet {
 	if t.sets == nil {
 		t.sets = make(map[uint64]*reportSet)
 	}
-	s := &reportSet{id: rand.Uint64(), reports: make([]*tracereport.Report, 1, 2), arrived: make(map[string]bool), bytes: size}
+	s := &reportSet{id: rand.Uint64(), reports: make([]*tracereport.Report, 1, 2), arrived: make(map[string]bool), opened: time.Now(), bytes: size}
 	s.timer = time.AfterFunc(t.timeout, func() {
 		p := b.NewPublisher(KindSystem)
-		t.update(p, s.id, func(s *reportSet) { s.expired = true })
+		t.update(p, s.id, t.expireOrExtendLocked)
 		p.EndBatch()
 	})
 	t.sets[s.id] = s
 	t.bytes += size
 	return s
+}
+
+// expireOrExtendLocked handles the timeout of s. If late reports are still arriving, the servers are working through a
+// backlog that probably includes the reports of s, so s gets more time.
+func (t *reportTable) expireOrExtendLocked(s *reportSet) {
+	if time.Since(t.lastLateReport) < t.timeout && time.Since(s.opened) < t.maxTimeout {
+		s.timer.Reset(t.timeout)
+		return
+	}
+	s.expired = true
 }
 
 // add adds another server's report of the given size to its set, if the table has that set.
@@ -150,8 +166,15 @@ func (t *reportTable) add(p *Publisher, r *tracereport.Report, size int) {
 			// The outcome matters more than the details, and is far smaller.
 			size, r.TraceMessage = size-len(r.TraceMessage), nil
 		}
-		if arrived || t.bytes+size > 2*t.maxBytes {
+		if arrived {
 			return
+		}
+		if t.bytes+size > 2*t.maxBytes {
+			s.overflowed = true
+			return
+		}
+		if time.Since(s.opened) > t.timeout/3 {
+			t.lastLateReport = time.Now()
 		}
 		if expected {
 			s.outstanding--

@@ -196,10 +196,13 @@ func FuzzTraceMark(f *testing.F) {
 
 // The quick check never rules out a subject that matches, also where * and > are ordinary characters.
 func TestWatchMayMatch(t *testing.T) {
-	for pattern, subj := range map[string]string{">": "a", "*": "a", "a": "a", "*.new": "a.new", "a.*.c": "a.b.c", "*.b.>": "a.b.c", "a*b.*": "a*b.c", "*.a>b": "x.a>b"} {
+	for pattern, subj := range map[string]string{
+		">": "a", "*": "a", "a": "a", "*.new": "a.new", "a.*.c": "a.b.c", "*.b.>": "a.b.c", "a*b.*": "a*b.c", "*.a>b": "x.a>b",
+		"ab.cd.>": "ab.cd.e", "*.*.c": "a.b.c", "a.*.c.*": "a.bb.c.d", "a*b.c.>": "a*b.c.d",
+	} {
 		b := newBench(t).broker
 		w := b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LATER", Subject: pattern}})
-		if !b.Account("LATER").MayBeWatched([]byte(subj)) || !w.mayMatch([]byte(subj)) {
+		if !b.Account("LATER").MayBeWatched([]byte(subj)) || !w.mayMatch([]byte(subj)) || !w.hasInfix([]byte(subj)) {
 			t.Errorf("%s rules out %s", pattern, subj)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -28,19 +27,24 @@ type Watch struct {
 	config         WatchConfig
 	dest           []byte
 	prefix, suffix string // the subject before its first wildcard, and after its last
-
-	reported, filtered, skipped atomic.Uint64
+	infix          string // the text after the token with the first wildcard, up to the next wildcard
 
 	// Guarded by mu.
-	mu        sync.Mutex
-	windowEnd time.Time // end of the second in which results are counted against the rate
-	used      int       // number of results in that second
+	mu          sync.Mutex
+	windowEnd   time.Time // end of the second in which results are counted against the rate
+	used        int       // number of results in that second
+	unconfirmed int       // number of those results whose outcome is unknown
+	stats       watch.Stats
 }
 
 func newWatch(b *Broker, cfg WatchConfig) *Watch {
 	w := &Watch{broker: b, config: cfg, dest: []byte(cfg.Dest), prefix: cfg.Subject, suffix: cfg.Subject}
 	if i := strings.IndexAny(cfg.Subject, "*>"); i >= 0 {
 		w.prefix, w.suffix = cfg.Subject[:i], cfg.Subject[strings.LastIndexAny(cfg.Subject, "*>")+1:]
+		_, w.infix, _ = strings.Cut(cfg.Subject[i:], ".")
+		if end := strings.IndexAny(w.infix, "*>"); end >= 0 {
+			w.infix = w.infix[:end]
+		}
 	}
 	return w
 }
@@ -80,16 +84,24 @@ func (b *Broker) assignWatchesLocked(acc *Account) {
 // watchSet holds the watches of an account. It is immutable.
 type watchSet struct {
 	list []*Watch
-	// Bit i%32 of first[b] is set if list[i] may match a subject that begins with the byte b; last is for the final byte.
-	first, last [256]uint32
+	// Bit i%32 of first[b] is set if list[i] may match a subject whose first byte is b. Likewise, inner is for the byte
+	// at innerIndex, and last is for the final byte.
+	first, inner, last [256]uint32
+	// innerIndex is the position of the last character of the watches' shortest literal prefix, such as the "u" of
+	// "orders.eu.>". Related subjects begin alike, and tend to differ there.
+	innerIndex uint
 }
 
 func newWatchSet(list []*Watch) *watchSet {
-	s := &watchSet{list: list}
+	shortest := slices.MinFunc(list, func(a, b *Watch) int { return len(a.prefix) - len(b.prefix) }).prefix
+	s := &watchSet{list: list, innerIndex: uint(max(len(strings.TrimSuffix(shortest, "."))-1, 0))}
 	for i, w := range list {
 		for b := range s.first {
 			if w.prefix == "" || int(w.prefix[0]) == b {
 				s.first[b] |= 1 << (i % 32)
+			}
+			if w.prefix == "" || int(w.prefix[s.innerIndex]) == b {
+				s.inner[b] |= 1 << (i % 32)
 			}
 			if w.suffix == "" || int(w.suffix[len(w.suffix)-1]) == b {
 				s.last[b] |= 1 << (i % 32)
@@ -101,7 +113,9 @@ func newWatchSet(list []*Watch) *watchSet {
 
 // Stats returns the watch's counts so far.
 func (w *Watch) Stats() watch.Stats {
-	return watch.Stats{Reported: w.reported.Load(), Filtered: w.filtered.Load(), Skipped: w.skipped.Load()}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.stats
 }
 
 // SetSystemMembers sets the function that reports whether a server shares this server's system account. A watch follows
@@ -114,13 +128,24 @@ func (b *Broker) SetSystemMembers(isMember func(serverID string) bool) {
 // message. It is inlined, and costs the same for any number of watches. [D-25]
 func (a *Account) MayBeWatched(subj []byte) bool {
 	s := a.watches.Load()
-	return s != nil && len(subj) > 0 && s.first[subj[0]]&s.last[subj[len(subj)-1]] != 0
+	return s != nil && s.innerIndex < uint(len(subj)) && s.first[subj[0]]&s.inner[subj[s.innerIndex]]&s.last[subj[len(subj)-1]] != 0
 }
 
 // mayMatch rules out most subjects at a fraction of the cost of matches. [D-25]
 func (w *Watch) mayMatch(subj []byte) bool {
 	start := len(subj) - len(w.suffix)
 	return (w.suffix == "" || start >= 0 && string(subj[start:]) == w.suffix) && (w.prefix == "" || subject.HasPrefix(subj, w.prefix))
+}
+
+// hasInfix reports whether subj continues with w.infix after the token that the first wildcard matches. It is a quick
+// check for patterns such as "*.eu.>", for which mayMatch rules out nothing.
+func (w *Watch) hasInfix(subj []byte) bool {
+	for i := len(w.prefix); i < len(subj); i++ {
+		if subj[i] == subject.Separator {
+			return subject.HasPrefix(subj[i+1:], w.infix)
+		}
+	}
+	return w.infix == ""
 }
 
 // matches reports whether the watch selects a message that c has sent to subj.
@@ -141,23 +166,34 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 // shouldTrace reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does
 // not count the message against its rate here, but in shouldPublish, when the outcome is known. [D-23]
 func (w *Watch) shouldTrace(now time.Time) bool {
-	if acc := w.broker.systemAccount.Load(); w.config.Export == nil && (acc == nil || !acc.HasInterest(w.dest)) {
-		w.skipped.Add(1)
+	acc := w.broker.systemAccount.Load()
+	hasReceiver := w.config.Export != nil || acc != nil && acc.HasInterest(w.dest)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !hasReceiver || w.isRateReachedLocked(now) {
+		w.stats.Skipped++
 		return false
 	}
-	return w.checkRate(now, !w.hasFilter())
+	if !w.hasFilter() {
+		w.used++
+	}
+	w.stats.Pending++
+	return true
 }
 
 // shouldPublish reports whether to publish the result of a traced message, and counts the message in the watch's
 // Stats. partial is set if a limit ended the trace before the message reached all its receivers.
 func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stats.Pending--
 	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower; {
-	case discard && partial:
-		w.skipped.Add(1)
-	case discard:
-		w.filtered.Add(1)
-	case !w.hasFilter() || w.checkRate(time.Now(), true):
-		w.reported.Add(1)
+	case discard && !partial:
+		w.stats.Filtered++
+	case discard || w.hasFilter() && !w.consumeRateLocked(r):
+		w.stats.Skipped++
+	default:
+		w.stats.Reported++
 		return true
 	}
 	return false
@@ -165,21 +201,27 @@ func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 
 func (w *Watch) hasFilter() bool { return w.config.Failed || w.config.Slower > 0 }
 
-// checkRate reports whether the watch's rate allows another result in the current second. If so, and if consume is
-// set, the result is counted against the rate. If not, the message is counted as skipped.
-func (w *Watch) checkRate(now time.Time, consume bool) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+// isRateReachedLocked reports whether the watch has used up its rate for the current second.
+func (w *Watch) isRateReachedLocked(now time.Time) bool {
 	if !now.Before(w.windowEnd) {
-		w.windowEnd, w.used = now.Add(time.Second), 0
+		w.windowEnd, w.used, w.unconfirmed = now.Add(time.Second), 0, 0
 	}
-	if w.used >= w.config.Rate {
-		w.skipped.Add(1)
+	return w.used >= w.config.Rate
+}
+
+// consumeRateLocked counts r against the rate, or returns false if the rate does not allow r. Unconfirmed results may use
+// only half of the rate: one slow server causes many of them, and they must not crowd out the certain losses.
+func (w *Watch) consumeRateLocked(r *watch.Result) bool {
+	if w.isRateReachedLocked(time.Now()) {
 		return false
 	}
-	if consume {
-		w.used++
+	if r.IsUnconfirmed() {
+		if 2*w.unconfirmed >= w.config.Rate {
+			return false
+		}
+		w.unconfirmed++
 	}
+	w.used++
 	return true
 }
 
@@ -189,7 +231,9 @@ func (w *Watch) checkRate(now time.Time, consume bool) bool {
 func (p *Publisher) skipBurst(watches []*Watch) {
 	for _, w := range watches {
 		if w.matches(p.conn, p.burst.subject) {
-			w.skipped.Add(p.burst.repeatCount)
+			w.mu.Lock()
+			w.stats.Skipped += p.burst.repeatCount
+			w.mu.Unlock()
 		}
 	}
 }

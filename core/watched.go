@@ -51,12 +51,30 @@ func (m *Msg) watchState() *watchedMsg {
 // MatchWatches starts to record m, which was received on c, if one of its account's watches selects it. Call it before
 // StartTrace. It allocates nothing for a message that is not selected. [D-20] [D-25]
 func (c *Conn) MatchWatches(m *Msg) {
-	if watches := m.Account.watches.Load(); watches != nil {
-		for _, w := range watches.list {
-			if w.mayMatch(m.Subject) && w.matches(c, m.Subject) {
-				c.addWatch(m, w)
-			}
+	if string(m.Subject) != string(c.publisher.unwatched) { // inlined into the caller
+		c.matchEachWatch(m)
+	}
+}
+
+// matchEachWatch is the slow path of MatchWatches. If it takes more than mayMatch to rule out the subject, the publisher
+// remembers that subject until the end of its batch.
+func (c *Conn) matchEachWatch(m *Msg) {
+	watches := m.Account.watches.Load()
+	if watches == nil {
+		return
+	}
+	compared, matched := false, false
+	for _, w := range watches.list {
+		if !w.mayMatch(m.Subject) {
+			continue
 		}
+		if compared = true; w.hasInfix(m.Subject) && w.matches(c, m.Subject) {
+			matched = true
+			c.addWatch(m, w)
+		}
+	}
+	if compared && !matched {
+		c.publisher.unwatched = append(c.publisher.unwatched[:0], m.Subject...)
 	}
 }
 
@@ -133,6 +151,7 @@ func (p *Publisher) sendWatched(t *linkTarget, m *Msg, s *watchedMsg) (failed st
 		e.Error = failed
 	case e.Error != "":
 		s.Receivers++
+		s.TraceEnds = true
 	default:
 		s.Forwarded = append(s.Forwarded, e.Hop)
 	}
@@ -162,6 +181,14 @@ func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 	}
 }
 
+// expectStream records that the named stream should receive m, if m is watched. The entry server checks the servers'
+// reports for that stream. If the watch first saw m on a leafnode connection, the stream may have received m earlier.
+func (m *Msg) expectStream(name string) {
+	if s := m.watchState(); s != nil && (m.From.IsClient() || !s.isEntry()) {
+		s.WantStreams = appendDistinct(s.WantStreams, name)
+	}
+}
+
 // staysInJetStreamDomain reports whether leafnode connections deny subj in order to keep JetStream domains apart.
 func staysInJetStreamDomain(subj []byte) bool {
 	return subject.HasPrefix(subj, apiPrefix) || subject.HasPrefix(subj, "$KV.") || subject.HasPrefix(subj, "$OBJ.")
@@ -188,6 +215,7 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 		s.Drops = appendDistinct(s.Drops, drops.PublishDenied.String())
 	}
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
+	s.Streams, s.Redact = summary.Streams, p.broker.tracePolicy.Load().Redact
 	// If this server has exported a span for the message, the trace message names that span, so that the watch does not
 	// export a duplicate. SetExport must not be called before delivery, because streams would then add a header to the
 	// stored message. [D-26]
@@ -201,17 +229,32 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 	s.result.Time = summary.Start
 	s.awaitReports(p, &p.broker.watchReports, func(p *Publisher, reports []*tracereport.Report, missing int) {
 		defer r.Free()
+		if missing > 0 && s.set.overflowed {
+			// This server has discarded reports, which is no sign of a loss. The trace ends at their senders.
+			s.Receivers += missing
+			missing, s.partial, s.TraceEnds = 0, true, true
+		}
 		sumReports(&s.result, reports, missing)
 		s.watches = slices.DeleteFunc(s.watches, func(w *Watch) bool { return !w.shouldPublish(&s.result, s.partial) })
 		if len(s.watches) == 0 {
 			return
 		}
 		s.result.Server, s.TraceMessage = p.broker.describeServer().Name, p.encodeWatched(r)
-		for _, report := range reports {
-			s.result.AddTrace(report.TraceMessage)
-		}
+		addRedactedTraces(&s.result, reports)
 		p.publishResult(&s.result, s.watches)
 	})
+}
+
+// addRedactedTraces adds the servers' trace messages to result. A header that any of these servers redacts is redacted in
+// all trace messages. [D-12]
+func addRedactedTraces(result *watch.Result, reports []*tracereport.Report) {
+	var names []string
+	for _, r := range reports {
+		names = appendDistinct(names, r.Redact...)
+	}
+	for _, r := range reports {
+		result.AddTrace(trace.RedactMessage(r.TraceMessage, names))
+	}
 }
 
 // describeServer returns this server's description. A standing watch exports spans even without a system account.
@@ -251,8 +294,24 @@ func sumReports(result *watch.Result, reports []*tracereport.Report, missing int
 	}
 	if result.Missing = missing; missing > 0 {
 		result.Duration = waited
+	} else if missedStream(reports) {
+		result.Drops = appendDistinct(result.Drops, drops.StreamNoLeader.String())
 	}
 	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)
+}
+
+// missedStream reports whether the complete reports about a message prove that it did not reach a stream that captures
+// its subject.
+func missedStream(reports []*tracereport.Report) bool {
+	for _, r := range reports {
+		for _, name := range r.WantStreams {
+			mayHaveReached := func(other *tracereport.Report) bool { return other.TraceEnds || slices.Contains(other.Streams, name) }
+			if !slices.ContainsFunc(reports, mayHaveReached) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // publishResult passes a result to the given watches, once for each destination.

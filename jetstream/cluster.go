@@ -95,7 +95,7 @@ func (e *Engine) startCluster() error {
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
 	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwardedRequest
 	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
-	ce.subjects.NewThrottle = ce.newThrottle
+	ce.subjects.NewThrottle, ce.subjects.MayBeLedBy = ce.newThrottle, ce.mayBeLedBy
 	ce.rpc = rpc.NewEndpoint(rpc.Options{
 		Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC,
 		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaAppliedIndex() }},
@@ -288,6 +288,7 @@ func (ce *clusterEngine) maintain() {
 		stored := make(map[string]rpc.StoredBytes)
 		for _, acc := range ce.engine.accountList() {
 			acc.storedBytes.AddToReport(stored, acc.name, acc.accountingRules().Tiers)
+			acc.core.SetHasLeaderlessStream(ce.subjects.HasLeaderless(acc.name))
 		}
 		ce.remoteUsage.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listMissingReplicaReasons()))

@@ -43,13 +43,32 @@ func (ce *clusterEngine) lacksLeader(account, name string) bool {
 	if rep := ce.replicas.FindByGroup(a.Group); rep != nil {
 		return rep.Leadership().Leader == ""
 	}
+	return ce.lacksMajority(a.Members)
+}
+
+// mayBeLedBy implements core.StreamInfo.MayBeLedBy. It rules a server out only if the stream cannot elect a leader,
+// because this server may be the last to learn the result of an election.
+func (ce *clusterEngine) mayBeLedBy(account, name, server string) bool {
+	a := ce.assignments.GetLive(account, name)
+	if a == nil || !ce.lacksMajority(a.Members) || !ce.lacksLeader(account, name) {
+		return true
+	}
+	if server == "" {
+		return !slices.Contains(a.Members, ce.engine.opts.ServerName) // a stream's servers are all in one cluster
+	}
+	// A server that counts as offline but still has a route may only be slow, and store the message later.
+	return slices.Contains(a.Members, server) && !ce.node.State().IsPresent(server)
+}
+
+// lacksMajority reports whether at most half of the given servers are online.
+func (ce *clusterEngine) lacksMajority(servers []string) bool {
 	online, st := 0, ce.node.State()
-	for _, server := range a.Members {
+	for _, server := range servers {
 		if st.IsPresent(server) {
 			online++
 		}
 	}
-	return 2*online <= len(a.Members)
+	return 2*online <= len(servers)
 }
 
 // newThrottle returns the throttle for the messages that this server forwards to a stream.

@@ -65,6 +65,9 @@ const MaxPayload = "maximum payload exceeded"
 // NoLeader is the error reported when a stream listens on the message's subject but has no leader.
 const NoLeader = "stream has no leader"
 
+// CommitUnconfirmed is the error reported when a stream's leader loses its leadership while it commits the message.
+const CommitUnconfirmed = "the leader stepped down during the commit; the message may still be stored"
+
 // PublishDenied returns the ingress error for a message on a subject that the connection may not publish to. [T-22]
 func PublishDenied(subject string) string {
 	return publishDeniedPrefix + strconv.Quote(subject)

@@ -1,6 +1,8 @@
 package trace
 
 import (
+	"bytes"
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -24,15 +26,52 @@ func (h *Headers) Redact(names []string) {
 		if !ok {
 			break
 		}
-		// The parser treats a line without a colon as part of the next header's name. Ignore such lines here, so that the
-		// next header is still redacted. [T-4]
-		plain := strings.TrimSpace(name[strings.LastIndexByte(name, '\n')+1:])
-		if matchesHeader(names, plain) && !matchesHeader(neverRedacted, plain) {
+		if isRedacted(names, name) {
 			value = Redacted
 		}
 		writeHeader(&block, name, value)
 	}
 	h.block = block.String()
+}
+
+// RedactMessage is like Headers.Redact, for a trace message that is already encoded as JSON. It does not modify text,
+// and returns nil if the headers cannot be decoded.
+func RedactMessage(text []byte, names []string) []byte {
+	if len(names) == 0 {
+		return text
+	}
+	var m struct {
+		Request struct{ Header json.RawMessage }
+	}
+	if json.Unmarshal(text, &m) != nil {
+		return nil
+	}
+	if m.Request.Header == nil {
+		return text
+	}
+	var header map[string][]string
+	if json.Unmarshal(m.Request.Header, &header) != nil {
+		return nil
+	}
+	for name, values := range header {
+		if isRedacted(names, name) {
+			header[name] = slices.Repeat([]string{Redacted}, len(values))
+		}
+	}
+	redacted, err := json.Marshal(header)
+	if err != nil {
+		return nil
+	}
+	// Replacing only the headers preserves any fields that a newer server has added.
+	return bytes.ReplaceAll(text, m.Request.Header, redacted)
+}
+
+// isRedacted reports whether the patterns hide the value of the named header.
+func isRedacted(patterns []string, name string) bool {
+	// The parser treats a line without a colon as part of the next header's name. Ignore such lines here, so that the
+	// next header is still redacted. [T-4]
+	name = strings.TrimSpace(name[strings.LastIndexByte(name, '\n')+1:])
+	return matchesHeader(patterns, name) && !matchesHeader(neverRedacted, name)
 }
 
 func matchesHeader(patterns []string, name string) bool {

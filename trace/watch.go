@@ -69,6 +69,8 @@ type Summary struct {
 	Receivers int
 	// Start, FirstDelivery and End are the times of the ingress, the first delivery and the last event.
 	Start, FirstDelivery, End time.Time
+	// Streams names the streams that have an event, whether or not they stored the message.
+	Streams []string
 	// StreamDrops holds the distinct values of Outcome.Drop.
 	StreamDrops []string
 }
@@ -81,6 +83,7 @@ func (r *Recorder) Summarize() Summary {
 		e := &r.events[i]
 		at, received := e.sinceIngress, e.typ == egressEvent && e.connKind == Client && e.errorText == ""
 		if e.typ == jetStreamEvent {
+			s.Streams = append(s.Streams, e.name)
 			out := e.stream.result(at)
 			at, received = out.sinceIngress, out.Deferred || out.Error == "" && !out.NoInterest
 			if out.Drop != "" && !slices.Contains(s.StreamDrops, out.Drop) {

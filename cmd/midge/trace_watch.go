@@ -174,7 +174,7 @@ func (p *program) watch(f *watchFlags) error {
 	}
 	fmt.Fprintf(p.stderr, "Watching %s, on %s, %s\n", f.spec.Describe(), formatCount(lease.numWatching(), "server"), until)
 	err = showWatchResults(ctx, lease, results, out)
-	return cmp.Or(err, out.finish(lease.totals))
+	return cmp.Or(err, out.finish(lease.totals, lease.describeCaveats()))
 }
 
 // showWatchResults passes results to out until ctx ends or an error occurs, and then stops the watch.

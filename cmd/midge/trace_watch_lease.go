@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// watchPeerTimeout is how long the start and the end of a watch wait for servers other than the command's own.
+	// watchPeerTimeout is how long the start of a watch waits for servers other than the command's own.
 	watchPeerTimeout = 2 * time.Second
 	// watchRetryInterval is how often the first request is repeated. A distant server's response is lost until that
 	// server has learned of the command's subscription.
@@ -46,19 +46,11 @@ type watchLease struct {
 	peers   []watch.Peer            // the other servers that were known at the start
 	servers map[string]*watchServer // by server id
 	totals  watch.Stats             // the sum over all servers, including those that have left
-}
 
-// watchServer is the state of the watch on one server, according to that server's latest response.
-type watchServer struct {
-	name     string
-	status   watch.Status
-	refusal  string // why the server does not watch; empty if it does
-	lastSeen time.Time
-	silent   bool // it has stopped responding, and the user has been told
-	stopped  bool // it has responded to the request to stop
+	gaps       watchGaps
+	lastActive time.Time // when detectSuspension last ran
+	lastAway   time.Time // when the command was last suspended or disconnected
 }
-
-func (s *watchServer) isWatching() bool { return s.refusal == "" && !s.silent && !s.stopped }
 
 // connectWatch connects to a server, and reconnects whenever the connection is lost. The caller must close the lease's
 // connection.
@@ -82,9 +74,13 @@ func (f *watchFlags) connectWatch(request watch.Request, log *lineLog) (*watchLe
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
 				log.Warnf("The connection to the server is lost, and messages are missed until it is back: %v", err)
+				l.gaps.begin("the connection", "was lost", time.Now())
 			}
 		}),
-		nats.ReconnectHandler(func(nc *nats.Conn) { log.Noticef("Connected to server %q", link.ShortName(nc.ConnectedServerName())) }),
+		nats.ReconnectHandler(func(nc *nats.Conn) {
+			l.gaps.end("the connection")
+			log.Noticef("Connected to server %q", link.ShortName(nc.ConnectedServerName()))
+		}),
 		nats.ClosedHandler(func(nc *nats.Conn) {
 			fail(fmt.Errorf("the server has closed the connection: %w", cmp.Or(nc.LastError(), nats.ErrConnectionClosed)))
 		}),
@@ -114,13 +110,7 @@ func (l *watchLease) start(ctx context.Context) error {
 	if err := l.requestUntil(ctx, watchPeerTimeout, func() bool { return !slices.ContainsFunc(l.peers, isAwaited) }); err != nil {
 		return err
 	}
-	slices.SortFunc(l.peers, func(a, b watch.Peer) int { return cmp.Compare(a.Name, b.Name) })
-	for _, p := range l.peers {
-		if l.servers[p.ID] == nil {
-			l.log.Warnf("Server %q cannot watch: it is not midge, is an older version, or does not respond. Messages that enter there are not shown",
-				link.ShortName(p.Name))
-		}
-	}
+	l.reportAbsentPeers()
 	l.running = true
 	return l.checkAccount()
 }
@@ -186,29 +176,25 @@ func (l *watchLease) keepAlive(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, s := range l.servers {
-			if s.isWatching() && time.Since(s.lastSeen) > watch.LeaseDuration {
-				s.silent = true
-				l.log.Warnf("Server %q no longer responds", s.name)
-			}
+		if !l.nc.IsConnected() {
+			l.lastAway = time.Now()
 		}
+		l.reportSilentServers()
 	}
 }
 
-// stop ends the watch, and collects the servers' final counts.
+// stop ends the watch, and waits until the servers have finished their pending messages and sent their final counts.
 func (l *watchLease) stop() {
 	l.request.Stop = true
-	if l.nc.IsConnected() {
-		l.send()
-		// After an error, the lease expires by itself and the counts are those of the last renewal.
-		_ = l.receiveUntil(context.Background(), watchPeerTimeout, func() bool { return l.numWatching() == 0 })
-	}
+	l.send() // even if no server is known to watch, because a response may be on its way
+	// After an error, the leases expire by themselves, and the summary says that final counts are missing.
+	_ = l.requestUntil(context.Background(), l.timeout, func() bool { return l.numWatching() == 0 || !l.nc.IsConnected() })
 }
 
 // numWatching returns the number of servers on which the watch runs.
 func (l *watchLease) numWatching() (n int) {
 	for _, s := range l.servers {
-		if s.isWatching() {
+		if s.watching {
 			n++
 		}
 	}
@@ -244,9 +230,11 @@ func (l *watchLease) requestUntil(ctx context.Context, timeout time.Duration, do
 
 // receiveUntil handles responses until done returns true or the timeout passes. A timeout is not an error.
 func (l *watchLease) receiveUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
+	defer l.detectSuspension()
 	for expired := time.After(timeout); !done(); {
 		select {
 		case m := <-l.responses:
+			l.detectSuspension()
 			if err := l.handleResponse(m); err != nil {
 				return err
 			}
@@ -266,14 +254,7 @@ func (l *watchLease) handleResponse(m *nats.Msg) error {
 	if len(m.Data) == 0 { // the status "no responders"
 		return errNoWatchService
 	}
-	var r struct {
-		Server struct{ ID, Name string }
-		Data   watch.Status
-		Error  struct {
-			Code        int
-			Description string
-		}
-	}
+	var r watchResponse
 	if json.Unmarshal(m.Data, &r) != nil || r.Server.ID == "" {
 		return nil // an application that subscribes to all subjects has responded
 	}
@@ -281,41 +262,8 @@ func (l *watchLease) handleResponse(m *nats.Msg) error {
 	if refusal != "" && !l.running && r.Server.ID == l.nc.ConnectedServerId() {
 		return watchRefusal(link.ShortName(r.Server.Name), r.Error.Code, refusal)
 	}
-	s := l.servers[r.Server.ID]
-	if s == nil {
-		if len(l.servers) >= maxWatchServers {
-			return nil
-		}
-		s = &watchServer{name: link.ShortName(r.Server.Name), silent: true}
-		l.servers[r.Server.ID] = s
-	}
-	switch {
-	case l.request.Stop:
-	case refusal != "" && refusal != s.refusal:
-		l.log.Warnf("Server %q does not watch: %s", s.name, displayText(refusal))
-	case refusal == "" && l.running && !s.isWatching():
-		l.log.Noticef("Server %q has joined the watch", s.name)
-	}
-	s.refusal, s.lastSeen, s.silent, s.stopped = refusal, time.Now(), false, m.Subject == l.inbox+"stop"
-	if !r.Data.Started.IsZero() {
-		l.recordStatus(s, r.Data)
-	}
+	l.updateServer(&r, m.Subject == l.inbox+"stop")
 	return nil
-}
-
-// recordStatus stores a server's status, and adds what the server has counted since its previous one to the totals.
-func (l *watchLease) recordStatus(s *watchServer, status watch.Status) {
-	var before watch.Stats // a server counts from zero if its lease has expired in between
-	if status.Started.Equal(s.status.Started) {
-		before = s.status.Stats
-	}
-	l.totals.Reported += status.Reported - before.Reported
-	l.totals.Filtered += status.Filtered - before.Filtered
-	l.totals.Skipped += status.Skipped - before.Skipped
-	if status.Peers != nil {
-		l.peers, status.Peers = status.Peers, nil
-	}
-	s.status = status
 }
 
 // watchRefusal returns the error for a server's refusal to start a watch.

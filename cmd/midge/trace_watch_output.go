@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -122,8 +123,9 @@ func (o *watchOutput) print(r *watch.Result, root *link.Node, path string) error
 	return err
 }
 
-// finish prints the summary, writes the page and sends the remaining spans. totals are the servers' counts.
-func (o *watchOutput) finish(totals watch.Stats) error {
+// finish prints the summary, writes the page and sends the remaining spans. totals are the servers' counts, and
+// caveats are lines that say where the watch was incomplete.
+func (o *watchOutput) finish(totals watch.Stats, caveats []string) error {
 	w := o.p.stdout
 	if o.flags.json {
 		w = o.p.stderr
@@ -132,11 +134,11 @@ func (o *watchOutput) finish(totals watch.Stats) error {
 		fmt.Fprintln(w, render.Legend)
 	}
 	counts := o.summary.describeCounts(totals, &o.flags.spec)
-	if _, err := fmt.Fprintf(w, "\n%s\n%s", counts, o.summary.formatTable()); err != nil {
+	if _, err := fmt.Fprintf(w, "\n%s\n%s", strings.Join(append([]string{counts}, caveats...), "\n"), o.summary.formatTable()); err != nil {
 		return fmt.Errorf("write the summary: %w", err)
 	}
 	if o.flags.html != "" {
-		if err := o.writePage(counts); err != nil {
+		if err := o.writePage(counts, caveats); err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "\nPage: %s\n", o.flags.html)
@@ -153,8 +155,10 @@ func (o *watchOutput) finish(totals watch.Stats) error {
 }
 
 // writePage writes the file that --html names.
-func (o *watchOutput) writePage(counts string) error {
-	report := &tracepage.WatchReport{Subject: o.flags.spec.Subject, About: o.flags.spec.Describe(), Counts: counts, Notes: o.summary.explainDrops()}
+func (o *watchOutput) writePage(counts string, caveats []string) error {
+	report := &tracepage.WatchReport{
+		Subject: o.flags.spec.Subject, About: o.flags.spec.Describe(), Counts: counts, Notes: slices.Concat(caveats, o.summary.explainDrops()),
+	}
 	for _, s := range o.summary.sortedPaths() {
 		path := tracepage.WatchPath{Text: s.text, Count: s.count, Mean: s.mean(), Max: s.longest, Failed: s.failed}
 		if r := s.example; r != nil {

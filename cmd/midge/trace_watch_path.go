@@ -47,7 +47,7 @@ func describeWatchedPath(r *watch.Result, root *link.Node) string {
 	reasons := failureReasons(r)
 	outcome := "NOT DELIVERED"
 	switch {
-	case len(reasons) == 0 && r.Missing > 0:
+	case r.IsUnconfirmed():
 		outcome = "UNCONFIRMED"
 	case r.Receivers > 0:
 		outcome = "PARTLY LOST"

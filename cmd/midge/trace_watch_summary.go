@@ -93,6 +93,9 @@ func (s *watchSummary) describeCounts(totals watch.Stats, spec *watch.Spec) stri
 	if filters != nil {
 		text += fmt.Sprintf("; %d discarded by %s", totals.Filtered, strings.Join(filters, " and "))
 	}
+	if totals.Pending > 0 {
+		text += fmt.Sprintf("; %d still on their way at the end", totals.Pending)
+	}
 	if totals.Reported > s.count {
 		text += fmt.Sprintf("; %d missed while this command was disconnected or too slow", totals.Reported-s.count)
 	}

@@ -25,6 +25,24 @@ func TestWatchSummaryIsBounded(t *testing.T) {
 	}
 }
 
+// A message is unconfirmed if its outcome is unknown, and no receiver is known to have lost it. [D-23]
+func TestWatchOutcomes(t *testing.T) {
+	for want, r := range map[string]watch.Result{
+		"UNCONFIRMED: stream_unconfirmed":                {Drops: []string{"stream_unconfirmed"}},
+		"in all  UNCONFIRMED: stream_unconfirmed":        {Drops: []string{"stream_unconfirmed", "no_echo"}, Receivers: 1},
+		"PARTLY LOST: slow_consumer, stream_unconfirmed": {Drops: []string{"stream_unconfirmed", "slow_consumer"}, Receivers: 1},
+		"NOT DELIVERED: stream_no_leader":                {Drops: []string{"stream_no_leader"}},
+	} {
+		r.Failed = true
+		if got := describeWatchedPath(&r, nil); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := new(watchSummary).describeCounts(watch.Stats{Pending: 3}, new(watch.Spec)); !strings.Contains(got, "3 still on their way") {
+		t.Errorf("pending messages are not counted: %s", got)
+	}
+}
+
 // A server whose lease has expired in between counts from zero again.
 func TestWatchTotalsSpanLeases(t *testing.T) {
 	var l watchLease

@@ -163,6 +163,32 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 			}
 		}
 	}
+	expectLossDespiteSubscriber(t, c.servers[roles[2]], c.servers[c.outsider(roles)])
+}
+
+// expectLossDespiteSubscriber checks that the servers count and trace the messages that the leaderless stream ORDERS
+// misses, although a client of the first server subscribes to the stream's subject.
+func expectLossDespiteSubscriber(t *testing.T, servers ...harness.Server) {
+	t.Helper()
+	receiver := harness.Connect(t, servers[0])
+	harness.Subscribe(t, receiver, "orders.>")
+	for i, srv := range servers {
+		nc := harness.Connect(t, srv)
+		harness.AwaitDelivery(t, nc, receiver, fmt.Sprint("probe.", i))
+		harness.Until(t, "each message of a burst is counted once", func() bool {
+			before := droppedOn(t, srv)["stream_no_leader"]
+			for range 10 {
+				check(t, nc.Publish("orders.new", nil))
+			}
+			harness.Flush(t, nc)
+			return droppedOn(t, srv)["stream_no_leader"] == before+10
+		})
+		traces := harness.Subscribe(t, nc, nc.NewInbox())
+		harness.Until(t, "a trace shows the loss", func() bool {
+			harness.PublishMsg(t, nc, &nats.Msg{Subject: "orders.new", Header: nats.Header{trace.DestHeader: {traces.Subject}}})
+			return strings.Contains(string(harness.Next(t, traces).Data), trace.NoLeader)
+		})
+	}
 }
 
 // droppedOn returns what a server has discarded in the global account, by reason.

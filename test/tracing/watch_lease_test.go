@@ -134,7 +134,7 @@ func TestWatchSurvivesChangesOfServers(t *testing.T) {
 	// A user who is removed loses the watch, and still gets the summary.
 	c.Stop(t)
 	b.Reload(t, "server_name: B"+strings.Replace(watchAccounts, "user: admin", "user: successor", 1)+harness.Cluster{}.Join(a).String())
-	w.Await(t, "3 messages shown", "the server has closed the connection")
+	w.Await(t, "3 messages shown", ": the connection was lost", `to the end: server "A" has shut down`, "the server has closed the connection")
 }
 
 // [D-24]

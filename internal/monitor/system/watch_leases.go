@@ -15,13 +15,6 @@ const (
 	typeWatchEnd   = "io.midge.server.advisory.v1.watch_end"
 )
 
-// The reasons for which a watch ends.
-const (
-	watchStopped  = "stopped"
-	watchExpired  = "lease expired"
-	watchShutdown = "server shutdown"
-)
-
 // watchLeases holds the watches that clients have started. It is owned by the system's goroutine.
 type watchLeases struct {
 	byID       map[string]*watchLease
@@ -34,6 +27,8 @@ type watchLease struct {
 	requester        watchRequester
 	watch            *core.Watch
 	started, expires time.Time
+	reply            string // reply subject of the latest request
+	stopping         bool   // the client has stopped the watch, which only waits for its pending messages
 }
 
 // applyWatchRequest starts, renews or stops a watch on this server.
@@ -50,14 +45,16 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 		l = s.startLease(p, r)
 	// The user and the Spec were logged when the watch started, so a renewal must not change them. A renewal may come
 	// from another connection.
-	case l.requester.User != r.Requester.User, !r.Stop && l.request.Spec != r.Spec:
-		return nil, &watchError{http.StatusConflict, "a watch with this id is running for another user or with other settings"}
+	case l.requester.User != r.Requester.User, !r.Stop && (l.stopping || l.request.Spec != r.Spec):
+		return nil, &watchError{http.StatusConflict, "a watch with this id is stopping, or running for another user or with other settings"}
 	case r.Stop:
-		s.endLease(p, l, watchStopped)
-	default:
-		l.expires = time.Now().Add(watch.LeaseDuration)
+		l.watch.Stop()
+		if l.stopping = true; l.watch.Stats().Pending == 0 {
+			return s.endLease(p, l, watch.EndStopped), nil
+		}
 	}
-	status := &watch.Status{Started: l.started.UTC(), Stats: l.watch.Stats(), HasAccount: s.broker.LookupAccount(l.request.Account) != nil}
+	l.expires, l.reply = time.Now().Add(watch.LeaseDuration), r.Reply
+	status := s.leaseStatus(l)
 	if !status.HasAccount && r.ListPeers { // only at the start, because the search is linear
 		for acc := range s.broker.Accounts() {
 			if acc.DisplayName() == l.request.Account {
@@ -69,9 +66,8 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 }
 
 func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
-	now := time.Now()
 	l := &watchLease{
-		request: watch.Request{ID: r.ID, Spec: r.Spec}, requester: r.Requester, started: now, expires: now.Add(watch.LeaseDuration),
+		request: watch.Request{ID: r.ID, Spec: r.Spec}, requester: r.Requester, started: time.Now(),
 		watch: s.broker.StartWatch(core.WatchConfig{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}),
 	}
 	if s.leases.byID == nil {
@@ -86,14 +82,24 @@ func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
 	return l
 }
 
-func (s *System) endLease(p *core.Publisher, l *watchLease, reason string) {
+func (s *System) leaseStatus(l *watchLease) *watch.Status {
+	return &watch.Status{Started: l.started.UTC(), Stats: l.watch.Stats(), HasAccount: s.broker.LookupAccount(l.request.Account) != nil}
+}
+
+// endLease ends a watch, logs and announces the end, and returns the watch's final status.
+func (s *System) endLease(p *core.Publisher, l *watchLease, reason string) *watch.Status {
 	l.watch.Stop()
 	delete(s.leases.byID, l.request.ID)
-	stats := l.watch.Stats()
-	s.broker.Log().Noticef("Watch %s ended for %v: %s; %d reported, %d left out", l.request.ID, l.requester, reason, stats.Reported, stats.Skipped)
+	status := s.leaseStatus(l)
+	if status.Ended = reason; l.stopping {
+		status.Ended = watch.EndStopped
+	}
+	s.broker.Log().Noticef("Watch %s ended for %v: %s; %d reported, %d left out, %d discarded by its filter, %d pending",
+		l.request.ID, l.requester, status.Ended, status.Reported, status.Skipped, status.Filtered, status.Pending)
 	e := s.leaseEvent(typeWatchEnd, l)
-	e["reason"], e["stats"] = reason, stats
+	e["reason"], e["stats"] = status.Ended, status.Stats
 	s.sendEvent(p, s.account, serverEventPrefix+s.id+watchSuffix+".END", e)
+	return status
 }
 
 func (s *System) leaseEvent(typ string, l *watchLease) envelope {
@@ -109,7 +115,7 @@ func (s *System) expireLeases(p *core.Publisher) {
 		if left := time.Until(l.expires); left > 0 {
 			next = min(next, left)
 		} else {
-			s.endLease(p, l, watchExpired)
+			s.sendWatchResponse(p, l.reply, s.endLease(p, l, watch.EndExpired), nil)
 		}
 	}
 	s.leases.nextExpiry = nil
@@ -121,6 +127,6 @@ func (s *System) expireLeases(p *core.Publisher) {
 // endAllLeases ends the watches when the server shuts down.
 func (s *System) endAllLeases(p *core.Publisher) {
 	for _, l := range s.leases.byID {
-		s.endLease(p, l, watchShutdown)
+		s.sendWatchResponse(p, l.reply, s.endLease(p, l, watch.EndShutdown), nil)
 	}
 }

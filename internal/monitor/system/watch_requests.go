@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/core"
@@ -130,11 +131,19 @@ func (s *System) sendWatchResponse(p *core.Publisher, reply string, status *watc
 	s.send(p, s.account, reply, "", nil, response)
 }
 
-// watchPeers lists the other servers of the system. Those that can watch subscribe to their request subject.
+// watchPeers lists the other servers of the system. Their subscriptions show their state: every connected server
+// subscribes to its VARZ requests, and a server that can watch also subscribes to its watch requests.
 func (s *System) watchPeers() (list []watch.Peer) {
 	peers := s.peers.list()
+	slices.SortFunc(peers, func(a, b Peer) int { return b.lastSeen.Compare(a.lastSeen) })
+	listed := make(map[[2]string]bool)
 	for _, x := range peers[:min(len(peers), maxListedPeers)] {
-		list = append(list, watch.Peer{ID: x.id, Name: x.Name, CanWatch: s.hasInterest(watch.RequestSubject(x.id))})
+		peer := watch.Peer{ID: x.id, Name: x.Name, CanWatch: s.account.HasSubscription([]byte(watch.RequestSubject(x.id)), "")}
+		peer.Offline = !peer.CanWatch && !s.hasInterest("$SYS.REQ.SERVER."+x.id+".VARZ")
+		// A server that has restarted after a crash is also known under its old id for a while. Leave that one out.
+		if name := [2]string{x.Name, x.Domain}; peer.CanWatch || !listed[name] {
+			list, listed[name] = append(list, peer), true
+		}
 	}
 	return list
 }

@@ -32,6 +32,7 @@ const (
 	SubjectTooLong                   // a mapping or transform made the subject too long
 	LinkLimit                        // the message is too large for another server, which would close the connection
 	StreamNoLeader                   // the stream that captures the subject has no leader
+	StreamUnconfirmed                // the stream could not finish committing the message, which may or may not be stored
 	reasonCount
 )
 
@@ -43,7 +44,7 @@ var reasonNames = [reasonCount]string{
 	UnknownAccount: "unknown_account", TraceDenied: "trace_denied", NoTraceSupport: "no_trace_support", Duplicate: "duplicate",
 	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
 	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
-	StreamNoLeader: "stream_no_leader",
+	StreamNoLeader: "stream_no_leader", StreamUnconfirmed: "stream_unconfirmed",
 }
 
 // String returns the reason's name, as shown in monitoring pages and metrics.
@@ -76,6 +77,7 @@ var reasonDescriptions = [reasonCount]string{
 	SubjectTooLong:     "a mapping or transform has made its subject too long",
 	LinkLimit:          "its payload or control line is more than another server accepts",
 	StreamNoLeader:     "the stream of its subject has no leader, or its only server is away",
+	StreamUnconfirmed:  "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",
 }
 
 // Explain returns the description of the reason with the given name, or "" if this version of midge has no such

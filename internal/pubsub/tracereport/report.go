@@ -25,7 +25,11 @@ type Report struct {
 	End          time.Time     `json:"end,omitzero"`      // time of the last event
 	Elapsed      time.Duration `json:"elapsed,omitempty"` // from this server's ingress to End
 	Drops        []string      `json:"drops,omitempty"`
-	TraceMessage []byte        `json:"-"` // not parsed on arrival, because a watch's filter discards most messages
+	Redact       []string      `json:"redact,omitempty"`       // the server's option trace.redact
+	Streams      []string      `json:"streams,omitempty"`      // the streams that handled the message on this server
+	WantStreams  []string      `json:"want_streams,omitempty"` // the streams that should handle the message on some server
+	TraceEnds    bool          `json:"trace_ends,omitempty"`   // the message went on to a server that will not report
+	TraceMessage []byte        `json:"-"`                      // not parsed on arrival, because a watch's filter discards most messages
 }
 
 // Exit is a copy of a message that left a domain over a link. [D-7]
@@ -42,6 +46,10 @@ type Exit struct {
 func (r *Report) Encode(limit int) ([]byte, error) {
 	cut := *r
 	line, err := json.Marshal(&cut)
+	if len(line) >= limit && len(cut.Redact) > 0 {
+		cut.Redact = []string{"*"} // shorter, and hides at least as much
+		line, err = json.Marshal(&cut)
+	}
 	for ; err == nil && len(line) >= limit && len(cut.Exits) > 0; line, err = json.Marshal(&cut) {
 		cut.Exits = cut.Exits[:len(cut.Exits)*3/4]
 	}

@@ -37,11 +37,19 @@ type Request struct {
 	// ID is chosen by the client. It consists of letters, digits, '-' and '_'.
 	ID string `json:"id"`
 	Spec
-	// Stop ends the watch. The Spec is then ignored.
+	// Stop ends the watch. The Spec is then ignored. A server with pending messages only stops matching new ones, so the
+	// client repeats the request until Status.Ended is set.
 	Stop bool `json:"stop,omitempty"`
 	// ListPeers asks the client's own server to fill in Status.Peers.
 	ListPeers bool `json:"list_peers,omitempty"`
 }
+
+// The reasons for which a watch ends.
+const (
+	EndStopped  = "stopped"
+	EndExpired  = "lease expired"
+	EndShutdown = "server shutdown"
+)
 
 // Status is the state of a watch on one server.
 type Status struct {
@@ -49,6 +57,9 @@ type Status struct {
 	// to stopping a watch that was not running.
 	Started time.Time `json:"started,omitzero"`
 	Stats
+	// Ended is the reason why the watch has ended, in which case Stats is final. A server that ends a watch by itself
+	// sends this status as a second response to the latest request.
+	Ended string `json:"ended,omitempty"`
 	// HasAccount is set if the server has loaded the watched account.
 	HasAccount bool `json:"has_account"`
 	// AccountKey is the account's public key. It is set only if the request wrongly used the name from the account's
@@ -63,6 +74,7 @@ type Peer struct {
 	ID       string `json:"id"`
 	Name     string `json:"name"`
 	CanWatch bool   `json:"can_watch"`
+	Offline  bool   `json:"offline,omitempty"` // the server was seen recently, but no link leads to it now
 }
 
 // ParseRequest decodes and validates a request. A missing rate becomes DefaultRate.

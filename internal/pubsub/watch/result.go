@@ -2,8 +2,10 @@ package watch
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -28,12 +30,20 @@ type Result struct {
 	Drops []string `json:"drops,omitempty"`
 	// Missing counts the servers that were sent the message and did not report in time.
 	Missing int `json:"missing,omitempty"`
-	// Failed is set if the message reached nobody, or was lost on the way to some receiver.
+	// Failed is set if the message reached nobody, was lost on the way to some receiver, or is unconfirmed.
 	Failed bool `json:"failed,omitempty"`
 
 	// Traces holds one trace message for each server, the entry server's first. Package trace/link joins them into a
 	// tree. Some may be left out to keep the result within max_payload.
 	Traces []json.RawMessage `json:"traces"`
+}
+
+// IsUnconfirmed reports whether the message's outcome is unknown: no receiver is known to have lost it, but a server
+// did not report, or a stream could not finish its commit.
+func (r *Result) IsUnconfirmed() bool {
+	unconfirmed := drops.StreamUnconfirmed.String()
+	isCertainLoss := func(reason string) bool { return reason != unconfirmed && drops.IsLoss(reason) }
+	return (r.Missing > 0 || slices.Contains(r.Drops, unconfirmed)) && !slices.ContainsFunc(r.Drops, isCertainLoss)
 }
 
 // AddTrace adds a server's trace message, unless it is empty or not valid JSON.

@@ -11,8 +11,12 @@ const (
 	MaxWatches  = 16   // leased watches on one server; standing watches are not counted
 )
 
-// ReportTimeout is how long the entry server waits for the other servers' reports about a message.
-const ReportTimeout = 3 * time.Second
+// The entry server waits ReportTimeout for the other servers' reports about a message. While the reports about other
+// messages arrive late, as they do after a burst, it waits up to MaxReportTimeout.
+const (
+	ReportTimeout    = 3 * time.Second
+	MaxReportTimeout = 30 * time.Second
+)
 
 // SampleSubject is the subject, in the system account, of the results of all standing watches. [D-26]
 const SampleSubject = "$SYS.TRACE.SAMPLE"
@@ -33,9 +37,10 @@ type Spec struct {
 	Slower time.Duration `json:"slower,omitempty"`
 }
 
-// Stats counts the messages that matched a watch on one server.
+// Stats counts the messages that matched a watch on one server. Each message is in exactly one count.
 type Stats struct {
 	Reported uint64 `json:"reported"`
 	Filtered uint64 `json:"filtered"` // discarded by Spec.Failed or Spec.Slower
 	Skipped  uint64 `json:"skipped"`  // left out because of Spec.Rate or a limit of the server
+	Pending  uint64 `json:"pending"`  // still waiting for a stream or for another server's report
 }

@@ -255,6 +255,9 @@ func (w *waterfall) eventStep(e *trace.Event) step {
 
 // storedPhrase describes what a stream did with the message.
 func (w *waterfall) storedPhrase(e *trace.Event) []phrasePart {
+	if e.Error == trace.CommitUnconfirmed {
+		return makePhrase("not confirmed by stream", e.Stream)
+	}
 	switch {
 	case e.Error != "":
 		return makePhrase("not stored in stream", e.Stream)

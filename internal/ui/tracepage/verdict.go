@@ -22,10 +22,12 @@ type verdict struct {
 
 // buildVerdict returns the verdict: how many clients and streams received the message, or why none did.
 func (w *waterfall) buildVerdict(r *Report) verdict {
-	clients, streams, lost := 0, 0, 0
+	clients, streams, lost, unconfirmed := 0, 0, 0, 0
 	var others []string // receivers that cannot be counted
 	for _, s := range w.steps {
 		switch {
+		case s.Fault != nil && s.Fault.Text == trace.CommitUnconfirmed:
+			unconfirmed++
 		case s.Fault != nil:
 			lost++
 		case s.Icon == "client" || s.Icon == "queue":
@@ -56,6 +58,10 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 	if lost > 0 {
 		v.Class = "partly"
 		v.Text += ", but not to " + formatCount(lost, "other", "others")
+	}
+	if unconfirmed > 0 {
+		v.Class = "partly"
+		v.Text += "; not confirmed by " + formatCount(unconfirmed, "stream", "streams")
 	}
 	v.Text += "."
 	if w.end > 0 {

@@ -100,6 +100,9 @@ func (rep *Replica) Follow(leader string) {
 		rep.streamTerm = 0
 		rep.hasFollowed.Store(true)
 		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
+		if leader == "" {
+			rep.Stream.Env.Account.SetHasLeaderlessStream(true) // the engine's periodic maintenance resets it
+		}
 		return rep.machine.Follow()
 	})
 }

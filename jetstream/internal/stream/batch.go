@@ -229,7 +229,8 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
-	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}, trace.Outcome{
+	ack := effect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
+	s.queueReply(p, &ack, trace.Outcome{
 		Subject: string(last.subject), StreamDetail: trace.StreamDetail{Seq: s.lastSeq},
 	})
 }

@@ -41,6 +41,20 @@ func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck) {
 	s.countDropped(events.StoreDropReason(r.Err), 1, r.Subject)
 }
 
+// recordFailedCommit records that the publishes which e would have acknowledged were not committed. They are counted in
+// the drop statistics, and a trace shows traceText as the stream's error.
+func (s *Stream) recordFailedCommit(e *effect, traceText string, why drops.Reason) {
+	e.traced.fail(traceText, why)
+	if e.numPublishes == 0 {
+		return
+	}
+	var subject []byte
+	if e.record != nil {
+		subject = e.record.Subject
+	}
+	s.countDropped(why, int64(e.numPublishes), subject)
+}
+
 // countEvicted records in the drop statistics the messages that the stream's limits removed to make space for recs. A
 // message that was replaced by a newer message on the same subject is not counted.
 func (s *Stream) countEvicted(recs []store.Record) {

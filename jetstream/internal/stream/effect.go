@@ -19,6 +19,7 @@ type effect struct {
 	kind  effectKind
 
 	// The fields below describe the result of a publish.
+	numPublishes int32  // number of published messages that count as dropped if the commit fails
 	seq          uint64 // the message's sequence; for effectRepublish, the previous sequence on its subject
 	counterValue string // the new value, on a counter stream
 	err          *api.Error
@@ -27,7 +28,7 @@ type effect struct {
 	traced       *tracedPublish // nil unless the message is traced
 
 	message *outgoingMessage // the message to send, for effectMessage
-	record  *store.Record    // the stored message, for effectRepublish
+	record  *store.Record    // the stored message, for effectRepublish and for the effectStored of a single publish
 	fn      func(err error)  // if not nil, called with the result of the commit
 }
 
@@ -203,8 +204,11 @@ func (s *Stream) handleCommitFailure(err error) {
 		case undone && full:
 			s.Env.Host.RecordRefusal(err)
 			e.kind, e.err = effectRefused, api.ErrInsufficientResources
-			e.traced.fail(traceError(e.err), drops.StreamLimits)
-		case undone || e.kind == effectEmpty:
+			s.recordFailedCommit(e, traceError(e.err), drops.StreamLimits)
+		case undone:
+			e.kind = effectNothing
+			s.recordFailedCommit(e, err.Error(), drops.StreamUnconfirmed)
+		case e.kind == effectEmpty:
 			e.kind = effectNothing
 			e.traced.fail(err.Error(), drops.StreamRefused)
 		case e.kind == effectRepublish || e.kind == effectMessage:

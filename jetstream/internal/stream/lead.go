@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // leaderState is the state that only a stream's leader has, apart from its subscriptions. All of it is derived from the
@@ -118,8 +119,13 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	for _, o := range s.waitingTurns {
 		for i := range o.effects {
 			e := &o.effects[i]
+			if e.kind == effectStored || e.kind == effectDuplicate {
+				// The entry may be in a Raft log already, in which case the next leader can still commit it.
+				s.recordFailedCommit(e, trace.CommitUnconfirmed, drops.StreamUnconfirmed)
+			} else if e.traced != nil && !e.traced.outcome.Deferred {
+				e.traced.fail(ErrNotLeader.Error(), drops.StreamNoLeader)
+			}
 			e.kind = effectNothing
-			e.traced.fail(ErrNotLeader.Error(), drops.StreamNoLeader)
 			s.finishEffect(e, ErrNotLeader)
 		}
 	}

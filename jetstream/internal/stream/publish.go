@@ -295,6 +295,9 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 		s.dedupe.setSeq(o.msgID, r.Seq)
 	}
 	e := effect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
+	if o.item != nil {
+		e.numPublishes, e.record = 1, r
+	}
 	if o.item != nil && o.item.traced != nil {
 		e.traced = o.item.traced
 		e.traced.outcome.Subject, e.traced.outcome.Seq = string(r.Subject), r.Seq

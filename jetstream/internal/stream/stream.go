@@ -349,6 +349,9 @@ func (s *Stream) handleItem(it *inboxItem) {
 			s.queueTraceOutcome(&incomingMessage{item: it}, o)
 		case !s.isLeading():
 			// The publish is dropped, and the client retries.
+			if it.traced == nil || !it.traced.recorder.Only() {
+				s.countDropped(drops.StreamNoLeader, 1, it.subject)
+			}
 			s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 		default:
 			s.processPublish(it)

@@ -2,8 +2,10 @@ package stream
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
@@ -14,6 +16,8 @@ import (
 type SubjectIndex struct {
 	// NewThrottle creates the throttle for a stream. The field is immutable.
 	NewThrottle func(account, stream string) *Throttle
+	// MayBeLedBy implements core.StreamInfo.MayBeLedBy for all streams. The field is immutable.
+	MayBeLedBy func(account, stream, server string) bool
 
 	mu       sync.RWMutex // guards the field below
 	accounts map[string]*accountIndex
@@ -28,7 +32,7 @@ type accountIndex struct {
 // indexEntry is a stream in the index.
 type indexEntry struct {
 	name     string
-	subjects []string // guarded by SubjectIndex.mu
+	info     atomic.Pointer[core.StreamInfo]
 	throttle *Throttle
 	// lacksLeader reports whether the stream is known to have no leader. The field is immutable.
 	lacksLeader func() bool
@@ -49,11 +53,14 @@ func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeade
 	e := a.byName[stream]
 	if e == nil {
 		e = &indexEntry{name: stream, throttle: x.NewThrottle(account, stream), lacksLeader: lacksLeader}
+	} else {
+		for _, subj := range e.info.Load().Subjects {
+			a.bySubject.Remove(subj, "", e)
+		}
 	}
-	for _, subj := range e.subjects {
-		a.bySubject.Remove(subj, "", e)
-	}
-	e.subjects = slices.Clone(subjects)
+	e.info.Store(&core.StreamInfo{
+		Name: stream, Subjects: slices.Clone(subjects), MayBeLedBy: func(server string) bool { return x.MayBeLedBy(account, stream, server) },
+	})
 	for _, subj := range subjects {
 		// Insert fails only for an invalid subject, which would match no message anyway.
 		_ = a.bySubject.Insert(subj, "", e)
@@ -85,6 +92,29 @@ func (x *SubjectIndex) find(account string, subject []byte) *indexEntry {
 		if found := a.bySubject.Match(subject).Plain; len(found) > 0 {
 			return found[0]
 		}
+	}
+	return nil
+}
+
+// Lookup implements core.Streams.
+func (x *SubjectIndex) Lookup(acc *core.Account, subject []byte) *core.StreamInfo {
+	if e := x.find(acc.Name(), subject); e != nil {
+		return e.info.Load()
+	}
+	return nil
+}
+
+// HasLeaderless reports whether any stream of the account is known to have no leader.
+func (x *SubjectIndex) HasLeaderless(account string) bool {
+	// lacksLeader takes other locks, so call it without holding x.mu.
+	return slices.ContainsFunc(x.listEntries(account), func(e *indexEntry) bool { return e.lacksLeader() })
+}
+
+func (x *SubjectIndex) listEntries(account string) []*indexEntry {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if a := x.accounts[account]; a != nil {
+		return slices.AppendSeq(make([]*indexEntry, 0, len(a.byName)), maps.Values(a.byName))
 	}
 	return nil
 }

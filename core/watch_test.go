@@ -1,0 +1,128 @@
+package core
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/tracereport"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+func (b *entryBench) watchFailures(rate int) *Watch {
+	return b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: "*", Rate: rate, Failed: true}, Dest: "out"})
+}
+
+// forwardWatched publishes n messages that go over the route, and returns their marks.
+func (b *entryBench) forwardWatched(n int) (marks []traceMark) {
+	for range n {
+		b.client.receive("far", "")
+		k, _ := b.takeMark(watchMarkPrefix)
+		marks = append(marks, k)
+	}
+	return marks
+}
+
+func expectStats(t *testing.T, w *Watch, want watch.Stats) {
+	t.Helper()
+	synctest.Wait()
+	if got := w.Stats(); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// Messages stay pending while another server works through a backlog of reports, up to a limit. [D-23]
+func TestWatchWaitsForBackloggedReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		w := b.watchFailures(10)
+		for _, k := range b.forwardWatched(15)[:14] {
+			advanceClock(2 * time.Second)
+			b.report(k, tracereport.Report{Hop: k.hop, Receivers: 1})
+		}
+		expectStats(t, w, watch.Stats{Filtered: 14, Pending: 1})
+		advanceClock(2 * time.Second)
+		expectStats(t, w, watch.Stats{Filtered: 14, Reported: 1})
+	})
+}
+
+// [D-23]
+func TestUnconfirmedResultsLeaveRateForLosses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		w := b.watchFailures(4)
+		b.forwardWatched(10)
+		advanceClock(watch.ReportTimeout)
+		expectStats(t, w, watch.Stats{Reported: 2, Skipped: 8})
+		b.client.receive("nobody", "")
+		expectStats(t, w, watch.Stats{Reported: 3, Skipped: 8})
+	})
+}
+
+// A report for which the entry server has no memory does not make its message a failure.
+func TestDiscardedReportIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		w := b.watchFailures(4)
+		k := b.forwardWatched(1)[0]
+		b.broker.watchReports.maxBytes = 0
+		b.report(k, tracereport.Report{Hop: k.hop, Receivers: 1})
+		advanceClock(watch.ReportTimeout)
+		expectStats(t, w, watch.Stats{Skipped: 1})
+	})
+}
+
+// streamOnFar is an index with the one stream S, which any server may lead.
+type streamOnFar struct{ Streams }
+
+func (streamOnFar) Lookup(*Account, []byte) *StreamInfo {
+	return &StreamInfo{Name: "S", Subjects: []string{"far"}, MayBeLedBy: func(string) bool { return true }}
+}
+
+// During an election, only the reports show whether a route's subscription was the stream's or a client's. [D-23]
+func TestWatchNoticesMissedStreamInReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		b.broker.SetStreams(streamOnFar{})
+		w := b.watchFailures(10)
+		for _, r := range []tracereport.Report{{Streams: []string{"S"}}, {TraceEnds: true}, {Streams: []string{"OTHER"}}} {
+			k := b.forwardWatched(1)[0]
+			r.Hop, r.Receivers = k.hop, 1
+			b.report(k, r)
+		}
+		expectStats(t, w, watch.Stats{Filtered: 2, Reported: 1})
+		var lost watch.Result
+		if b.takePublished(&lost); !slices.Equal(lost.Drops, []string{"stream_no_leader"}) {
+			t.Errorf("%+v", lost)
+		}
+	})
+}
+
+// A server whose trace message was left out of its report still decides which headers are redacted. [D-12]
+func TestWatchRedactsForServerWithoutTrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		b.watchFailures(1)
+		b.client.receive("far", "NATS/1.0\r\nX-Key: secret\r\nOther: public\r\n\r\n")
+		k, _ := b.takeMark(watchMarkPrefix)
+		b.report(k, tracereport.Report{Hop: k.hop, Redact: []string{"x-*"}})
+		if result := <-b.published; bytes.Contains(result, []byte("secret")) || !bytes.Contains(result, []byte("public")) {
+			t.Errorf("%s", result)
+		}
+	})
+}
+
+// Another server's results and events are not drops if their subscriber has just left.
+func TestForwardedServerEventsAreNoDrops(t *testing.T) {
+	b := newEntryBench(t)
+	route := b.join(KindRoute, "SYS")
+	for _, subj := range []string{watch.SampleSubject, watch.ResultPrefix + "w", "$SYS.SERVER.N.STATSZ", "$SYS.ACCOUNT.A.CONNECT", "counted"} {
+		route.receive(subj, "")
+	}
+	counts := make(map[string]int64)
+	if route.Account().Drops().AddCountsTo(counts); counts["no_interest"] != 1 {
+		t.Errorf("dropped %v, want one message", counts)
+	}
+}

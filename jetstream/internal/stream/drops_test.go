@@ -1,0 +1,62 @@
+package stream
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+func newUnlimitedBench(t *testing.T) *bench {
+	return newBench(t, &api.StreamConfig{
+		Name: "S", Subjects: []string{"a"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, MaxMsgsPerSubject: -1,
+	})
+}
+
+func (b *bench) expectDropped(t *testing.T, why drops.Reason, want int64) {
+	t.Helper()
+	counts := make(map[string]int64)
+	if l := b.account.Drops(); l != nil {
+		l.AddCountsTo(counts)
+	}
+	if counts[why.String()] != want {
+		t.Errorf("dropped %v, want %d for %v", counts, want, why)
+	}
+}
+
+// When a leader steps down, the messages that it has proposed may still be committed. Those in its inbox are lost. [D-23]
+func TestStepDownLeavesProposedMessagesUnconfirmed(t *testing.T) {
+	b := newUnlimitedBench(t)
+	defer b.stop()
+	b.replicate(t)
+	old := b.stream
+	b.publish("a", "", "", "untraced")
+	r := b.publishTraced("", "")
+	b.publish("a", "", "", "queued")
+	if err := b.stepDownAndElect(true); err != nil {
+		t.Fatal(err)
+	}
+	old.input = old.inbox.takeAll(old.reusableInput())
+	old.runTurn()
+	if got := r.Summarize().StreamDrops; !slices.Equal(got, []string{"stream_unconfirmed"}) {
+		t.Errorf("the trace has the drops %v", got)
+	}
+	b.expectDropped(t, drops.StreamUnconfirmed, 2)
+	b.expectDropped(t, drops.StreamNoLeader, 1)
+}
+
+func TestFailedCommitCountsItsPublishes(t *testing.T) {
+	for why, err := range map[drops.Reason]error{drops.StreamLimits: store.ErrFull, drops.StreamUnconfirmed: errors.New("I/O error")} {
+		b := newUnlimitedBench(t)
+		for range 3 {
+			b.stream.processPublish(&inboxItem{subject: []byte("a")})
+		}
+		b.stream.appendAccepted()
+		b.stream.handleCommitFailure(err)
+		b.expectDropped(t, why, 3)
+		b.stop()
+	}
+}
