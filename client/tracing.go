@@ -52,12 +52,12 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 		return
 	}
 	acc := c.conn.Account()
-	c.conn.Publisher().DropTooLarge(acc, p.Subject)
-	if len(p.Wire) == 0 || !trace.Wanted(p.Wire, acc.Tracing() != nil) {
-		return
+	h, traced := trace.Scan(p.Wire)
+	traced = traced && h.OriginAccount == "" && trace.Wanted(p.Wire, acc.Tracing() != nil)
+	if !traced || !h.Only { // a trace-only message was never meant to be delivered
+		c.conn.Publisher().DropTooLarge(acc, p.Subject)
 	}
-	h, ok := trace.Scan(p.Wire)
-	if !ok || h.OriginAccount != "" {
+	if !traced {
 		return
 	}
 	if t := acc.Tracing(); h.External {

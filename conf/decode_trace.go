@@ -33,7 +33,7 @@ var traceFields = optionDecoders[Options]{
 	"insiders": func(d *decoder, o *Options, f *field) {
 		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.checkedStrings(f, checkInsider), Pos(f.Pos)
 	},
-	"redact": func(d *decoder, o *Options, f *field) { o.MsgTrace.Redact = d.checkedStrings(f, checkRedactedHeader) },
+	"redact": decodeRedactedHeaders,
 	"sample": decodeTraceSamples,
 	"jetstream": func(d *decoder, o *Options, f *field) {
 		switch v := f.Node.Value.(type) {
@@ -49,6 +49,16 @@ var traceFields = optionDecoders[Options]{
 		}
 		d.fail(f.Pos, "Expected 'lifecycle' or 'stored' for how messages in streams are traced")
 	},
+}
+
+// decodeRedactedHeaders decodes the redact option, and warns about entries that have no effect. [D-12]
+func decodeRedactedHeaders(d *decoder, o *Options, f *field) {
+	o.MsgTrace.Redact = d.checkedStrings(f, checkRedactedHeader)
+	for _, pattern := range o.MsgTrace.Redact {
+		if trace.IsNeverRedacted(strings.TrimSuffix(pattern, "*")) {
+			d.warn(f.Pos, "%q is never redacted, because traces cannot be assembled without it: remove it from redact", pattern)
+		}
+	}
 }
 
 // decodeTraceView decodes the view of the server or of an account. [D-2]

@@ -47,8 +47,8 @@ type Account struct {
 	importMu       sync.Mutex // guards the field below; taken before interestMu
 	serviceImports []*ServiceImport
 
-	handlersMu        sync.Mutex                 // guards the field below; taken before any interestMu
-	importingHandlers map[*Subscription]struct{} // internal subscriptions that also receive from stream imports
+	handlersMu        sync.Mutex               // guards the field below; taken before any interestMu
+	importingHandlers map[*Subscription]string // internal subscriptions that also receive from stream imports, each with its JetStream stream's name or ""
 
 	remoteQueueMembers atomic.Int64        // number of queue group members on other servers
 	singleResponseSubs atomic.Int64        // number of subscriptions to the reply subject of one particular service request

@@ -72,11 +72,35 @@ func (a *Account) HandleWithImports(subject, queue string, h MsgHandler, opts ..
 	a.handlersMu.Lock()
 	defer a.handlersMu.Unlock()
 	if a.importingHandlers == nil {
-		a.importingHandlers = make(map[*Subscription]struct{})
+		a.importingHandlers = make(map[*Subscription]string)
 	}
-	a.importingHandlers[s] = struct{}{}
+	a.importingHandlers[s] = ""
 	a.addHandlerShadowSubs(s)
 	return s, nil
+}
+
+// HandleForStream is like HandleWithImports, for the subscription through which the named stream receives messages. The
+// handler also gets trace-only messages.
+func (a *Account) HandleForStream(stream, subject string, h MsgHandler) (*Subscription, error) {
+	s, err := a.HandleWithImports(subject, "", h, WithTraceOnly)
+	if err != nil {
+		return nil, err
+	}
+	a.handlersMu.Lock()
+	defer a.handlersMu.Unlock()
+	a.importingHandlers[s] = stream
+	return s, nil
+}
+
+// Stream returns the account and name of the stream that receives messages through s. The name is "" unless s comes from
+// HandleForStream, directly or through a stream import.
+func (s *Subscription) Stream() (acc *Account, name string) {
+	if s.original != nil {
+		s = s.original
+	}
+	s.acc.handlersMu.Lock()
+	defer s.acc.handlersMu.Unlock()
+	return s.acc, s.acc.importingHandlers[s]
 }
 
 // removeHandlerShadowSubs removes the copies (shadows) of the internal subscription s from the exporting accounts.

@@ -13,6 +13,9 @@ const Redacted = "[redacted]"
 // neverRedacted lists the headers that collectors need to assemble a trace.
 var neverRedacted = []string{"Nats-Trace-*", "Midge-Trace-*", TraceparentHeader}
 
+// IsNeverRedacted reports whether the named header stays visible in traces even if it is listed for redaction. [D-12]
+func IsNeverRedacted(name string) bool { return matchesHeader(neverRedacted, name) }
+
 // Redact hides the values of the named headers from the trace message. Names match in any case, and a name that ends
 // in * is a prefix. [D-12]
 func (h *Headers) Redact(names []string) {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -75,7 +76,7 @@ func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string
 }
 
 // applyTimeoutVariable makes NATS_TIMEOUT the default of --timeout, for a command that has the connection flags.
-func (p *program) applyTimeoutVariable(c *cobra.Command, _ []string) error {
+func (p *program) applyTimeoutVariable(c *cobra.Command) error {
 	value, f := p.getenv("NATS_TIMEOUT"), c.Flags().Lookup("timeout")
 	if value == "" || f == nil || f.Changed || c.Flags().Lookup("context") == nil {
 		return nil
@@ -84,6 +85,25 @@ func (p *program) applyTimeoutVariable(c *cobra.Command, _ []string) error {
 		return remedy.With(fmt.Errorf("NATS_TIMEOUT: %q is not a duration", value), "write it with a unit, such as 5s")
 	}
 	return nil
+}
+
+// checkDurations rejects negative durations and a zero --timeout, for a command that has the connection flags. It skips
+// midge trace export, which checks its own flags and has a different exit status for bad ones.
+func checkDurations(c *cobra.Command) (err error) {
+	flags := c.Flags()
+	if flags.Lookup("context") == nil || c.Name() == "export" {
+		return nil
+	}
+	flags.VisitAll(func(f *pflag.Flag) {
+		switch d, typeErr := flags.GetDuration(f.Name); {
+		case typeErr != nil:
+		case d <= 0 && f.Name == "timeout":
+			err = remedy.With(fmt.Errorf("--timeout must be positive, got %v", d), "set --timeout or NATS_TIMEOUT to a time such as 5s")
+		case d < 0:
+			err = fmt.Errorf("--%s must not be negative, got %v", f.Name, d)
+		}
+	})
+	return err
 }
 
 // resolve fills in unset settings from the nats CLI context. If credentials were given as flags, it first discards keys
@@ -104,11 +124,23 @@ func (c *connectFlags) resolve() error {
 	return c.applyContext()
 }
 
-// systemUserAdvice explains how to connect as a user of the system account.
-const systemUserAdvice = `connect as a user of the system account, with --user and --password.
+// systemUserAdvice explains how to connect as a user of the system account, in the way that nc's server expects.
+func systemUserAdvice(nc *nats.Conn) string {
+	if nc.Opts.UserJWT != nil {
+		return `connect as a user of the system account, with --creds FILE.
+That is the account that the operator JWT or system_account names. If it is SYS and has the user sys:
+  nsc generate creds --account SYS --name sys >sys.creds`
+	}
+	return `connect as a user of the system account, with --user and --password.
 That is the account that system_account names in the configuration, or $SYS if there is no such option.
 If it has no user, write in the accounts block, with the account's name for NAME:
   NAME { users: [ { user: admin, password: "a secret" } ] }`
+}
+
+// errConnectionLost returns the error for a connection that the command did not close itself.
+func errConnectionLost(nc *nats.Conn) error {
+	return fmt.Errorf("the connection to the server was lost: %w", cmp.Or(nc.LastError(), nats.ErrConnectionClosed))
+}
 
 // unknownAuthorityAdvice explains how to trust a server's certificate.
 const unknownAuthorityAdvice = "give the authority that signed the server's certificate: --tlscacert FILE"
@@ -183,6 +215,8 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 	if err != nil {
 		return nil, err
 	}
+	var certRequested atomic.Bool
+	o = append(o, c.detectCertificateRequest(&certRequested))
 	nc, err := nats.Connect(c.server, append(o, more...)...)
 	if errors.Is(err, nats.ErrAuthorization) && c.flags != nil && c.user != "" && c.password == "" && c.token == "" {
 		// Retry with the user name as a token, because the nats CLI accepts a token in --user.
@@ -190,13 +224,21 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 		nc, err = nats.Connect(c.server, slices.Concat(o, more, []nats.Option{nats.UserInfo("", ""), nats.Token(c.token)})...)
 	}
 	if err != nil {
-		return nil, c.addAdvice(err)
+		return nil, c.addAdvice(err, certRequested.Load())
+	}
+	// After its first PONG, a server sends another INFO with the user's payload limit and account. A second round trip
+	// ensures that nats.go has read it.
+	if err := nc.FlushTimeout(cmp.Or(timeout, nats.DefaultTimeout)); err != nil {
+		err = cmp.Or(nc.LastError(), err)
+		nc.Close()
+		return nil, c.addAdvice(err, false)
 	}
 	return nc, nil
 }
 
 // addAdvice wraps the error of a failed connection attempt, adding advice for the common causes.
-func (c *connectFlags) addAdvice(err error) error {
+// certRequested says whether the server asked for a client certificate.
+func (c *connectFlags) addAdvice(err error, certRequested bool) error {
 	// A URL parse error quotes the whole URL, including the password, so it is replaced.
 	if _, ok := errors.AsType[*url.Error](err); ok {
 		err = errors.New("not a valid url: it looks like nats://user:password@host:4222, with the password percent-encoded")
@@ -207,6 +249,13 @@ func (c *connectFlags) addAdvice(err error) error {
 	}
 	var dial *net.OpError
 	switch {
+	case certRequested && isTransportError(err) && c.tlsCert == "":
+		return remedy.With(failed, "the server requires a client certificate: add --tlscert FILE and --tlskey FILE")
+	case certRequested && isTransportError(err):
+		return remedy.With(failed, "the server did not accept the client certificate %q; the server's log says why", c.tlsCert)
+	case certRequested && errors.Is(err, nats.ErrAuthorization):
+		return remedy.With(failed, "give the user's credentials: --user and --password, --token, --creds or --nkey;\n"+
+			"if the server has verify_and_map, the certificate in --tlscert must name one of its users")
 	case errors.Is(err, nats.ErrNoServers), errors.As(err, &dial):
 		return remedy.With(failed, "is a server running there? Name another one with --server, such as --server nats://10.0.0.5:4222")
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
@@ -260,7 +309,7 @@ func gatherResponses(nc *nats.Conn, subject string, request []byte, timeout, max
 		case errors.Is(err, nats.ErrTimeout) && responded:
 			return nil
 		case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrTimeout):
-			return remedy.With(fmt.Errorf("no server responds on %q", subject), "is it midge? If so, %s", systemUserAdvice)
+			return remedy.With(fmt.Errorf("no server responds on %q", subject), "is it midge? If so, %s", systemUserAdvice(nc))
 		case err != nil:
 			return err
 		}

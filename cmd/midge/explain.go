@@ -22,6 +22,7 @@ type explainFlags struct {
 	config   string // path of the configuration file; if empty, a running server is queried
 	json     bool
 	timeout  time.Duration
+	forTrace bool // the request comes from midge trace --explain, which has different flags
 }
 
 func (p *program) explainCommand() *cobra.Command {
@@ -110,6 +111,12 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 		return nil, err
 	}
 	defer nc.Close()
+	// A request that nobody receives would show up as a drop in the very account that is being traced. midge explain
+	// sends its request regardless, because an account may import the service.
+	if f.forTrace && !nc.IsSystemAccount() {
+		return nil, remedy.With(errors.New("--explain: the URL names no user of a midge server's system account"),
+			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration")
+	}
 	request, err := json.Marshal(f.question)
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
@@ -119,8 +126,7 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+".EXPLAIN", request)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, context.DeadlineExceeded):
-		return nil, remedy.With(errors.New("the server does not respond"),
-			"is it midge? If not, use -c FILE to read a configuration instead. If so, %s", systemUserAdvice)
+		return nil, f.errNoResponse(nc)
 	case err != nil:
 		return nil, fmt.Errorf("ask the server: %w", err)
 	}
@@ -140,4 +146,19 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 		return nil, errors.New("the server's response is empty")
 	}
 	return response.Data, nil
+}
+
+// errNoResponse returns the error for an EXPLAIN request on nc that got no response.
+func (f *explainFlags) errNoResponse(nc *nats.Conn) error {
+	err, flag := errors.New("the server does not respond"), "-c"
+	if f.forTrace {
+		flag = "--explain"
+	}
+	if !nc.IsSystemAccount() {
+		return remedy.With(err, "%s\nOr use %s FILE to read a configuration instead.", systemUserAdvice(nc), flag)
+	}
+	if denied := nc.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
+		return remedy.With(denied, "the user must be allowed to publish to $SYS.REQ.SERVER.*.EXPLAIN, and to subscribe to its inbox")
+	}
+	return remedy.With(err, "is it midge? If not, use %s FILE to read a configuration instead", flag)
 }

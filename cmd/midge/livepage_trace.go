@@ -33,6 +33,9 @@ var errHasSideEffects = errors.New("subjects below $JS. and $SYS. are not traced
 // errNoTraceView is the error for a user whose trace view is "none", and who therefore gets no traces. [D-10]
 var errNoTraceView = errors.New(`this user's trace view is "none": only the insiders in the server's trace block get a trace`)
 
+// errNeedsCertificate is the error for a server that admits only clients with a TLS certificate.
+var errNeedsCertificate = errors.New("this server requires a client certificate, which the page cannot present: use midge trace with --tlscert and --tlskey")
+
 // trace returns the path that a message would take, and the configuration rules that determine that path.
 func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracepage.Report, error) {
 	request, err := new(traceFlags).request([]string{q.Subject})
@@ -45,6 +48,9 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 		return nil, err
 	}
 	defer nc.Close()
+	if err := nc.FlushTimeout(pageTraceTimeout); err != nil { // waits for the INFO that has the user's payload limit
+		return nil, err
+	}
 	id, err := nc.GetClientID()
 	if err != nil {
 		return nil, fmt.Errorf("id of the tracing connection: %w", err)
@@ -92,6 +98,15 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 
 // connect connects within the process. It uses only the credentials in q, never those of the server's environment.
 func (t pageTracer) connect(q livepage.TraceRequest, refusals chan<- error) (*nats.Conn, error) {
+	// An in-process connection skips TLS. Without this check, a visitor of the page could act as a client without the
+	// certificate that the server requires. A reload can change that requirement, so it is checked for each request.
+	varz, err := t.server.Varz(nil)
+	if err != nil {
+		return nil, err
+	}
+	if varz.TLSRequired && varz.TLSVerify {
+		return nil, errNeedsCertificate
+	}
 	login := nats.UserInfo(q.User, q.Password)
 	switch {
 	case q.Credentials != "":

@@ -35,7 +35,12 @@ func (p *program) rootCommand() *cobra.Command {
 		Args:          cobra.ArbitraryArgs,
 		Version:       version,
 
-		PersistentPreRunE: p.applyTimeoutVariable,
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
+			if err := p.applyTimeoutVariable(c); err != nil {
+				return err
+			}
+			return checkDurations(c)
+		},
 	}
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)

@@ -129,11 +129,7 @@ func (f *traceFlags) connectTracer(r tracer.Request, more ...nats.Option) (*trac
 	}
 	nc, err := f.connect.connect("midge trace", f.timeout, append(more,
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { report(err) }),
-		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
-			if err != nil {
-				report(fmt.Errorf("connection lost: %w", err))
-			}
-		}))...)
+		nats.ClosedHandler(func(nc *nats.Conn) { report(errConnectionLost(nc)) }))...)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
@@ -23,7 +25,8 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	if f.explain == "" {
 		return nil, nil
 	}
-	ask := &explainFlags{timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.userName(), Size: int64(len(r.Payload))}}
+	size := (&nats.Msg{Header: r.Header, Data: r.Payload}).Size()
+	ask := &explainFlags{forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.userName(), Size: int64(size)}}
 	fetch, account := ask.explainFromConfig, f.connect.jwtAccount
 	if s != nil {
 		account = cmp.Or(s.Collector.Root().Message.Ingress().Account, account)
@@ -40,10 +43,37 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 		ask.question.Account = cmp.Or(account, conf.GlobalAccount)
 	}
 	why, err := fetch()
-	if err != nil && ask.config != "" && f.connect.jwtAccount != "" {
-		err = remedy.With(err, "in operator mode the rules are in JWTs, not in the file: use midge explain --account with a user of the system account")
+	switch {
+	case err != nil && f.connect.jwtAccount != "":
+		return nil, replaceAdvice(err, "in operator mode the rules are in JWTs. Ask the server, with the credentials of a user of the system account:\n"+
+			"  midge explain SUBJECT --account "+f.connect.jwtAccount+" --creds FILE")
+	case errors.Is(err, nats.ErrAuthorization):
+		return nil, replaceAdvice(err, "put a user of the system account into the URL: --explain nats://USER:PASSWORD@HOST:PORT")
+	case errors.Is(err, nats.ErrNoServers):
+		return nil, replaceAdvice(err, "is a server running there? Check the URL given with --explain")
+	case err == nil && s != nil && ask.config != "":
+		for _, name := range acceptingStreams(s) {
+			why.AddStream(name)
+		}
 	}
 	return why, err
+}
+
+// replaceAdvice returns an error with the text of err, and the given advice in place of any that err has.
+func replaceAdvice(err error, advice string) error {
+	return remedy.With(errors.New(err.Error()), "%s", advice)
+}
+
+// acceptingStreams returns the names of the streams that, according to its trace, did not reject or discard msg.
+func acceptingStreams(msg *tracer.Message) (names []string) {
+	msg.Collector.Root().Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			if e := &n.Message.Events[i]; e.Type == trace.JetStreamType && e.Error == "" && !e.NoInterest {
+				names = append(names, e.Stream)
+			}
+		}
+	})
+	return names
 }
 
 // explainWithoutTrace prints the output of --explain after the trace itself has failed, and returns the trace's error.

@@ -179,7 +179,8 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	nc, err := f.connectWithReconnect(log)
+	closed := make(chan struct{})
+	nc, err := f.connectWithReconnect(log, closed)
 	if err != nil {
 		return err
 	}
@@ -206,8 +207,12 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	}
 	defer source.stop()
 	fmt.Fprintf(p.stderr, "Trace messages of %s go to %s until Ctrl-C\n", source, settings.Address())
-	<-ctx.Done()
-	return nil
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-closed:
+		return errConnectionLost(nc)
+	}
 }
 
 // lineLog is a logger that prints each log message as one line on stderr. [O-44]

@@ -38,14 +38,18 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 		}
 		return writeErr != nil
 	}
-	if err := t.Follow(f.follow, show); err != nil {
-		return err
+	if err := t.Follow(f.follow, f.timeout, show); err != nil {
+		return remedy.With(err, "the message was published, but its later events are not shown")
 	}
 	if writeErr != nil {
 		return writeErr
 	}
-	if shown == 0 && !f.json {
-		fmt.Fprintln(p.stdout, "none; the stream's server has to be midge with trace { jetstream: lifecycle }")
+	switch {
+	case shown > 0 || f.json:
+	case len(acceptingStreams(msg)) == 0:
+		fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
+	default:
+		fmt.Fprintln(p.stdout, "none; either nothing happened to the message, or the stream's server is not midge with trace { jetstream: lifecycle }")
 	}
 	return nil
 }

@@ -48,11 +48,13 @@ type traceSource struct {
 // String returns the subjects or the stream that s reads from, for use in log messages.
 func (s *traceSource) String() string { return s.name }
 
-// connectWithReconnect connects to a server, and reconnects whenever the connection is lost.
-func (f *exportFlags) connectWithReconnect(log *lineLog) (*nats.Conn, error) {
+// connectWithReconnect connects to a server, and reconnects whenever the connection is lost. It closes the channel when
+// the connection ends for good, for example because the server no longer accepts the user.
+func (f *exportFlags) connectWithReconnect(log *lineLog, closed chan<- struct{}) (*nats.Conn, error) {
 	return f.connect.connect("midge trace export", f.timeout,
 		func(o *nats.Options) error { o.AllowReconnect = true; return nil },
 		nats.MaxReconnects(-1),
+		nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
 				log.Warnf("The connection to the server is lost: %v", err)

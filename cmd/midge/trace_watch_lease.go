@@ -99,6 +99,9 @@ func (f *watchFlags) connectWatch(request watch.Request, log *lineLog) (*watchLe
 
 // start starts the watch. It waits for all known servers to respond, and warns about each server that does not.
 func (l *watchLease) start(ctx context.Context) error {
+	if err := l.checkPayloadLimit(); err != nil {
+		return err
+	}
 	l.inbox = l.nc.NewInbox() + "."
 	if _, err := l.nc.ChanSubscribe(l.inbox+"*", l.responses); err != nil {
 		return err
@@ -113,6 +116,18 @@ func (l *watchLease) start(ctx context.Context) error {
 	l.reportAbsentPeers()
 	l.running = true
 	return l.checkAccount()
+}
+
+// checkPayloadLimit returns an error if the user's max_payload is too small for the requests that control the watch.
+func (l *watchLease) checkPayloadLimit() error {
+	largest := l.request
+	largest.ListPeers, largest.Stop = true, true
+	body, err := json.Marshal(largest)
+	if limit := l.nc.MaxPayload(); int64(len(body)) > limit {
+		return remedy.With(fmt.Errorf("the watch request of %d bytes exceeds this user's max_payload of %d bytes", len(body), limit),
+			"raise the payload limit of the user or of its account, or connect as another user of the system account")
+	}
+	return err
 }
 
 // startOnOwnServer starts the watch on the server that the command is connected to. If that server cannot watch, it
@@ -130,7 +145,7 @@ func (l *watchLease) startOnOwnServer(ctx context.Context) error {
 		// Every NATS server answers this request, but only in the system account.
 		name := link.ShortName(l.nc.ConnectedServerName())
 		if _, err := l.nc.Request("$SYS.REQ.SERVER."+l.nc.ConnectedServerId()+".VARZ", nil, l.timeout); err != nil {
-			return remedy.With(fmt.Errorf("server %q offers no watches to this user", name), "%s", systemUserAdvice)
+			return remedy.With(fmt.Errorf("server %q offers no watches to this user", name), "%s", systemUserAdvice(l.nc))
 		}
 		// The connection may know its first server under two addresses, and shuffles the list when it grows.
 		if known := len(l.nc.Servers()); known == 1 || attempt > 2*known {
@@ -260,18 +275,18 @@ func (l *watchLease) handleResponse(m *nats.Msg) error {
 	}
 	refusal := r.Error.Description
 	if refusal != "" && !l.running && r.Server.ID == l.nc.ConnectedServerId() {
-		return watchRefusal(link.ShortName(r.Server.Name), r.Error.Code, refusal)
+		return l.errRefused(link.ShortName(r.Server.Name), r.Error.Code, refusal)
 	}
 	l.updateServer(&r, m.Subject == l.inbox+"stop")
 	return nil
 }
 
-// watchRefusal returns the error for a server's refusal to start a watch.
-func watchRefusal(server string, code int, description string) error {
+// errRefused returns the error for a server's refusal to start a watch.
+func (l *watchLease) errRefused(server string, code int, description string) error {
 	err := fmt.Errorf("server %q refuses the watch: %s", server, displayText(description))
 	switch code {
 	case http.StatusForbidden:
-		return remedy.With(err, "%s", systemUserAdvice)
+		return remedy.With(err, "%s", systemUserAdvice(l.nc))
 	case http.StatusTooManyRequests:
 		return remedy.With(err, "stop one of them first; the server's log says who started each")
 	}

@@ -26,7 +26,7 @@ const failedEdgeFormat = "-. %s .-x"
 // shapes and streams as cylinders. Each link between servers shows its kind, hop id and travel time. The only
 // possible errors are write errors from w.
 func Mermaid(w io.Writer, root *link.Node) error {
-	c := &chart{}
+	c := &chart{traceOnly: isTraceOnly(root)}
 	c.WriteString("flowchart LR\n")
 	in := root.Message.Ingress()
 	publisher := c.writeShape("([%s])", connLabel(in.Name, "client", in.CID))
@@ -38,7 +38,8 @@ func Mermaid(w io.Writer, root *link.Node) error {
 // chart accumulates the text of a Mermaid diagram. It counts the shapes to give each a unique name.
 type chart struct {
 	strings.Builder
-	shapeCount int // number of shapes written so far
+	shapeCount int  // number of shapes written so far
+	traceOnly  bool // the message was not delivered or stored
 }
 
 // writeShape writes a flowchart node with the given shape format and label, and returns the node's generated name.
@@ -72,7 +73,7 @@ func (c *chart) writeServer(n *link.Node) string {
 		e := &m.Events[i]
 		switch e.Type {
 		case trace.JetStreamType:
-			c.writeLink(me, c.writeShape("[(%s)]", escapeLabel("stream "+e.Stream)), "-->", streamAction(e), e.Error)
+			c.writeLink(me, c.writeShape("[(%s)]", escapeLabel("stream "+e.Stream)), "-->", streamAction(e, c.traceOnly), e.Error)
 		case trace.EgressType:
 			if !isDeliveryInDomain(n, e) {
 				c.writeEgress(n, me, e)

@@ -94,7 +94,7 @@ func (p *textWriter) writeSummary(root *link.Node) {
 		p.writeTimings(&t)
 	}
 	p.WriteString("\nEgress count: " + t.formatEgressCounts() + "\n")
-	if isTraceOnly(root) {
+	if p.traceOnly {
 		p.WriteString("Trace only: nothing was delivered or stored\n")
 	}
 	if len(t.streams) > 1 {

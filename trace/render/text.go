@@ -56,7 +56,7 @@ func styleOf(k trace.Kind) kindStyle {
 // ingress, mapping, service imports, stream exports, streams and egresses. A legend, the number of egresses per kind
 // and any warnings follow. The only possible errors are write errors from w.
 func Text(w io.Writer, root *link.Node, o Options) error {
-	p := &textWriter{Options: o}
+	p := &textWriter{Options: o, traceOnly: isTraceOnly(root)}
 	p.writeNode(root, 0)
 	p.WriteString("\n" + Legend + "\n")
 	p.writeSummary(root)
@@ -66,7 +66,7 @@ func Text(w io.Writer, root *link.Node, o Options) error {
 
 // Tree is like [Text], but writes only the servers and their events, without the legend and the totals.
 func Tree(w io.Writer, root *link.Node, o Options) error {
-	p := &textWriter{Options: o}
+	p := &textWriter{Options: o, traceOnly: isTraceOnly(root)}
 	p.writeNode(root, 0)
 	_, err := io.WriteString(w, p.String())
 	return err
@@ -76,6 +76,7 @@ func Tree(w io.Writer, root *link.Node, o Options) error {
 type textWriter struct {
 	strings.Builder
 	Options
+	traceOnly bool // the message was not delivered or stored
 }
 
 // writeNode writes the server n and all servers downstream of it.
@@ -148,7 +149,7 @@ func (p *textWriter) writeStream(n *link.Node, e *trace.Event, depth int) {
 		mark = "--X"
 	}
 	p.startLine(n, e, depth, mark, "JetStream")
-	p.writeField("action", streamAction(e))
+	p.writeField("action", streamAction(e, p.traceOnly))
 	p.writeField("stream", e.Stream)
 	p.writeField("subject", e.StoredSubject)
 	p.writeField("error", e.Error)
@@ -177,8 +178,9 @@ func (p *textWriter) writeStreamDetail(d *trace.StreamDetail) {
 	p.writeField("replicas", strings.Join(d.Replicas.List(), ", "))
 }
 
-// streamAction describes what a stream did with the message. It returns "" if the stream reported an error.
-func streamAction(e *trace.Event) string {
+// streamAction describes what a stream did with the message, or would have done if the message is trace-only. It
+// returns "" if the stream reported an error.
+func streamAction(e *trace.Event, traceOnly bool) string {
 	switch {
 	case e.Error != "":
 		return ""
@@ -186,6 +188,8 @@ func streamAction(e *trace.Event) string {
 		return "no interest"
 	case e.StoredSubject == "":
 		return "undecided"
+	case traceOnly:
+		return "would store"
 	}
 	return "stored"
 }

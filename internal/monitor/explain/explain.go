@@ -62,7 +62,8 @@ type Receiver struct {
 	Refused string `json:"refused,omitempty"` // why the message is not delivered to this receiver
 	At      string `json:"at,omitempty"`      // position of the configuration entry that forbids delivery
 
-	User string `json:"-"` // user name, if the receiver is a client
+	User   string `json:"-"`                // user name, if the receiver is a client
+	Stream string `json:"stream,omitempty"` // stream name, if the receiver is a stream
 }
 
 // Answer says whether and to whom the message is delivered, and why.
@@ -78,6 +79,8 @@ type Answer struct {
 
 	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
+
+	fromConfig bool // subscriptions are unknown, so Receivers lists the users who may subscribe
 }
 
 // Interest gives access to the subscriptions of a running server.
@@ -96,6 +99,7 @@ type Model struct {
 	users      map[string]*user
 	maxPayload int64
 	cluster    string
+	jetStream  bool // JetStream is enabled
 	msgTrace   conf.MsgTraceOpts
 	interest   Interest // nil if there is no running server
 }
@@ -107,15 +111,23 @@ type user struct {
 	pos           conf.Pos
 }
 
-// New returns a Model for the configuration o. The extraAccounts argument lists accounts that are not in the
-// configuration. The interest argument provides the subscriptions of a running server, and is nil if there is none.
-func New(o *conf.Options, extraAccounts []*conf.Account, interest Interest) *Model {
+// New returns a Model for the configuration o. The running and interest arguments provide the accounts and
+// subscriptions of a running server, and are nil if there is none.
+func New(o *conf.Options, running []*conf.Account, interest Interest) *Model {
 	w := &Model{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
 		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, msgTrace: o.MsgTrace, interest: interest,
+		jetStream: o.JetStream,
 	}
 	w.accounts[conf.GlobalAccount] = &conf.Account{Name: conf.GlobalAccount, Mappings: o.Mappings}
-	for _, a := range slices.Concat(extraAccounts, o.Accounts) {
+	for _, a := range o.Accounts {
+		w.accounts[a.Name] = a
+	}
+	for _, a := range running {
+		// Prefer the configured rules, because they have positions in the configuration file.
+		if configured := w.accounts[a.Name]; configured != nil {
+			a = addBuiltinRules(configured, a)
+		}
 		w.accounts[a.Name] = a
 	}
 	nameOf := func(a *conf.Account) string {
@@ -145,11 +157,12 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}}}
+	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}, fromConfig: w.interest == nil}}
 	acc := w.accounts[q.Account]
 	if k.withinLimits(acc) {
 		k.enterAccount(acc, q.Subject, nil)
 		k.setVerdict(acc)
+		k.addJetStreamSteps()
 	}
 	switch k.result.Rule {
 	// The subject may be a typo, so suggest similar subjects.

@@ -171,3 +171,12 @@ func TestStreamWithoutLeader(t *testing.T) {
 		t.Errorf("got %+v, %v", a, err)
 	}
 }
+
+// A stream whose leader is on another server is named, although the only local subscription is that of a route.
+func TestStreamOnAnotherServer(t *testing.T) {
+	interest := fakeInterest{"$G leaderless.new": {Who: "Router 3"}}
+	a, err := explain.New(new(conf.Options), nil, interest).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
+	if err != nil || len(a.Steps) != 1 || !strings.Contains(a.Steps[0].Text, `stream "LEADERLESS"`) {
+		t.Errorf("got %+v, %v", a, err)
+	}
+}

@@ -37,7 +37,7 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	}
 	if len(a.Receivers) > 0 {
 		head := "receivers:"
-		if a.Verdict == IfSubscribed {
+		if a.fromConfig {
 			head = "may subscribe:"
 		}
 		fmt.Fprintf(&b, "  %s\n", head)

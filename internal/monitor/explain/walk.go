@@ -257,6 +257,9 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 
 // addPotentialReceivers records as a receiver every user of the account who may subscribe to subj.
 func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
+	if account == conf.GlobalAccount && len(k.model.users) == 0 {
+		k.result.Receivers = append(k.result.Receivers, Receiver{Account: account, Subject: subj, Who: "any client"})
+	}
 	for _, u := range k.model.accountUsers(account) {
 		if u.maySubscribe(subj) {
 			k.result.Receivers = append(k.result.Receivers, Receiver{Account: account, Subject: subj, Who: "user " + u.name})
@@ -346,6 +349,23 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
 	default:
 		k.refuse(ByInterest, conf.Pos{}, NobodySubscribes)
+	}
+}
+
+// addJetStreamSteps adds the JetStream receivers that no local subscription reveals: a stream that is led by another
+// server, and the JetStream API if there is no running server.
+func (k *deliveryWalk) addJetStreamSteps() {
+	a := k.result
+	switch {
+	case k.stream != "":
+		if a.Verdict == Delivered && !slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Stream == k.stream }) {
+			a.AddStream(k.stream)
+		}
+	case !a.fromConfig || !k.model.jetStream:
+	case slices.ContainsFunc(a.Subjects, IsJetStreamRequest):
+		a.addDelivery("the request goes to " + JetStreamAPI)
+	case a.Rule == ByInterest:
+		a.Because.Text += "; only a running server knows whether a stream would store it"
 	}
 }
 

@@ -2,6 +2,7 @@ package system
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
@@ -11,19 +12,15 @@ import (
 // Explain reports whether and to whom this server would deliver the message that q describes.
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	o := s.monitor.Options()
-	var more []*conf.Account
+	var running []*conf.Account
 	for acc := range s.broker.Accounts() {
-		if acc.Name() != core.GlobalAccount {
-			// An account that is also in the configuration does no harm here. explain.New then uses the configured one,
-			// because it can point to lines of the configuration file.
-			more = append(more, toConfAccount(acc))
-		}
+		running = append(running, toConfAccount(acc))
 	}
-	return explain.New(o, more, brokerInterest{s.broker}).Ask(q)
+	return explain.New(o, running, brokerInterest{s.broker}).Ask(q)
 }
 
 // toConfAccount converts the trace view, limits, mappings, service exports and service imports of a running account to
-// a conf.Account. It is needed for accounts that are not in the configuration.
+// a conf.Account. It is needed for accounts and rules that are not in the configuration.
 func toConfAccount(acc *core.Account) *conf.Account {
 	a := &conf.Account{Name: acc.Name(), TraceView: acc.OutsiderView()}
 	l := acc.Limits()
@@ -60,6 +57,15 @@ func (b brokerInterest) Receivers(account, subject string) (list []explain.Recei
 		return nil
 	}
 	r := acc.Index().Match([]byte(subject))
+	if strings.HasPrefix(subject, "$JS.API.") && acc.IsSystemAPI([]byte(subject)) {
+		// Only servers receive these requests, even if clients of the system account subscribe to them.
+		for _, sub := range r.Plain {
+			if c := sub.Conn(); explain.IsJetStreamRequest(subject) && !sub.Private() && (c == nil || c.Kind().IsLink()) {
+				return []explain.Receiver{{Account: account, Subject: sub.Subject(), Who: explain.JetStreamAPI}}
+			}
+		}
+		return nil
+	}
 	for _, sub := range r.Plain {
 		if !sub.Private() {
 			list = append(list, describeReceiver(sub, subject))
@@ -77,6 +83,9 @@ func describeReceiver(sub *core.Subscription, subject string) explain.Receiver {
 	r := explain.Receiver{Account: sub.Account().Name(), Subject: sub.Subject(), Queue: sub.Queue(), Who: "this server itself"}
 	c := sub.Conn()
 	if c == nil {
+		if acc, name := sub.Stream(); name != "" {
+			r.Account, r.Stream, r.Who = acc.Name(), name, fmt.Sprintf("stream %q", name)
+		}
 		return r
 	}
 	r.Who = fmt.Sprintf("%s %d", c.Kind(), c.ID())

@@ -79,6 +79,7 @@ func (e *environment) fillSettings(s *Settings) {
 		readEnv(e, &s.Batch, parseCount, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
 	}
 	e.checkProtocol()
+	e.checkSampler()
 }
 
 // endpoint returns the collector's address from the environment, nil if there is none.
@@ -101,6 +102,17 @@ func (e *environment) checkProtocol() {
 		}
 		if v != "" {
 			e.warn("%s is ignored: spans are sent as http/protobuf, which collectors take on port 4318", name)
+			return
+		}
+	}
+}
+
+// checkSampler records a warning if the environment asks for a sampler. The sampler parentbased_always_off gets none,
+// because it describes what midge does: it follows the publisher's decision, and starts no traces of its own.
+func (e *environment) checkSampler() {
+	for _, name := range []string{"OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"} {
+		if v := strings.TrimSpace(e.get(name)); v != "" && !strings.EqualFold(v, "parentbased_always_off") {
+			e.warn("%s is ignored: the sampled flag in a message's traceparent decides; the otlp option limit caps the rate", name)
 			return
 		}
 	}

@@ -94,7 +94,7 @@ func (t *target) setHeaders(req *http.Request) {
 		req.Header.Set(name, value)
 	}
 	req.Header.Set("Content-Type", "application/x-protobuf")
-	req.Header.Set("User-Agent", "midge-otlp-go/"+t.version)
+	req.Header.Set("User-Agent", userAgent(t.version))
 	if t.settings.Compression == conf.OTLPGzip {
 		req.Header.Set("Content-Encoding", "gzip")
 	}
@@ -160,4 +160,13 @@ func readResponse(res *http.Response) response {
 		a.errorText = done.GetPartialSuccess().GetErrorMessage()
 	}
 	return a
+}
+
+// userAgent returns the User-Agent header for a version of midge. A binary that was built without version information
+// calls itself "devel", as Go's own tools do. [O-30]
+func userAgent(version string) string {
+	if version == "" || version == "unknown" {
+		version = "devel"
+	}
+	return "midge-otlp-go/" + version
 }

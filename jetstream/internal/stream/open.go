@@ -145,7 +145,7 @@ func (s *Stream) Serve(existing ...*core.Subscription) error {
 
 // Subscribe subscribes the stream's inbox to a subject.
 func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
-	return s.Env.Account.HandleWithImports(subj, "", s.receivePublish, core.WithTraceOnly)
+	return s.Env.Account.HandleForStream(s.Name, subj, s.receivePublish)
 }
 
 // StopServing marks the stream as stopping and ends its subscriptions.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -38,12 +39,24 @@ func (t *Tracer) addAdvice(err error) error {
 		Subscribe: strings.Contains(err.Error(), "for Subscription"), Err: err,
 	}
 	verbs, line, flag := "publish", fmt.Sprintf("publish: [ ..., %q ]", e.Pattern), "--allow-pub"
-	if e.Subscribe {
+	if e.Subscribe && !t.isPublishToInboxDenied() {
+		verbs, line, flag = "subscribe", fmt.Sprintf("subscribe: [ ..., %q ]", e.Pattern), "--allow-sub"
+	} else if e.Subscribe {
 		verbs, line, flag = "publish and subscribe", line+fmt.Sprintf(", subscribe: [ ..., %q ]", e.Pattern), "--allow-pubsub"
 	}
 	return remedy.With(e, `traces are sent to the user's inbox, so the user must be allowed to %s to %q.
-Add it to the subjects that are allowed, and reload the server:
+Add it to the subjects that are allowed (or remove the deny entry that covers it), and reload the server:
   permissions: { %s }
 In operator mode: nsc edit user NAME %s '%s'
 To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, verbs, e.Pattern, line, flag, e.Pattern)
+}
+
+// refusalTimeout limits the wait for the server's remaining errors, after it has refused the inbox subscription.
+const refusalTimeout = 5 * time.Second
+
+// isPublishToInboxDenied reports whether the server refused the last message because of its trace destination.
+func (t *Tracer) isPublishToInboxDenied() bool {
+	_ = t.nc.FlushTimeout(refusalTimeout) // on failure, the errors received so far decide
+	err := t.nc.LastError()
+	return err != nil && strings.Contains(err.Error(), `for Publish to "`+t.inbox)
 }

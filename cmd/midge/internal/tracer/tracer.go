@@ -181,8 +181,21 @@ func (t *Tracer) TraceRepeatedly(count int, interval, timeout time.Duration) ([]
 
 // Follow keeps receiving stream events and adding them to the sent messages, until d has passed or done returns true.
 // It calls done once before waiting, and again after each message that it receives.
-func (t *Tracer) Follow(d time.Duration, done func() bool) error {
-	return t.receiveUntil(context.Background(), d, done)
+//
+// A dead connection can look like one without events, so Follow ends with a PING. It returns an error if the server
+// does not respond within pingTimeout.
+func (t *Tracer) Follow(d, pingTimeout time.Duration, done func() bool) error {
+	err := t.receiveUntil(context.Background(), d, done)
+	if err == nil {
+		if err = t.nc.FlushTimeout(pingTimeout); err != nil {
+			err = fmt.Errorf("the connection to the server was lost: %w", err)
+		}
+	}
+	// Events that arrived before a failure are still reported.
+	for pending := len(t.traces); !done() && pending > 0; pending-- {
+		t.addTrace(<-t.traces)
+	}
+	return err
 }
 
 // Conn returns the connection that was passed to New.
@@ -271,7 +284,9 @@ func (t *Tracer) sendRequest(r *Request, deliver bool, reply string) (*Message, 
 	if r.Compress {
 		m.Header.Set(trace.AcceptEncodingHeader, "snappy")
 	}
-	if err := t.nc.PublishMsg(m); err != nil {
+	if err := t.nc.PublishMsg(m); errors.Is(err, nats.ErrMaxPayload) {
+		return nil, t.errTooLarge(m)
+	} else if err != nil {
 		return nil, fmt.Errorf("publish to %q: %w", r.Subject, err)
 	}
 	t.sent = append(t.sent, s)
@@ -331,6 +346,17 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	if encoding == "" || encoding == "identity" {
 		s.Raw = append(s.Raw, m.Data)
 	}
+}
+
+// errTooLarge returns the error for a message that exceeds the connection's payload limit.
+func (t *Tracer) errTooLarge(m *nats.Msg) error {
+	limit, headers := t.nc.MaxPayload(), int64((&nats.Msg{Header: m.Header}).Size())
+	advice := "raise the limit: the headers alone exceed it"
+	if headers <= limit {
+		advice = fmt.Sprintf("trace with a payload of at most %d bytes, or raise the limit", limit-headers)
+	}
+	return remedy.With(fmt.Errorf("%d bytes of payload and %d bytes of headers exceed this user's max_payload of %d bytes", len(m.Data), headers, limit),
+		"the trace headers count towards the limit, which is the lowest of the server's, the account's and the user's;\n%s", advice)
 }
 
 // errNoTrace returns the error to report when no trace was received.

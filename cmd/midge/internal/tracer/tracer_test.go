@@ -88,7 +88,7 @@ func TestFollowCollectsStreamEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := tr.Follow(time.Minute, func() bool { return false }); err != nil {
+		if err := tr.Follow(time.Minute, time.Minute, func() bool { return false }); err != nil {
 			t.Fatal(err)
 		}
 		if len(m.Events) != 1 || m.Events[0].JS.Seq != 7 {

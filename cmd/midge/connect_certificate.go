@@ -1,0 +1,42 @@
+package main
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+
+	"github.com/nats-io/nats.go"
+)
+
+// detectCertificateRequest returns an option that sets requested when the server asks for a client certificate. The
+// connection's error does not reliably tell: in TLS 1.3, a rejected client may see only a closed socket.
+func (c *connectFlags) detectCertificateRequest(requested *atomic.Bool) nats.Option {
+	return func(o *nats.Options) error {
+		if !o.Secure && firstURL(c.server).Scheme == "ws" {
+			return nil // for WebSocket, nats.go would turn on TLS as soon as there is a TLSConfig
+		}
+		if o.TLSConfig == nil {
+			o.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
+		}
+		load := o.TLSCertCB
+		o.TLSConfig.GetClientCertificate = func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			requested.Store(true)
+			if load != nil {
+				if cert, err := load(); err != nil || r.SupportsCertificate(&cert) == nil {
+					return &cert, err
+				}
+			}
+			return new(tls.Certificate), nil // send no certificate, as crypto/tls does if none fits
+		}
+		return nil
+	}
+}
+
+// isTransportError reports whether err comes from the socket or from TLS, rather than from the NATS protocol.
+func isTransportError(err error) bool {
+	_, ok := errors.AsType[*net.OpError](err)
+	return ok || errors.Is(err, io.EOF) || errors.Is(err, nats.ErrConnectionClosed) || strings.Contains(err.Error(), "tls")
+}

@@ -1,0 +1,58 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/conf"
+)
+
+// JetStreamAPI is the description of the receiver of JetStream API requests.
+const JetStreamAPI = "the JetStream API"
+
+// IsJetStreamRequest reports whether the JetStream API serves subj. It does not serve pull requests and direct gets:
+// consumers and streams subscribe to those themselves.
+func IsJetStreamRequest(subj string) bool {
+	rest, ok := strings.CutPrefix(subj, "$JS.API.")
+	return ok && !strings.HasPrefix(rest, "CONSUMER.MSG.NEXT.") && !strings.HasPrefix(rest, "DIRECT.GET.")
+}
+
+// addBuiltinRules returns a copy of a configured account, extended by the mappings and service imports that only the
+// running account has. A server adds such rules itself, for example the import of the JetStream API.
+func addBuiltinRules(configured, running *conf.Account) *conf.Account {
+	a := *configured
+	a.Imports, a.Mappings = slices.Clone(a.Imports), slices.Clone(a.Mappings)
+	imported, mapped := map[[2]string]bool{}, map[string]bool{}
+	for _, im := range a.Imports {
+		imported[[2]string{im.Account, im.Service}] = true
+	}
+	for _, im := range running.Imports {
+		if !imported[[2]string{im.Account, im.Service}] {
+			a.Imports = append(a.Imports, im)
+		}
+	}
+	for _, m := range a.Mappings {
+		mapped[m.Source] = true
+	}
+	for _, m := range running.Mappings {
+		if !mapped[m.Source] {
+			a.Mappings = append(a.Mappings, m)
+		}
+	}
+	return &a
+}
+
+// AddStream records that the named stream accepts the message. It is for callers that know this from a trace, since a
+// configuration file does not list streams.
+func (a *Answer) AddStream(name string) {
+	a.addDelivery(fmt.Sprintf("stream %q listens on the subject", name))
+}
+
+// addDelivery records a delivery that needs no subscribing client, and corrects a verdict that assumed there was none.
+func (a *Answer) addDelivery(text string) {
+	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport {
+		a.Steps = append(a.Steps, Step{Text: text})
+		a.Verdict, a.Rule, a.Because, a.Nearest = Delivered, "", nil, nil
+	}
+}
