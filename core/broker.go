@@ -25,6 +25,7 @@ type Broker struct {
 	reportInbox           string // last token of the subject on which other servers report about traces
 	// hiddenTraceWatch shows the operator the whole of traces that an account's destination gets in a hidden view. [D-11]
 	hiddenTraceWatch *Watch
+	sandbox          Sandbox // nil on an ordinary server
 
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
@@ -60,6 +61,7 @@ type Broker struct {
 	systemAccount               atomic.Pointer[Account]                    // nil if there is none
 	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSystemMembers
 	domainReports, watchReports reportTable
+	delayed                     delayQueue
 }
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
@@ -147,6 +149,7 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 		c.Close(reason)
 		return true
 	})
+	b.DiscardDelayed()
 	for acc := range b.Accounts() {
 		if t := acc.responses.Load(); t != nil {
 			t.stop()

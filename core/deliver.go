@@ -13,6 +13,11 @@ import (
 // interest, and last to other clusters. [P-15] [T-18]
 func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if c := p.conn; c != nil && m.From == p.kind {
+		if m.Trace != nil && p.broker.sandbox != nil {
+			if done, delivered := p.injectFault(m); done {
+				return delivered
+			}
+		}
 		if t := c.requestTimes.Load(); t != nil {
 			c.reportResponseTime(t, m)
 		}
@@ -91,8 +96,10 @@ func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool
 	refused := p.tryDeliverToClient(sub, m)
 	if refused != "" {
 		p.countRefusedDelivery(m, refused, sub.conn)
+		// The sender of a reply that an injected fault discards must not notice the loss.
+		return refused == trace.NotDeliveredInjectedFault
 	}
-	return refused == ""
+	return true
 }
 
 // tryDeliverToClient delivers m to a client's subscription. It returns "", or a trace.NotDelivered reason.
@@ -110,11 +117,10 @@ func (p *Publisher) tryDeliverToClient(sub *Subscription, m *Msg) string {
 func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	subject := p.deliverySubject(sub, m)
-	if sub.needsFilter.Load() && !c.mayReceive(subject, sub.queue) {
-		if p.rejectsEcho(c, m) {
-			return trace.NotDeliveredNoEcho
+	if sub.needsFilter.Load() {
+		if refused := p.filterDelivery(sub, m, subject); refused != "" {
+			return refused
 		}
-		return trace.NotDeliveredSubscriptionDenied
 	}
 	if sub.closed.Load() {
 		return trace.NotDeliveredSubscriptionClosed
@@ -177,6 +183,21 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	if behind {
 		c.checkBacklog()
+	}
+	return ""
+}
+
+// filterDelivery checks m against the subscriber's permissions and the injected faults. subject is the subject that the
+// subscriber would see. The result is "", or a trace.NotDelivered reason.
+func (p *Publisher) filterDelivery(sub *Subscription, m *Msg, subject []byte) string {
+	switch c, sandbox := sub.conn, p.broker.sandbox; {
+	case !c.mayReceive(subject, sub.queue):
+		if p.rejectsEcho(c, m) {
+			return trace.NotDeliveredNoEcho
+		}
+		return trace.NotDeliveredSubscriptionDenied
+	case sandbox != nil && sandbox.LosesReply(c, m.Subject):
+		return trace.NotDeliveredInjectedFault
 	}
 	return ""
 }

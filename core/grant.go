@@ -118,10 +118,16 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
+// needsFilter reports whether each message for the subscription s of c must pass Publisher.filterDelivery. That is so
+// if the permissions p deny some of its subjects, and in a sandbox, where any message may be a reply that must be lost.
+func (c *Conn) needsFilter(s *Subscription, p *access.Permissions) bool {
+	return c.broker.sandbox != nil || p.NeedsFilter(s.subject, s.queue)
+}
+
 // updateNeedsFilter recomputes whether each message for s has to be checked against the permissions p. It stores the
 // result in s, and in the copies of s that stream imports have added to other accounts.
 func (c *Conn) updateNeedsFilter(s *Subscription, p *access.Permissions) {
-	filtered := p.NeedsFilter(s.subject, s.queue)
+	filtered := c.needsFilter(s, p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.needsFilter.Store(filtered)

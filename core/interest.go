@@ -152,7 +152,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	}
 	c.recordActivity()
 	s := newSubscription(g.Account, c, subject, queue, sid, c.lastRead.Load())
-	s.needsFilter.Store(g.Permissions.NeedsFilter(s.subject, s.queue))
+	s.needsFilter.Store(c.needsFilter(s, g.Permissions))
 	if err := g.Account.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject
 	}

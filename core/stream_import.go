@@ -177,7 +177,7 @@ func (c *Conn) addShadowSubsLocked(s *Subscription) {
 		}
 		shadow := newSubscription(im.From, c, []byte(remote), []byte(s.queue), []byte(s.sid), s.created)
 		shadow.original, shadow.viaImport = s, im
-		shadow.needsFilter.Store(c.grant.Load().Permissions.NeedsFilter(s.subject, s.queue))
+		shadow.needsFilter.Store(c.needsFilter(s, c.grant.Load().Permissions))
 		if err := im.From.insertSubscription(shadow); err != nil {
 			c.broker.log.Errorf("%s - Import of %q: %v", c, remote, err)
 			continue

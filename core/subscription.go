@@ -26,7 +26,7 @@ type Subscription struct {
 	private   bool // announced to leafnodes, but not to routes or gateways; set for service imports, for example
 
 	// needsFilter is true if the subscriber's permissions deny some subject that this subscription matches, so that each
-	// message has to be checked. [P-19]
+	// message has to be checked. It is always true for a client in a sandbox. [P-19]
 	needsFilter atomic.Bool
 	closed      atomic.Bool
 	// weight is the number of queue group members that a remote queue subscription represents. It is 1 for all other

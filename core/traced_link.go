@@ -7,10 +7,14 @@ import (
 
 // sendTraced sends a traced or watched message over a link. It returns "", or a trace.NotDelivered reason.
 func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
-	if s := m.watchState(); s != nil {
+	switch s := m.watchState(); {
+	case s == nil:
+		return p.sendRequested(t, m)
+	case s.record.id != 0:
+		return p.sendRecorded(t, m, s)
+	default:
 		return p.sendWatched(t, m, s)
 	}
-	return p.sendRequested(t, m)
 }
 
 // sendRequested is like sendTraced, for the trace that the message's own headers have requested.

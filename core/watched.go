@@ -33,6 +33,7 @@ type watchedMsg struct {
 	// keptInDomain is set if a leafnode connection refused to carry the message into another JetStream domain. That
 	// happens to successful requests too, so it counts as a drop only if the message had no other receiver.
 	keptInDomain bool
+	record       recordedMsg // only in a sandbox
 
 	// Only on the entry server.
 	watches []*Watch
@@ -59,6 +60,9 @@ func (c *Conn) MatchWatches(m *Msg) {
 // matchEachWatch is the slow path of MatchWatches. If it takes more than mayMatch to rule out the subject, the publisher
 // remembers that subject until the end of its batch.
 func (c *Conn) matchEachWatch(m *Msg) {
+	if c.broker.sandbox != nil {
+		c.startRecord(m)
+	}
 	watches := m.Account.watches.Load()
 	if watches == nil {
 		return
@@ -73,34 +77,51 @@ func (c *Conn) matchEachWatch(m *Msg) {
 			c.addWatch(m, w)
 		}
 	}
-	if compared && !matched {
+	if compared && !matched && c.broker.sandbox == nil {
 		c.publisher.unwatched = append(c.publisher.unwatched[:0], m.Subject...)
 	}
 }
 
 // addWatch starts to record m for the watch w, unless m is trace-only or exceeds the watch's rate.
 func (c *Conn) addWatch(m *Msg, w *Watch) {
-	if trace.Wanted(m.Header(), false) {
-		if h, _ := trace.Scan(m.Header()); h.Only {
-			return
-		}
+	if m.hasTraceOnlyHeader() {
+		return
 	}
 	s := m.watchState()
 	if s != nil && !s.isEntry() || !w.shouldTrace(c.publisher.now()) {
 		return
 	}
 	if s == nil {
-		s = &watchedMsg{result: watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name()}}
+		s = new(watchedMsg)
+		c.recordWatched(m, s)
+	}
+	if len(s.watches) == 0 {
+		s.result = watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name()}
 		if g := c.Grant(); g != nil {
 			s.result.User = cmp.Or(g.UserName, g.User)
 		}
-		c.recordWatched(m, s)
 	}
 	s.watches = append(s.watches, w)
 }
 
+// hasTraceOnlyHeader reports whether the headers of m ask that it be traced but not delivered.
+func (m *Msg) hasTraceOnlyHeader() bool {
+	if !trace.Wanted(m.Header(), false) {
+		return false
+	}
+	h, _ := trace.Scan(m.Header())
+	return h.Only
+}
+
 // ContinueWatch starts to record m, which another server has marked as watched. Call it before MatchWatches.
 func (c *Conn) ContinueWatch(m *Msg) {
+	c.readWatchMark(m)
+	if c.broker.sandbox != nil {
+		c.continueRecord(m)
+	}
+}
+
+func (c *Conn) readWatchMark(m *Msg) {
 	k, ok := findTraceMark(m.Queues, watchMarkPrefix)
 	if !ok || k.inbox == "" || c.watchEndWarning() != "" {
 		return
@@ -211,11 +232,18 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 	if s.Receivers += summary.Receivers; s.handled {
 		s.Receivers++
 	}
-	if s.keptInDomain && s.Receivers == 0 && len(s.Forwarded) == 0 {
+	if s.keptInDomain && s.Receivers == 0 && len(s.Forwarded) == 0 && !s.record.forwarded {
 		s.Drops = appendDistinct(s.Drops, drops.PublishDenied.String())
 	}
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
 	s.Streams, s.Redact = summary.Streams, p.broker.tracePolicy.Load().Redact
+	if s.record.id != 0 {
+		p.broker.sandbox.Report(s.record.id, Handling{Events: r.ReceiverEvents(), Drops: s.Drops, WantStreams: s.WantStreams, Accepted: s.handled || s.record.leftSandbox})
+	}
+	if s.isOnlyRecorded() {
+		r.Free()
+		return
+	}
 	// If this server has exported a span for the message, the trace message names that span, so that the watch does not
 	// export a duplicate. SetExport must not be called before delivery, because streams would then add a header to the
 	// stored message. [D-26]

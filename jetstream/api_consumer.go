@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -304,7 +303,7 @@ func pauseConsumer(r *request, resp *api.PauseResponse) *api.Error {
 		}
 		resp.Until = q.Until
 		if resp.Paused = c.Paused(); resp.Paused {
-			resp.Remaining = time.Until(q.Until)
+			resp.Remaining = c.PauseRemaining()
 		}
 		return nil
 	})

@@ -18,6 +18,9 @@ type Options struct {
 	// WallClock converts a time.Time to a wall-clock timestamp in Unix nanoseconds. If it is nil, time.Time.UnixNano is
 	// used.
 	WallClock func(time.Time) int64
+	// ClockOffset returns how far the streams' time is ahead of real time. It is nil except on a test server. See
+	// Engine.RunDueTimers.
+	ClockOffset func() time.Duration
 	// Dir is the store directory; it is created when needed.
 	Dir string
 	// MemoryOnly refuses streams with file storage. It is set if FS does not outlast the process.

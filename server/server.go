@@ -59,7 +59,8 @@ type Server struct {
 	leafnodes        *leafnode.Manager
 	revocation       *revocation.Manager // OCSP stapling and checks
 	startTime        time.Time
-	exporter         SpanExporter // nil unless ExportSpans was called
+	exporter         SpanExporter         // nil unless ExportSpans was called
+	clockOffset      func() time.Duration // how far the streams' time is ahead of real time; nil outside a sandbox
 
 	callerOptions    *Options                         // the caller's options; the chosen ports are written back to them
 	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it
@@ -109,7 +110,9 @@ const (
 //
 // A client, cluster, gateway, leafnode or WebSocket port of -1 selects a free port. Once the server is ready, opts
 // contains the chosen ports. [E-2]
-func NewServer(opts *Options) (*Server, error) {
+func NewServer(opts *Options) (*Server, error) { return newServer(opts, nil) }
+
+func newServer(opts *Options, clockOffset func() time.Duration) (*Server, error) {
 	if c := &opts.Cluster; c.Port == 0 && c.ListenStr != "" {
 		if err := c.Listen(c.ListenStr); err != nil {
 			return nil, fmt.Errorf("cluster: %w", err)
@@ -130,7 +133,7 @@ func NewServer(opts *Options) (*Server, error) {
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		startTime: time.Now(),
+		startTime: time.Now(), clockOffset: clockOffset,
 	}
 	own := *opts
 	s.options.Store(&own)

@@ -114,6 +114,7 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 		dst = appendConn(dst, e)
 		dst = appendString(append(dst, `,"acc":`...), e.account)
 		dst = appendString(append(dst, `,"subj":`...), e.subject)
+		dst = appendOptional(dst, `,"fault":`, r.fault)
 		dst = appendOptional(dst, `,"error":`, e.errorText)
 	case mappingEvent:
 		dst = appendEventTime(append(dst, `{"type":"sm","ts":"`...), start.Add(e.sinceIngress))

@@ -16,6 +16,7 @@ func (r *Recorder) Message(s *Server) *Message {
 	for i := range r.events {
 		m.Events[i] = r.events[i].toEvent(r.start)
 	}
+	m.Events[0].Fault = r.fault
 	if r.export != nil {
 		m.Span = string(r.export.appendContext(nil))
 	}

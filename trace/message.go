@@ -93,6 +93,9 @@ type Event struct {
 	// Subject is the subject of the message as received. It is set for an ingress.
 	Subject string `json:"subj"`
 
+	// Fault names the fault that a test server has injected into the message, if any. It is set for an ingress.
+	Fault string `json:"fault,omitempty"`
+
 	// Stream, StoredSubject and NoInterest describe how a stream handled the message. They are set for a JetStream
 	// event.
 	Stream        string `json:"stream"`

@@ -89,6 +89,7 @@ type Recorder struct {
 	export  *Export   // nil unless this server exports spans for the message
 	watch   *Recorder // see SetWatch
 	view    View
+	fault   string       // see SetFault
 	state   any          // see SetState
 	refs    atomic.Int32 // reference count; see Hold and Release
 }
@@ -250,6 +251,6 @@ func (r *Recorder) Free() {
 	clear(r.events)
 	r.events = r.events[:0]
 	r.headers, r.ingress, r.hops, r.export = Headers{}, Ingress{}, 0, nil
-	r.watch, r.view, r.state = nil, ViewFull, nil
+	r.watch, r.view, r.state, r.fault = nil, ViewFull, nil, ""
 	recorderPool.Put(r)
 }

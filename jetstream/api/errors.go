@@ -15,6 +15,19 @@ type Error struct {
 	Description string `json:"description"`
 }
 
+// errorsByCode holds the errors of errors_table.go by err_code. It is immutable after the package's initialization.
+var errorsByCode = make(map[int]*Error)
+
+// defineError returns a new error, and makes it known to LookupError.
+func defineError(code int, errCode uint16, description string) *Error {
+	e := &Error{code, errCode, description}
+	errorsByCode[int(errCode)] = e
+	return e
+}
+
+// LookupError returns the error with the given err_code, or nil if there is none.
+func LookupError(errCode int) *Error { return errorsByCode[errCode] }
+
 // Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode) }
 

@@ -56,12 +56,12 @@ func declaredErrors(t *testing.T) map[string]string {
 		if !ok {
 			return true
 		}
-		lit := v.Values[0].(*ast.UnaryExpr).X.(*ast.CompositeLit)
-		text, err := strconv.Unquote(lit.Elts[2].(*ast.BasicLit).Value)
+		args := v.Values[0].(*ast.CallExpr).Args
+		text, err := strconv.Unquote(args[2].(*ast.BasicLit).Value)
 		if err != nil {
 			t.Fatal(err)
 		}
-		have[normalizeErrorName(v.Names[0].Name)] = lit.Elts[0].(*ast.BasicLit).Value + "/" + lit.Elts[1].(*ast.BasicLit).Value + " " + text
+		have[normalizeErrorName(v.Names[0].Name)] = args[0].(*ast.BasicLit).Value + "/" + args[1].(*ast.BasicLit).Value + " " + text
 		return false
 	})
 	return have

@@ -114,6 +114,7 @@ func (p *textWriter) writeIngress(n *link.Node, depth int) {
 	}
 	p.writeField("server", link.ShortName(srv.Name))
 	p.writeField("version", srv.Version)
+	p.writeField("fault", in.Fault)
 	p.WriteByte('\n')
 	if in.Error != "" {
 		p.writeFailure(depth, in.Error)

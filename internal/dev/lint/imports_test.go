@@ -109,6 +109,8 @@ var graph = []layer{
 	},
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "trace", "internal/pubsub/...", "jetstream", "jetstream/api"}},
+
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
@@ -131,7 +133,7 @@ var graph = []layer{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
+			"internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{packages: []string{"test/conformance"}, mayImport: []string{"test/harness", compress, nkeys}},

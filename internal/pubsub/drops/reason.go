@@ -33,6 +33,7 @@ const (
 	LinkLimit                        // the message is too large for another server, which would close the connection
 	StreamNoLeader                   // the stream that captures the subject has no leader
 	StreamUnconfirmed                // the stream could not finish committing the message, which may or may not be stored
+	InjectedFault                    // a test server discarded the message on purpose
 	reasonCount
 )
 
@@ -45,6 +46,7 @@ var reasonNames = [reasonCount]string{
 	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
 	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
 	StreamNoLeader: "stream_no_leader", StreamUnconfirmed: "stream_unconfirmed",
+	InjectedFault: "injected_fault",
 }
 
 // String returns the reason's name, as shown in monitoring pages and metrics.
@@ -78,6 +80,7 @@ var reasonDescriptions = [reasonCount]string{
 	LinkLimit:          "its payload or control line is more than another server accepts",
 	StreamNoLeader:     "the stream of its subject has no leader, or its only server is away",
 	StreamUnconfirmed:  "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",
+	InjectedFault:      "an injected fault discarded it",
 }
 
 // Explain returns the description of the reason with the given name, or "" if this version of midge has no such
@@ -122,6 +125,8 @@ func ReasonFromTrace(text string) Reason {
 		return NoTraceSupport
 	case trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine:
 		return LinkLimit
+	case trace.NotDeliveredInjectedFault:
+		return InjectedFault
 	}
 	return ClientClosed
 }

@@ -33,6 +33,7 @@ var faults = map[string]deliveryFailure{
 	"maximum messages exceeded":             {"", "full", "it has as many messages as its max_msgs allows"},
 	"maximum bytes exceeded":                {"", "full", "the message does not fit into its max_bytes"},
 	"maximum messages per subject exceeded": {"", "full", "it has as many messages of this subject as its max_msgs_per_subject allows"},
+	trace.NotDeliveredInjectedFault:         {"", "injected fault", "a test has injected a fault that discards the message"},
 	trace.NoLeader:                          {"", "no leader", "it has no leader, or its only server is away"},
 	trace.CommitUnconfirmed:                 {"", "unconfirmed", trace.CommitUnconfirmed},
 	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},

@@ -13,25 +13,80 @@ import (
 //
 // A Clock is owned by the stream's goroutine, which calls Advance before each round of processing.
 type Clock struct {
-	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
-	lastReadAt  time.Time             // time of the last Read, with a monotonic reading
-	lastReading int64                 // result of the last Read, Unix nanoseconds
-	now         int64                 // the time of the last call of Advance, in Unix nanoseconds
+	// Timeline is the stream's time, for timestamps, ack waits, expiry, schedules and pauses. A test server can move it
+	// ahead of real time. On an ordinary server, the two timelines have the same time.
+	Timeline
+	// Real is for timeouts that involve a client, another server or the disk, such as heartbeats and inactivity.
+	Real Timeline
 
-	timers timerHeap
+	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
+	lastReadAt  time.Time             // time of the last ReadReal, with a monotonic reading
+	lastReading int64                 // result of the last ReadReal, Unix nanoseconds
+
+	readOffset func() time.Duration // see SetOffset; nil on an ordinary server
+	offset     int64                // how far the stream's time is ahead of real time, in nanoseconds
 }
 
 // New returns a clock that follows the wall clock. The given function returns the wall-clock time in Unix nanoseconds.
 func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, lastReadAt: time.Now()} }
 
-// Now returns the time of the last call to Advance, in Unix nanoseconds.
-func (c *Clock) Now() int64 { return c.now }
+// SetOffset sets the function that returns how far the stream's time is ahead of real time. It may be nil. The clock
+// ignores any decrease of the result.
+func (c *Clock) SetOffset(read func() time.Duration) {
+	c.readOffset = read
+	c.updateOffset()
+}
 
-// Advance updates the time that Now returns. The stream's goroutine calls it before each round of processing.
-func (c *Clock) Advance() { c.now = c.Read() }
+func (c *Clock) updateOffset() {
+	if c.readOffset != nil {
+		c.offset = max(c.offset, int64(c.readOffset()))
+	}
+}
 
-// Read returns the time at this moment, in Unix nanoseconds.
-func (c *Clock) Read() int64 {
+// Advance updates the time of both timelines. The stream's goroutine calls it before each round of processing.
+func (c *Clock) Advance() {
+	c.updateOffset()
+	c.Real.now = c.ReadReal()
+	c.now = c.Real.now + c.offset
+}
+
+// FireDueTimers fires the due timers of both timelines, the earliest first.
+func (c *Clock) FireDueTimers() {
+	for {
+		switch {
+		case c.isDue() && (!c.Real.isDue() || c.NextDeadline()-c.offset <= c.Real.NextDeadline()):
+			c.fireNext()
+		case c.Real.isDue():
+			c.Real.fireNext()
+		default:
+			return
+		}
+	}
+}
+
+// NextWakeUp returns the real time at which the earliest timer of either timeline fires, or 0 if no timer is set.
+func (c *Clock) NextWakeUp() int64 {
+	at := c.Real.NextDeadline()
+	if own := c.NextDeadline(); own != 0 && (at == 0 || own-c.offset < at) {
+		return own - c.offset
+	}
+	return at
+}
+
+// StopAllTimers stops the timers of both timelines.
+func (c *Clock) StopAllTimers() {
+	c.stopAll()
+	c.Real.stopAll()
+}
+
+// WallTime returns the wall-clock time plus the offset. Unlike the result of Read, it may go backwards.
+func (c *Clock) WallTime() time.Time { return time.Unix(0, c.wall(time.Now())+c.offset) }
+
+// Read returns the stream's time at this moment, in Unix nanoseconds.
+func (c *Clock) Read() int64 { return c.ReadReal() + c.offset }
+
+// ReadReal returns the real time at this moment, in Unix nanoseconds.
+func (c *Clock) ReadReal() int64 {
 	t := time.Now()
 	elapsed := int64(t.Sub(c.lastReadAt))
 	c.lastReading = max(c.wall(t), c.lastReading+elapsed-elapsed/8)
@@ -42,7 +97,7 @@ func (c *Clock) Read() int64 {
 // FromWallTime converts the wall-clock time t to this clock's time, in Unix nanoseconds. The result is an estimate, because
 // the wall clock may be adjusted between now and t.
 func (c *Clock) FromWallTime(t time.Time) int64 {
-	wall := c.wall(time.Now())
+	wall := c.WallTime().UnixNano()
 	left := max(store.Nanos(t), 0) - wall
 	// If this clock is ahead of the wall clock, it is running 1/8 slower and will advance less than the wall clock
 	// between now and t.

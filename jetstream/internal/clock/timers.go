@@ -5,61 +5,72 @@ import "container/heap"
 // Timer runs a function on a stream's goroutine at a set time. A new Timer is stopped, and needs only its Fire field to
 // be set.
 type Timer struct {
-	// Fire is called on the stream's goroutine. Its argument is the value of Clock.Now.
+	// Fire is called on the stream's goroutine. Its argument is the value of Timeline.Now.
 	Fire func(now int64)
 
-	at      int64 // Unix nanoseconds
-	heapPos int   // index in the heap + 1; 0 while the timer is stopped
+	at       int64     // Unix nanoseconds
+	timeline *Timeline // the timeline on which the timer was last set
+	heapPos  int       // index in the heap + 1; 0 while the timer is stopped
 }
 
+// IsSet reports whether t is waiting to fire.
+func (t *Timer) IsSet() bool { return t.heapPos > 0 }
+
+// Timeline is a current time and the timers that are measured against it. A Timer must always be set on the same
+// Timeline.
+type Timeline struct {
+	now    int64 // Unix nanoseconds
+	timers timerHeap
+}
+
+// Now returns the time of the last call to Clock.Advance, in Unix nanoseconds.
+func (l *Timeline) Now() int64 { return l.now }
+
 // SetTimer makes t fire at the given time, whether or not t was already set.
-func (c *Clock) SetTimer(t *Timer, at int64) {
-	t.at = at
+func (l *Timeline) SetTimer(t *Timer, at int64) {
+	t.at, t.timeline = at, l
 	if t.heapPos > 0 {
-		heap.Fix(&c.timers, t.heapPos-1)
+		heap.Fix(&l.timers, t.heapPos-1)
 		return
 	}
-	heap.Push(&c.timers, t)
+	heap.Push(&l.timers, t)
 }
 
 // SetTimerIfEarlier makes t fire at the given time, unless it is set to fire earlier.
-func (c *Clock) SetTimerIfEarlier(t *Timer, at int64) {
+func (l *Timeline) SetTimerIfEarlier(t *Timer, at int64) {
 	if t.heapPos == 0 || t.at > at {
-		c.SetTimer(t, at)
+		l.SetTimer(t, at)
 	}
 }
 
-// Stop stops t.
-func (c *Clock) Stop(t *Timer) {
+// Stop stops t, whichever timeline it is on.
+func (*Clock) Stop(t *Timer) {
 	if t.heapPos > 0 {
-		heap.Remove(&c.timers, t.heapPos-1)
+		heap.Remove(&t.timeline.timers, t.heapPos-1)
 	}
 }
 
-// StopAllTimers stops all timers.
-func (c *Clock) StopAllTimers() {
-	for _, t := range c.timers {
+// stopAll stops all timers.
+func (l *Timeline) stopAll() {
+	for _, t := range l.timers {
 		t.heapPos = 0
 	}
-	c.timers = nil
+	l.timers = nil
 }
 
 // NextDeadline returns when the earliest timer fires, or 0 if no timer is set.
-func (c *Clock) NextDeadline() int64 {
-	if len(c.timers) == 0 {
+func (l *Timeline) NextDeadline() int64 {
+	if len(l.timers) == 0 {
 		return 0
 	}
-	return c.timers[0].at
+	return l.timers[0].at
 }
 
-// FireDueTimers fires the timers that are due.
-func (c *Clock) FireDueTimers() {
-	for len(c.timers) > 0 && c.timers[0].at <= c.now {
-		t := c.timers[0]
-		heap.Pop(&c.timers)
-		t.Fire(c.now)
-	}
-}
+// isDue reports whether the earliest timer is due.
+func (l *Timeline) isDue() bool { return len(l.timers) > 0 && l.timers[0].at <= l.now }
+
+// fireNext fires the earliest timer.
+func (l *Timeline) fireNext() { heap.Pop(&l.timers).(*Timer).Fire(l.now) }
 
 // timerHeap holds a stream's timers, the earliest first. With the heap, a stream needs only one runtime timer for any
 // number of consumers.

@@ -48,7 +48,7 @@ type Consumer struct {
 
 	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
 	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold
-	lastUsed                      int64        // time of last use, Unix nanoseconds
+	lastUsed                      int64        // real time of last use, Unix nanoseconds
 	pauseTimer                    clock.Timer  // ends a pause
 	readRetryTimer                clock.Timer  // retries delivery after a failed read
 	record                        store.Record // the message that was loaded last
@@ -135,7 +135,7 @@ func (c *Consumer) PublishActionAdvisory(subjectToken, action string) {
 // Info returns the consumer's configuration and state as the API reports them. [J-33]
 func (c *Consumer) Info() *api.ConsumerInfo {
 	st := c.state.State()
-	now := time.Now().UTC()
+	now := c.env.Clock.WallTime().UTC()
 	c.pulls.removeAbandoned(c)
 	i := &api.ConsumerInfo{
 		Stream: c.env.Stream, Name: c.name, Created: c.created, Config: c.cfg.Shown(), Time: now,
@@ -148,7 +148,7 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 		i.Origin = &api.OriginInfo{Created: c.env.Created, LastSeq: c.env.Messages.State().LastSeq}
 	}
 	if c.Paused() {
-		i.Paused, i.PauseRemaining = true, time.Until(*c.cfg.PauseUntil)
+		i.Paused, i.PauseRemaining = true, c.PauseRemaining()
 	}
 	i.PriorityGroups = c.pulls.priorityGroupStates(c)
 	return i

@@ -17,6 +17,11 @@ func (c *Consumer) Paused() bool {
 	return c.cfg.PauseUntil != nil && c.env.Clock.FromWallTime(*c.cfg.PauseUntil) > c.env.Clock.Now()
 }
 
+// PauseRemaining returns the time until a paused consumer resumes.
+func (c *Consumer) PauseRemaining() time.Duration {
+	return c.cfg.PauseUntil.Sub(c.env.Clock.WallTime())
+}
+
 // setPauseTimer sets the timer that ends a pause.
 func (c *Consumer) setPauseTimer() {
 	if c.Paused() {
@@ -78,7 +83,7 @@ const deleteRetryDelay = 10 * time.Second
 
 // resetIdleTimer restarts the inactivity timer. [J-47]
 func (c *Consumer) resetIdleTimer() {
-	c.lastUsed = c.env.Clock.Now()
+	c.lastUsed = c.env.Clock.Real.Now()
 	t := c.cfg.InactiveThreshold
 	if c.closed {
 		return
@@ -93,7 +98,7 @@ func (c *Consumer) resetIdleTimer() {
 	if c.cfg.Push() {
 		jitter = 0
 	}
-	c.env.Clock.SetTimer(&c.idleTimer, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
+	c.env.Clock.Real.SetTimer(&c.idleTimer, store.Later(store.Later(c.env.Clock.Real.Now(), t), jitter))
 }
 
 // deleteIfIdle deletes the consumer if it has been inactive for its inactive threshold. A pull consumer still counts as
@@ -104,8 +109,8 @@ func (c *Consumer) deleteIfIdle() {
 			return
 		}
 	} else {
-		if end := store.Later(c.lastUsed, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
-			c.env.Clock.SetTimer(&c.idleTimer, store.Later(end, minIdleJitter))
+		if end := store.Later(c.lastUsed, c.cfg.InactiveThreshold); end > c.env.Clock.Real.Now() {
+			c.env.Clock.Real.SetTimer(&c.idleTimer, store.Later(end, minIdleJitter))
 			return
 		}
 		c.pulls.removeAbandoned(c)
@@ -124,7 +129,7 @@ func (c *Consumer) deleteIfIdle() {
 	}
 	if err := c.stream.Delete(c); err != nil {
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
-		c.env.Clock.SetTimer(&c.idleTimer, store.Later(c.env.Clock.Now(), deleteRetryDelay))
+		c.env.Clock.Real.SetTimer(&c.idleTimer, store.Later(c.env.Clock.Real.Now(), deleteRetryDelay))
 	}
 }
 

@@ -129,7 +129,7 @@ const readRetryDelay = time.Second
 // scheduleReadRetry wakes the consumer after readRetryDelay. It is for messages that exist but could not be
 // read, for example for lack of file descriptors.
 func (c *Consumer) scheduleReadRetry() {
-	c.env.Clock.SetTimerIfEarlier(&c.readRetryTimer, c.env.Clock.Now()+int64(readRetryDelay))
+	c.env.Clock.Real.SetTimerIfEarlier(&c.readRetryTimer, c.env.Clock.Real.Now()+int64(readRetryDelay))
 }
 
 // peekNext loads the stream's next message without advancing the consumer.
@@ -173,7 +173,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	c.propose(StateChange{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
 		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now(), Count: d.count,
 	}})
-	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
+	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Real.Now()
 	switch {
 	// Trace nothing here: the mirror or source that receives the message reports its own lifecycle event.
 	case IsForMirrorOrSource(c.cfg):

@@ -77,7 +77,7 @@ func (q *pullQueue) isEligible(c *Consumer, p *waitingPull) bool {
 // refreshTimeout restarts the pin's timeout if p is from the pinned client.
 func (n *pinState) refreshTimeout(c *Consumer, p *waitingPull) {
 	if n.id != "" && p.PinID == n.id && c.cfg.PinnedTTL > 0 {
-		c.env.Clock.SetTimer(&n.idleTimer, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
+		c.env.Clock.Real.SetTimer(&n.idleTimer, store.Later(c.env.Clock.Real.Now(), c.cfg.PinnedTTL))
 	}
 }
 

@@ -95,7 +95,7 @@ func (c *Consumer) handlePull(m *Message) {
 		return
 	}
 	c.resetIdleTimer()
-	q, now := &c.pulls, c.env.Clock.Now()
+	q, now := &c.pulls, c.env.Clock.Real.Now()
 	if why := c.checkNoWait(&r); why != "" {
 		c.sendStatus(m.Reply, why)
 		return
@@ -115,11 +115,11 @@ func (c *Consumer) handlePull(m *Message) {
 	p := &waitingPull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
 	if r.Expires != 0 {
 		p.expires = store.Later(now, r.Expires)
-		c.env.Clock.SetTimerIfEarlier(&q.expiryTimer, p.expires)
+		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.expires)
 	}
 	if r.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(now, r.Heartbeat)
-		c.env.Clock.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
+		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 	}
 	q.list = append(q.list, p)
 	q.notifyPullsChanged()
@@ -258,7 +258,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	p.bytesLeft -= size
 	q.list = append(append(q.list[:i], q.list[i+1:]...), p)
 	if p.Heartbeat > 0 {
-		p.nextHeartbeat = store.Later(c.env.Clock.Now(), p.Heartbeat)
+		p.nextHeartbeat = store.Later(c.env.Clock.Real.Now(), p.Heartbeat)
 	}
 	// The request is complete. The client counts messages and bytes itself, so it needs a status message only if part
 	// of max_bytes is unused.
@@ -332,7 +332,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		i++
 	}
 	if next > 0 {
-		c.env.Clock.SetTimer(&q.expiryTimer, next)
+		c.env.Clock.Real.SetTimer(&q.expiryTimer, next)
 	}
 }
 

@@ -84,7 +84,7 @@ func (p *pushState) checkInterest() {
 // armHeartbeat schedules the next heartbeat.
 func (p *pushState) armHeartbeat() {
 	if hb := p.c.cfg.Heartbeat; hb > 0 {
-		p.c.env.Clock.SetTimer(&p.heartbeatTimer, store.Later(p.c.env.Clock.Now(), hb))
+		p.c.env.Clock.Real.SetTimer(&p.heartbeatTimer, store.Later(p.c.env.Clock.Real.Now(), hb))
 	}
 }
 
@@ -130,13 +130,13 @@ func (p *pushState) canSend() bool { return p.hasInterest && !p.isWindowFull() }
 // isRateLimited reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
 // timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
 func (p *pushState) isRateLimited(size int) bool {
-	now := p.c.env.Clock.Now()
+	now := p.c.env.Clock.Real.Now()
 	if p.c.cfg.RateLimit == 0 {
 		return false
 	}
 	done := max(p.rateUsedUntil, now) + p.sendDuration(int64(size))
 	if at := done - p.sendDuration(p.burstBytes()); p.rateUsedUntil > now && at > now {
-		p.c.env.Clock.SetTimerIfEarlier(&p.rateTimer, at)
+		p.c.env.Clock.Real.SetTimerIfEarlier(&p.rateTimer, at)
 		return true
 	}
 	p.rateUsedUntil = done

@@ -204,3 +204,11 @@ func (r *redeliveryState) queueAll(c *Consumer) {
 	}
 	c.stream.Wake(c)
 }
+
+// promptAckTime is the real time within which a healthy client in a test is expected to acknowledge a delivery.
+const promptAckTime = 50 * time.Millisecond
+
+// ExpectsAckSoon reports whether the consumer was used a moment ago, and has a delivery that is within its ack wait.
+func (c *Consumer) ExpectsAckSoon() bool {
+	return c.state.State().NumPending() > len(c.redelivery.queued) && c.env.Clock.Real.Now()-c.lastUsed < int64(promptAckTime)
+}

@@ -57,7 +57,7 @@ func (src *Source) handleStatus(it *Message) {
 	}
 	// nats-server 2.9 may never resume a consumer whose subscriber was briefly disconnected: the consumer then sends
 	// heartbeats but no messages. So recreate a consumer that has delivered nothing for a long time.
-	if !src.durable && !src.waiting.hasMessages() && src.env.Clock.Now()-src.activeAt > int64(originStallTimeout) {
+	if !src.durable && !src.waiting.hasMessages() && src.env.Clock.Real.Now()-src.activeAt > int64(originStallTimeout) {
 		src.RequestConsumer()
 	}
 }
@@ -98,7 +98,7 @@ func (src *Source) requestMissingMessages() {
 		src.RequestConsumer()
 	// Reset the consumer, unless a recent reset is still pending. In that case the message that revealed the gap was sent
 	// before the reset.
-	case !src.awaitingFirstMessage || src.env.Clock.Now()-src.requestedAt > int64(originSilenceTimeout):
+	case !src.awaitingFirstMessage || src.env.Clock.Real.Now()-src.requestedAt > int64(originSilenceTimeout):
 		src.resetConsumer(0)
 	}
 }
@@ -109,7 +109,7 @@ func (src *Source) handleMessage(it *Message) {
 	if !ok {
 		return
 	}
-	src.activeAt = src.env.Clock.Now()
+	src.activeAt = src.env.Clock.Real.Now()
 	m := originMessage{consumerSeq: t.ConsumerSeq, streamSeq: t.StreamSeq, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
 	switch {
 	case !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1:

@@ -114,7 +114,7 @@ func (src *Source) resetConsumer(seq uint64) {
 func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	src.endRequest()
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
-	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
+	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Real.Now(), src.env.Clock.Real.Now()
 	src.waiting.clear()
 	id := nuid.Next()
 	// The reply subject does not start with "$JS.", because servers accept only their own responses on such subjects.
@@ -125,7 +125,7 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 		return
 	}
 	src.request = originRequest{id, sub}
-	src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay+originSilenceTimeout))
+	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(src.retryDelay+originSilenceTimeout))
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.request.id != id {
@@ -137,11 +137,11 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 			return
 		}
 		if src.resetHadNoResponders = src.resetsOwnConsumer(endpoint); src.resetHadNoResponders {
-			src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now())
+			src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now())
 			return
 		}
 		// The request had no responders, so retry soon.
-		src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
+		src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(minRetryDelay))
 	})
 }
 
@@ -214,7 +214,7 @@ func (src *Source) subscribeAndForward(subj, id string, isResponse bool) (*core.
 // checkOriginAlive runs when the retry timer fires. It requests the consumer again if the last request failed or if the
 // origin has been silent for too long.
 func (src *Source) checkOriginAlive() {
-	now := src.env.Clock.Now()
+	now := src.env.Clock.Real.Now()
 	if src.resetHadNoResponders {
 		src.resetHadNoResponders = false
 		src.RequestConsumer()
@@ -222,7 +222,7 @@ func (src *Source) checkOriginAlive() {
 		return
 	}
 	if src.originAlive && now-src.lastContact < int64(originSilenceTimeout) {
-		src.env.Clock.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
+		src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
@@ -236,15 +236,15 @@ func (src *Source) checkOriginAlive() {
 func (src *Source) scheduleConsumerRetry() {
 	src.endRequest()
 	src.originAlive = false
-	src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(src.retryDelay))
+	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(src.retryDelay))
 	src.retryDelay = min(2*src.retryDelay, maxRetryDelay)
 }
 
 // markOriginAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts
 // the timer that detects silence.
 func (src *Source) markOriginAlive() {
-	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Now(), true, minRetryDelay, nil
-	src.env.Clock.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
+	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Real.Now(), true, minRetryDelay, nil
+	src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 }
 
 // originResponse holds the relevant fields of the response to a consumer create or reset request.

@@ -234,7 +234,7 @@ func (src *Source) ResetToStoredPosition() {
 	src.subscribeToDeliveries("")
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
 	src.awaitingFirstMessage, src.originAlive = true, false
-	src.env.Clock.SetTimer(&src.retryTimer, src.env.Clock.Now()+int64(minRetryDelay))
+	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(minRetryDelay))
 }
 
 // Stop ends sourcing permanently. Unless the user created the durable consumer on the origin, Stop arranges for its
@@ -277,7 +277,7 @@ func (src *Source) Info() *api.SourceInfo {
 		i.Seq = src.seq
 	}
 	if src.lastContact > 0 {
-		i.Active = time.Duration(src.env.Clock.Read() - src.lastContact)
+		i.Active = time.Duration(src.env.Clock.ReadReal() - src.lastContact)
 	}
 	return i
 }

@@ -73,7 +73,7 @@ func (s *Stream) handleAtomicBatch(p *incomingMessage) {
 		return
 	}
 	s.stageMessage(b, p)
-	s.clock.SetTimer(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
 		s.queueReply(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
 		return

@@ -19,7 +19,7 @@ const lazyCommitDelay = 100 * time.Millisecond
 func (s *Stream) storeForWrite() store.Stream {
 	s.hasStagedChanges = true
 	if !s.mustCommit {
-		s.clock.SetTimerIfEarlier(&s.lazyCommitTimer, s.clock.Now()+int64(lazyCommitDelay))
+		s.clock.Real.SetTimerIfEarlier(&s.lazyCommitTimer, s.clock.Real.Now()+int64(lazyCommitDelay))
 	}
 	return s.Messages
 }
@@ -57,7 +57,7 @@ func (s *Stream) commit() (done bool) {
 	}
 	s.schedulesChanged = false
 	if s.Config().PersistMode == api.AsyncPersist {
-		s.clock.SetTimerIfEarlier(&s.flushTimer, s.clock.Now()+int64(flushDelay))
+		s.clock.Real.SetTimerIfEarlier(&s.flushTimer, s.clock.Real.Now()+int64(flushDelay))
 	}
 	s.updateUsage()
 	return true

@@ -51,6 +51,8 @@ type Options struct {
 	FS vfs.FS
 	// Wall returns the wall-clock time in Unix nanoseconds.
 	Wall func(time.Time) int64
+	// ClockOffset returns how far the streams' time is ahead of real time. It is nil except on a test server.
+	ClockOffset func() time.Duration
 	// SyncAlways syncs every commit before it is acknowledged. [J-62]
 	SyncAlways bool
 	// Cipher, Key and PreviousKey configure the encryption of data on disk. [J-127]

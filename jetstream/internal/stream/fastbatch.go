@@ -55,7 +55,7 @@ func (s *Stream) handleFastBatch(p *incomingMessage) {
 	if b == nil {
 		b = s.openFastBatch(&r)
 	}
-	s.clock.SetTimer(&b.idleTimer, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if r.Op == headers.FastPing {
 		s.queueTraceOutcome(p, trace.Outcome{})
 		s.ackFastBatch(p, b.nextBatchSeq-1, b)

@@ -16,10 +16,10 @@ import (
 // already in the inbox have been processed. [J-7]
 func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *api.Paged) *api.Error {
 	var state api.StreamState
-	if err := s.Inspect(func() { state = s.APIState(q, page) }); err != nil {
+	var now time.Time
+	if err := s.Inspect(func() { state, now = s.APIState(q, page), s.clock.WallTime().UTC() }); err != nil {
 		return api.ErrStreamNotFound
 	}
-	now := time.Now().UTC()
 	info.Config, info.Created, info.State, info.Time = s.Config().Shown(), &s.Created, &state, &now
 	return nil
 }

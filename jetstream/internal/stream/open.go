@@ -24,6 +24,7 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
 	}
+	s.clock.SetOffset(env.ClockOffset)
 	s.config.Store(cfg)
 	return s
 }

@@ -201,7 +201,7 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 		return clock.UnixTime(int64(kept))
 	}
 	if s.clock.FromWallTime(at) < s.clock.Now() {
-		at = sc.spec.Next(time.Unix(0, s.Env.Wall(time.Now())))
+		at = sc.spec.Next(s.clock.WallTime())
 		if s.Messages.LastFor(string(h.ScheduleTarget), 0, &s.scratch) == nil {
 			var made headers.Publish
 			made.Parse(s.scratch.Header)
@@ -248,7 +248,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	var h headers.Publish
 	header, payload := bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
 	h.Parse(header)
-	now := time.Unix(0, s.Env.Wall(time.Now()))
+	now := s.clock.WallTime()
 	next := time.Time{}
 	if _, once := sc.spec.(headers.OnceSchedule); !once {
 		next = sc.spec.Next(now)

@@ -185,9 +185,9 @@ func (s *Stream) endTurn() {
 	if len(s.runnable) > 0 {
 		s.inbox.signal()
 	}
-	if at := s.clock.NextDeadline(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
+	if at := s.clock.NextWakeUp(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
 		s.timerDeadline = at
-		s.timer.Reset(time.Duration(at - s.clock.Read()))
+		s.timer.Reset(time.Duration(at - s.clock.ReadReal()))
 	}
 	s.busy.Unlock()
 }

@@ -1,0 +1,77 @@
+package core
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Fault is the effect of an injected fault on one message. If only Name is set, the message is delivered as usual.
+type Fault struct {
+	// Name identifies the fault in traces.
+	Name string
+	// Duplicate delivers the message twice.
+	Duplicate bool
+	// Delay, if positive, postpones the delivery.
+	Delay time.Duration
+	// Drop discards the message. The remaining fields apply only together with Drop.
+	Drop bool
+	// NoResponders tells the publisher that the message had no receiver.
+	NoResponders bool
+	// Response, if not nil, is published to the message's reply subject.
+	Response []byte
+	// Disconnect closes the publisher's connection.
+	Disconnect bool
+}
+
+// injectFault applies the fault that the sandbox chooses for m, if any. If done is true, Publish must not deliver m, and
+// must return the second result.
+func (p *Publisher) injectFault(m *Msg) (done, delivered bool) {
+	var id uint64
+	switch s := m.watchState(); {
+	case s != nil && s.record.mayGetFault:
+		id, s.record.mayGetFault = s.record.id, false
+	case !m.Trace.Only() || !p.kind.IsClient() || p.depth > 1:
+		return false, false
+	}
+	if p.conn.closedInline {
+		// A fault has closed the connection, and m was already in the read buffer.
+		p.Drop(m, drops.InjectedFault, nil)
+		return true, true
+	}
+	f := p.broker.sandbox.ChooseFault(id, p.conn, m)
+	if f == nil {
+		return false, false
+	}
+	m.Trace.SetFault(f.Name)
+	switch {
+	case f.Drop:
+		p.dropForFault(m, f)
+		return true, !f.NoResponders
+	case m.Trace.Only():
+	case f.Duplicate:
+		p.Publish(m)
+	case f.Delay > 0:
+		if !p.broker.delayMsg(p.conn, m, f.Delay) {
+			p.dropForFault(m, f)
+		}
+		return true, true
+	}
+	return false, false
+}
+
+// dropForFault discards m, and then responds to the publisher or disconnects it if f says so.
+func (p *Publisher) dropForFault(m *Msg, f *Fault) {
+	m.Trace.Fail(trace.NotDeliveredInjectedFault)
+	p.Drop(m, drops.InjectedFault, nil)
+	switch {
+	case m.Trace.Only():
+	case f.Disconnect:
+		p.flush()
+		p.conn.closeInline(protocol.Kicked)
+	case f.Response != nil && len(m.Reply) > 0:
+		p.PublishInternal(m.Account, m.Reply, nil, nil, f.Response)
+	}
+}

@@ -1,0 +1,100 @@
+package sandbox
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+const (
+	// maxLostReplies limits the number of reply subjects in lostReplies. At the limit, the older half is forgotten.
+	maxLostReplies = 100_000
+	// furtherReplyWindow is how long after a lost reply the further replies to the same request are lost too.
+	furtherReplyWindow = 5 * time.Second
+)
+
+// lostReplies holds the reply subjects of the requests that DropReply has hit. The replies are discarded just before
+// they would reach the requester, so the responder sees an unchanged request and a successful reply.
+type lostReplies struct {
+	mu       sync.Mutex // guards the fields below
+	subjects map[replyKey]*lostReply
+	requests int // number of requests that were hit
+}
+
+type replyKey struct{ account, subject string }
+
+// lostReply is the state of one reply subject. Some clients use the same subject for many requests.
+type lostReply struct {
+	requester  *core.Conn // nil if the requester does not subscribe to the subject; all subscribers then lose the reply
+	request    int        // the value of lostReplies.requests after the last hit
+	unanswered int        // requests that were hit, and have not lost a reply yet
+	reused     bool       // a later request with this reply subject was not hit, so its reply must arrive
+	lostAt     time.Time  // when unanswered last decreased
+}
+
+// noteRequest is called for each request m of the client c. hit says whether the request's replies must be lost.
+func (l *lostReplies) noteRequest(c *core.Conn, m *core.Msg, hit bool) {
+	// A request without a receiver gets no reply. Waiting for one would lose the reply to a later request.
+	hit = hit && m.Account.HasInterest(m.Subject)
+	if hit && !slices.ContainsFunc(m.Account.Index().Match(m.Reply).Plain, func(s *core.Subscription) bool { return s.Conn() == c }) {
+		c = nil
+	}
+	key := replyKey{m.Account.Name(), string(m.Reply)}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.subjects[key]
+	if !hit {
+		if r != nil {
+			r.reused = true
+		}
+		return
+	}
+	if r == nil {
+		r = l.addLocked(key)
+	}
+	l.requests++
+	r.requester, r.request, r.reused = c, l.requests, false
+	r.unanswered++
+}
+
+func (l *lostReplies) addLocked(key replyKey) *lostReply {
+	if l.subjects == nil {
+		l.subjects = make(map[replyKey]*lostReply)
+	}
+	if len(l.subjects) >= maxLostReplies {
+		maps.DeleteFunc(l.subjects, func(_ replyKey, r *lostReply) bool { return r.request <= l.requests-maxLostReplies/2 })
+	}
+	r := new(lostReply)
+	l.subjects[key] = r
+	return r
+}
+
+// loses reports whether a message with the given subject is a reply that must not reach the client c.
+func (l *lostReplies) loses(c *core.Conn, subject []byte) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.subjects) == 0 {
+		return false
+	}
+	key := replyKey{c.Account().Name(), string(subject)}
+	switch r := l.subjects[key]; {
+	case r == nil || r.requester != nil && r.requester != c:
+		return false
+	case r.unanswered > 0:
+		r.unanswered--
+		r.lostAt = time.Now()
+	case r.reused || time.Since(r.lostAt) > furtherReplyWindow:
+		delete(l.subjects, key)
+		return false
+	}
+	return true
+}
+
+func (l *lostReplies) clear() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.subjects = nil
+}

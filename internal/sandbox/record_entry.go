@@ -1,0 +1,159 @@
+package sandbox
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/trace"
+)
+
+// reportTimeout is how long a message counts as pending while a server's report is missing. A later report still
+// corrects the outcome.
+const reportTimeout = 2 * time.Second
+
+// The estimated memory of an entry without its message, and of each of its receivers, in bytes.
+const (
+	entryOverhead    = 512
+	receiverOverhead = 128
+)
+
+// entry is a message in the record. The slices of msg are only appended to, so a copy of an entry can be read without
+// the record's lock.
+type entry struct {
+	msg            Message   // without Headers, Outcome and Reason, which describe fills in
+	header         string    // the header block as published
+	sentAt         time.Time // when delivery begins, in real time; in the future while the message is delayed
+	missingReports int       // servers that have the message, or were sent it, and have not reported yet
+	wantStreams    []string  // see core.Handling.WantStreams
+	accepted       bool      // see core.Handling.Accepted
+	stored         bool      // a stream has stored the message
+	undecided      bool      // a stream has put the message aside, for a batch or for its next leader
+}
+
+func newEntry(server string, c *core.Conn, m *core.Msg, now time.Time) *entry {
+	e := &entry{header: string(m.Header()), sentAt: time.Now(), missingReports: 1, msg: Message{
+		Time: now, Server: server, Account: m.Account.Name(), Subject: string(m.Subject), Reply: string(m.Reply),
+		Data: bytes.Clone(m.Payload()), Client: c.Name(), ClientID: c.ID(),
+	}}
+	if g := c.Grant(); g != nil {
+		e.msg.User = cmp.Or(g.UserName, g.User)
+	}
+	return e
+}
+
+// size returns the estimated memory of the entry, in bytes.
+func (e *entry) size() int {
+	m := &e.msg
+	return entryOverhead + len(m.Subject) + len(m.Reply) + len(e.header) + len(m.Data) + receiverOverhead*(len(m.Deliveries)+len(m.Streams))
+}
+
+// addReport adds the named server's report.
+func (e *entry) addReport(server string, h core.Handling) {
+	m := &e.msg
+	e.missingReports--
+	e.accepted = e.accepted || h.Accepted
+	for i := range h.Events {
+		ev := &h.Events[i]
+		if ev.Type == trace.EgressType {
+			m.Deliveries = append(m.Deliveries, Delivery{Server: server, Client: ev.Name, ClientID: ev.CID, Subscription: ev.Subscription, Queue: ev.Queue})
+			continue
+		}
+		m.Streams = append(m.Streams, StreamResult{Server: server, Stream: ev.Stream, Seq: ev.Seq, Duplicate: ev.Duplicate, Error: ev.Error})
+		if ev.Error == "" && !ev.Duplicate && !ev.NoInterest {
+			e.stored, e.undecided = e.stored || ev.Seq != 0, e.undecided || ev.Seq == 0
+		}
+	}
+	for _, name := range h.Drops {
+		e.addDrop(name)
+	}
+	e.wantStreams = append(e.wantStreams, h.WantStreams...)
+	if e.missingReports == 0 && !e.accepted && slices.ContainsFunc(e.wantStreams, e.hasMissedStream) {
+		e.addDrop(drops.StreamNoLeader.String())
+	}
+}
+
+func (e *entry) addDrop(reason string) {
+	if !slices.Contains(e.msg.Drops, reason) {
+		e.msg.Drops = append(e.msg.Drops, reason)
+	}
+}
+
+func (e *entry) hasMissedStream(name string) bool {
+	return !slices.ContainsFunc(e.msg.Streams, func(s StreamResult) bool { return s.Stream == name })
+}
+
+// isInFlight reports whether the message is on its way, so that its outcome will be known in a moment.
+func (e *entry) isInFlight() bool {
+	return e.missingReports > 0 && !e.sentAt.After(time.Now()) && time.Since(e.sentAt) < reportTimeout
+}
+
+func (e *entry) outcome() string {
+	switch {
+	case e.missingReports > 0 && time.Since(e.sentAt) < reportTimeout:
+		return Pending
+	case e.stored:
+		return Stored
+	case e.accepted || len(e.msg.Deliveries) > 0:
+		return Delivered
+	case e.missingReports > 0 || e.undecided:
+		return Unknown
+	}
+	return Dropped
+}
+
+// isUndelivered reports whether the message has reached nobody, has missed a receiver, or was made to lose its reply.
+func (e *entry) isUndelivered() bool {
+	return e.missingReports > 0 || e.outcome() == Dropped || e.msg.Fault == DropReply || slices.ContainsFunc(e.msg.Drops, drops.IsLoss)
+}
+
+// describe returns the complete Message, which shares no mutable memory with the entry.
+func (e *entry) describe() Message {
+	m := e.msg
+	m.Data, m.Deliveries, m.Streams, m.Drops = bytes.Clone(m.Data), slices.Clone(m.Deliveries), slices.Clone(m.Streams), slices.Clone(m.Drops)
+	m.Headers, m.Outcome = parseHeaders(e.header), e.outcome()
+	var reasons []string
+	if m.Fault != "" {
+		reasons = append(reasons, describeFault(m.FaultID, m.Fault))
+	}
+	if m.Fault == DropReply {
+		reasons[0] += " discards its reply"
+	}
+	for _, name := range m.Drops {
+		if m.Fault == "" || name != drops.InjectedFault.String() {
+			reasons = append(reasons, fmt.Sprintf("%s (%s)", drops.Explain(name), name))
+		}
+	}
+	for _, s := range m.Streams {
+		if s.Error != "" {
+			reasons = append(reasons, fmt.Sprintf("stream %q: %q", s.Stream, s.Error))
+		}
+	}
+	if e.undecided {
+		reasons = append(reasons, "a stream has kept it for the end of its batch or for a new leader")
+	}
+	if e.missingReports > 0 && m.Outcome != Pending {
+		reasons = append(reasons, "a server that it was sent to has not confirmed it")
+	}
+	m.Reason = strings.Join(reasons, "; ")
+	return m
+}
+
+// parseHeaders returns the fields of a header block, or nil if it has none. Names keep their case.
+func parseHeaders(block string) (headers map[string][]string) {
+	_, fields, _ := strings.Cut(block, "\n")
+	for line := range strings.Lines(fields) {
+		if name, value, ok := strings.Cut(line, ":"); ok {
+			if headers == nil {
+				headers = make(map[string][]string)
+			}
+			headers[name] = append(headers[name], strings.TrimSpace(value))
+		}
+	}
+	return headers
+}

@@ -1,0 +1,126 @@
+// Package sandbox holds the state that the servers of one test cluster share: injected faults, the record of published
+// messages, and the streams' clock. All these servers run in one process.
+//
+// A server joins a sandbox only through server.NewSandboxServer. No option, configuration file or flag can put an
+// ordinary server into one. docs/reference/fault-injection.md describes the behavior for users.
+package sandbox
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream"
+)
+
+// ControlClient is the connection name of the clients that manage a test cluster. Their messages get no faults and are
+// not recorded.
+const ControlClient = "midge-sandbox-control"
+
+// Sandbox is the shared state of a test cluster. Its methods, and those of its fields, are safe for concurrent use.
+type Sandbox struct {
+	Faults *Faults
+	Record *Record
+	Clock  *Clock
+
+	mu      sync.Mutex // guards the field below
+	servers []*Server
+}
+
+// Server is the sandbox's view of one server.
+type Server struct {
+	ID, Name string
+	Broker   *core.Broker
+	// JetStream returns the server's current engine, or nil if JetStream is disabled.
+	JetStream func() *jetstream.Engine
+	// Stopped is closed when the server has shut down.
+	Stopped <-chan struct{}
+}
+
+// New returns a sandbox without servers. The seed determines which messages are hit by faults that have a probability.
+func New(seed uint64) *Sandbox {
+	sb := &Sandbox{Faults: &Faults{seed: seed}, Record: newRecord()}
+	sb.Clock = &Clock{sandbox: sb, advancing: make(chan struct{}, 1)}
+	return sb
+}
+
+// Attach adds a server that has no connections yet. The server leaves the sandbox when it stops.
+func (sb *Sandbox) Attach(s *Server) {
+	s.Broker.SetSandbox(brokerHooks{sb, s.Name})
+	sb.mu.Lock()
+	defer sb.mu.Unlock()
+	sb.servers = append(slices.DeleteFunc(slices.Clone(sb.servers), (*Server).hasStopped), s)
+}
+
+func (s *Server) hasStopped() bool {
+	select {
+	case <-s.Stopped:
+		return true
+	default:
+		return false
+	}
+}
+
+// listServers returns the attached servers, some of which may have stopped. The caller must not modify the slice.
+func (sb *Sandbox) listServers() []*Server {
+	sb.mu.Lock()
+	defer sb.mu.Unlock()
+	return sb.servers
+}
+
+// Reset removes all faults, discards the delayed messages, empties the record and sets the clock back to real time.
+// Delete the streams first, because the time of an existing stream never goes backwards.
+func (sb *Sandbox) Reset() {
+	sb.Faults.reset()
+	for _, s := range sb.listServers() {
+		s.Broker.DiscardDelayed()
+	}
+	sb.Record.Clear()
+	sb.Clock.reset()
+}
+
+// brokerHooks connects the broker of the named server to the sandbox.
+type brokerHooks struct {
+	*Sandbox
+	server string
+}
+
+// RecordMsg implements core.Sandbox.
+func (h brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
+	if c.Name() == ControlClient {
+		return 0
+	}
+	return h.Record.add(newEntry(h.server, c, m, h.Clock.Now()))
+}
+
+// ExpectReport implements core.Sandbox.
+func (h brokerHooks) ExpectReport(id uint64, serverID string) bool {
+	if !slices.ContainsFunc(h.listServers(), func(s *Server) bool { return s.ID == serverID }) {
+		return false
+	}
+	h.Record.update(id, func(e *entry) { e.missingReports++ })
+	return true
+}
+
+// Report implements core.Sandbox.
+func (h brokerHooks) Report(id uint64, handling core.Handling) {
+	h.Record.update(id, func(e *entry) { e.addReport(h.server, handling) })
+}
+
+// ChooseFault implements core.Sandbox.
+func (h brokerHooks) ChooseFault(id uint64, c *core.Conn, m *core.Msg) *core.Fault {
+	f := h.Faults.choose(c, m)
+	if id != 0 && len(m.Reply) > 0 {
+		h.Faults.lostReplies.noteRequest(c, m, f != nil && f.Action == DropReply)
+	}
+	if f == nil {
+		return nil
+	}
+	h.Record.update(id, func(e *entry) { e.msg.Fault, e.msg.FaultID, e.sentAt = f.Action, f.ID, e.sentAt.Add(f.Delay) })
+	return &f.effect
+}
+
+// LosesReply implements core.Sandbox.
+func (h brokerHooks) LosesReply(c *core.Conn, subject []byte) bool {
+	return h.Faults.lostReplies.loses(c, subject)
+}

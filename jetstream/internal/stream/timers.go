@@ -1,0 +1,78 @@
+package stream
+
+// This file lets a test server run a stream's timers after it has moved the stream's clock forward.
+
+import (
+	"context"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+)
+
+// TimerState is the state of a replica that has run its due timers.
+type TimerState struct {
+	// Leader is set if the replica leads the stream. Only a leader has timers.
+	Leader bool
+	// Next is the earliest deadline in the stream's time, or zero if there is none.
+	Next time.Time
+	// AwaitsAck is set if a client is likely to acknowledge a delivery in a moment.
+	AwaitsAck bool
+	// Applied is the log index of the latest changes in the replica's store.
+	Applied uint64
+
+	expiring   bool // more messages have expired than one turn removes
+	delivering bool // consumers may have messages to deliver
+}
+
+// maxDeliveryTurns limits the turns for which RunDueTimers waits for deliveries, which never end on a busy stream.
+const maxDeliveryTurns = 64
+
+// RunDueTimers fires the timers that are due, and waits until their changes are committed and the resulting deliveries
+// are sent. If confirmLeader is set, a leader also has its Raft group confirm the leadership. RunDueTimers returns false
+// if the stream stops or ctx ends first.
+func (s *Stream) RunDueTimers(ctx context.Context, confirmLeader bool) (TimerState, bool) {
+	finished := make(chan TimerState, 1)
+	for turn := 0; s.inbox.push(inboxItem{kind: itemCall, call: func() { s.fireTimersAndReport(confirmLeader, finished) }}); turn++ {
+		select {
+		case state := <-finished:
+			if !state.expiring && (!state.delivering || turn >= maxDeliveryTurns) {
+				return state, true
+			}
+		case <-s.done:
+			return TimerState{}, false
+		case <-ctx.Done():
+			return TimerState{}, false
+		}
+	}
+	return TimerState{}, false
+}
+
+// fireTimersAndReport fires the due timers on the stream's goroutine, and sends the state to finished after the commit.
+func (s *Stream) fireTimersAndReport(confirmLeader bool, finished chan<- TimerState) {
+	if !s.isLeading() {
+		finished <- TimerState{Applied: s.Messages.State().Applied}
+		return
+	}
+	// The expiry timer may be up to minExpiryInterval later than the next message expires.
+	if s.expiryTimer.IsSet() {
+		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now())
+	}
+	s.clock.FireDueTimers()
+	s.mustCommit = s.mustCommit || s.hasStagedChanges
+	s.needsLeaderCheck = s.needsLeaderCheck || confirmLeader
+	state := TimerState{Leader: true, delivering: len(s.runnable) > 0}
+	if at := s.clock.NextDeadline(); at != 0 {
+		state.Next, state.expiring = clock.UnixTime(at), at == s.clock.Now()+1
+	}
+	for _, c := range s.consumers {
+		state.AwaitsAck = state.AwaitsAck || c.ExpectsAckSoon()
+	}
+	s.AfterTurn(func(err error) {
+		if err != nil {
+			// The replica has lost its leadership or cannot write, so its deadlines must not hold the clock back.
+			state = TimerState{Leader: !s.isReplicated()}
+		}
+		state.Applied = s.Messages.State().Applied
+		finished <- state
+	})
+}
