@@ -74,18 +74,17 @@ func (b *Broker) assignWatchesLocked(acc *Account) {
 		return
 	}
 	list := slices.DeleteFunc(slices.Clone(b.watches), func(w *Watch) bool { return w.config.Account != acc.name })
-	if len(list) == 0 && b.sandbox == nil {
+	switch {
+	case b.sandbox != nil:
+		// The sandbox records every message, so use the tables of a watch that rules out no subject.
+		set := newWatchSet([]*Watch{{}})
+		set.list = list
+		acc.watches.Store(set)
+	case len(list) == 0:
 		acc.watches.Store(nil)
-		return
+	default:
+		acc.watches.Store(newWatchSet(list))
 	}
-	set := newWatchSet(list)
-	if b.sandbox != nil {
-		// The sandbox records every message, so no subject may be ruled out.
-		for i := range set.first {
-			set.first[i], set.last[i] = 1, 1
-		}
-	}
-	acc.watches.Store(set)
 }
 
 // watchSet holds the watches of an account. It is immutable.
