@@ -24,6 +24,7 @@ const (
 // real time by the sum of all advances.
 type Clock struct {
 	sandbox   *Sandbox
+	maxSteps  int           // maxAdvanceSteps, except in tests
 	offset    atomic.Int64  // nanoseconds
 	advancing chan struct{} // holds a token during an advance
 }
@@ -73,7 +74,7 @@ func (c *Clock) stepThroughDeadlines(ctx context.Context, left time.Duration) er
 	record := c.sandbox.Record
 	record.awaitOutcomes(ctx, record.find((*entry).isInFlight))
 	r := newTimerRunner(c.sandbox)
-	for range maxAdvanceSteps + 1 {
+	for range c.maxSteps + 1 {
 		next := r.runDueTimers(ctx, c.Now().Add(left))
 		switch {
 		case ctx.Err() != nil:
@@ -89,5 +90,5 @@ func (c *Clock) stepThroughDeadlines(ctx context.Context, left time.Duration) er
 		c.offset.Add(int64(step))
 		left -= step
 	}
-	return fmt.Errorf("%w: it passes more than %d deadlines; advance in smaller parts", ErrInvalidAdvance, maxAdvanceSteps)
+	return fmt.Errorf("%w: it passes more than %d deadlines; advance in smaller parts", ErrInvalidAdvance, c.maxSteps)
 }

@@ -40,7 +40,7 @@ type Server struct {
 // New returns a sandbox without servers. The seed determines which messages are hit by faults that have a probability.
 func New(seed uint64) *Sandbox {
 	sb := &Sandbox{Faults: &Faults{seed: seed}, Record: newRecord()}
-	sb.Clock = &Clock{sandbox: sb, advancing: make(chan struct{}, 1)}
+	sb.Clock = &Clock{sandbox: sb, maxSteps: maxAdvanceSteps, advancing: make(chan struct{}, 1)}
 	return sb
 }
 
