@@ -157,3 +157,19 @@ func TestAdvanceLimits(t *testing.T) {
 		t.Errorf("a year of seconds: %v", err)
 	}
 }
+
+// An advance runs a timer at the very moment of its deadline, so a deadline that is a little early would show.
+func TestAdvanceFiresCronScheduleOncePerTime(t *testing.T) {
+	c := startCluster(t, 1)
+	nc := c.connect(0, "app")
+	js := must(nc.JetStream(nats.MaxWait(timeout)))
+	c.addSchedule(nc, "a", "@hourly")
+	c.advance(200 * time.Hour)
+	hour := must(js.GetMsg("a", 1)).Time.Truncate(time.Hour)
+	for i := range uint64(199) {
+		hour = hour.Add(time.Hour)
+		if at := must(js.GetMsg("a", i+2)).Time; !at.Truncate(time.Hour).Equal(hour) {
+			t.Fatalf("the message for %v has the time %v", hour, at)
+		}
+	}
+}

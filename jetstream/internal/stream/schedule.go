@@ -226,7 +226,9 @@ func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 // setScheduleTimer arms a schedule's timer for a wall-clock time.
 func (s *Stream) setScheduleTimer(sc *schedule, at time.Time) {
 	sc.firesAt = at
-	s.clock.SetTimer(&sc.timer, max(s.clock.FromWallTime(at), s.clock.Now()+int64(minScheduleDelay)))
+	// FromWallTime counts from the start of the turn. Add the time since then, or the timer would be early.
+	deadline := store.Later(s.clock.FromWallTime(at), time.Duration(s.clock.Read()-s.clock.Now()))
+	s.clock.SetTimer(&sc.timer, max(deadline, s.clock.Now()+int64(minScheduleDelay)))
 }
 
 // fireSchedule stores the message that a schedule produces.
@@ -251,7 +253,10 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	now := s.clock.WallTime()
 	next := time.Time{}
 	if _, once := sc.spec.(headers.OnceSchedule); !once {
-		next = sc.spec.Next(now)
+		// If the wall clock was set back a little, the next time of a cron schedule is the one that is firing now.
+		if next = sc.spec.Next(now); next.Equal(sc.firesAt) {
+			next = sc.spec.Next(next)
+		}
 	}
 	if h.ScheduleSource != nil {
 		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
