@@ -54,7 +54,7 @@ var graph = []layer{
 	{packages: helpers, mayImport: []string{"internal/base/redact", xsync}},
 
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
-	{packages: []string{"protocol", "internal/pubsub/subject"}},
+	{packages: []string{"protocol", "internal/pubsub/subject", "internal/pubsub/topic", "mqtt/internal/packet"}},
 	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
@@ -68,6 +68,7 @@ var graph = []layer{
 
 	// Layer 4. The packages for the kinds of connection import core, but never each other.
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
+	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "mqtt/internal/packet")},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
@@ -132,7 +133,7 @@ var graph = []layer{
 	{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"core", "client", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
+			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
 			"internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
