@@ -22,12 +22,11 @@ type Conn struct {
 
 	// Owned by the read loop.
 	core.Operations
-	verbose          bool   // acknowledge each accepted operation with +OK
-	pedantic         bool   // send an error for a publish to an invalid subject
-	noResponders     bool   // send status 503 for a request that has no subscriber
-	headers          bool   // both the client and the server support message headers
-	connectAccepted  bool   // CONNECT was accepted
-	mappedSubjectBuf []byte // reusable buffer for the subject that a mapping produces
+	verbose         bool // acknowledge each accepted operation with +OK
+	pedantic        bool // send an error for a publish to an invalid subject
+	noResponders    bool // send status 503 for a request that has no subscriber
+	headers         bool // both the client and the server support message headers
+	connectAccepted bool // CONNECT was accepted
 
 	// Safe to read from any goroutine.
 	proxy         *netx.ProxyConn            // the socket; nil unless the listener accepts the PROXY protocol
@@ -55,33 +54,13 @@ func (s *Server) newConn(nc net.Conn) *Conn {
 	return c
 }
 
-// applyLimits sets the connection's limits and ping settings. For subscriptions and payload size, the strictest of the
-// user's, the account's and the server's limits applies.
+// applyLimits sets the connection's limits and ping settings.
 func (c *Conn) applyLimits(s *Settings) {
-	subs := s.MaxSubs
-	payload := s.MaxPayload
-	if g := c.conn.Grant(); g != nil {
-		l := g.Account.Limits()
-		subs = stricterLimit(subs, l.Subscriptions)
-		subs = stricterLimit(subs, g.Limits.Subscriptions)
-		payload = stricterLimit(payload, l.PayloadBytes)
-		payload = stricterLimit(payload, g.Limits.PayloadBytes)
-	}
+	subs, payload := c.conn.Grant().RestrictLimits(s.MaxSubs, s.MaxPayload)
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, subs)
 	c.conn.SetRetryWrites(s.RetryWrites)
 	c.conn.SetInputLimits(payload, s.MaxControlLine)
 	c.conn.StartPing(s.PingInterval, s.MaxPingsOut, false)
-}
-
-// stricterLimit returns the stricter of two limits, where zero or a negative value means unlimited.
-func stricterLimit[T int | int64](a, b T) T {
-	switch {
-	case b <= 0:
-		return a
-	case a <= 0 || b < a:
-		return b
-	}
-	return a
 }
 
 // HandleOp processes one operation. If the server requires no credentials, the first operation need not be CONNECT.

@@ -69,6 +69,7 @@ func TestNonce(t *testing.T) {
 func TestSystemUser(t *testing.T) {
 	b := newTestServer(t, defaults())
 	b.system = b.broker.Account("$SYS")
+	b.system.MarkSystem()
 	b.grant = func(*protocol.Connect) (*core.Grant, error) { return &core.Grant{Account: b.system}, nil }
 	w := b.dial(crlf(`CONNECT {"verbose":false,"protocol":1}|PING|`))
 	w.expectLines("PONG")

@@ -47,14 +47,11 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 // publishMsg applies the account's mappings to m, checks the client's permissions, and delivers m.
 func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	pub.CountReceived(m.Account, m.Size())
-	if maps := m.Account.Mappings(); maps != nil {
-		if why, lost := c.applyMappings(maps, m); lost {
-			pub.Drop(m, why, nil)
-			c.replyOK()
-			return nil
-		}
+	if m.Account.Mappings() != nil && !pub.MapClientMsg(m) {
+		c.replyOK()
+		return nil
 	}
-	if e := c.checkPublish(pub, m); e != nil {
+	if e := pub.CheckClientMsg(m); e != nil {
 		pub.Drop(m, drops.PublishDenied, nil)
 		return e
 	}
@@ -63,64 +60,4 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 		c.sendNoResponders(m)
 	}
 	return nil
-}
-
-// applyMappings applies the account's mappings to the subject of m. If the message has to be discarded, it returns
-// the drop reason and true. [A-15] [T-24]
-func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Reason, lost bool) {
-	to, matched, lost := maps.Map(c.mappedSubjectBuf[:0], m.Subject)
-	if !matched {
-		return why, false
-	}
-	if c.server.broker.SubjectGrewTooLong(m.Subject, to) {
-		return drops.SubjectTooLong, true
-	}
-	if !lost {
-		c.mappedSubjectBuf = append(c.mappedSubjectBuf[:0], to...)
-		m.Subject = c.mappedSubjectBuf
-	}
-	if m.Trace != nil {
-		m.Trace.Mapping(string(to))
-	}
-	return drops.Mapping, lost
-}
-
-// checkPublish returns an error if the client may not publish m, because of its subject or its reply subject. If m is
-// traced, the error is recorded in the trace, which ends there. [T-22]
-func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
-	if c.isReservedSubject(m.Subject) || !pub.MayPublish(m.Subject) {
-		if m.Trace != nil {
-			m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
-		}
-		c.server.broker.Log().Errorf("%s - Publish Violation - Subject %q", c.conn, m.Subject)
-		return protocol.PublishViolation(m.Subject)
-	}
-	if isReservedReply(m.Reply) {
-		if m.Trace != nil {
-			m.Trace.Fail(trace.ReplyDenied(string(m.Reply)))
-		}
-		c.server.broker.Log().Errorf("%s - Publish Violation - Reply %q", c.conn, m.Reply)
-		return protocol.ReplyViolation(m.Reply)
-	}
-	return nil
-}
-
-// isReservedSubject reports whether s is a reserved subject, to which the client may not publish regardless of its
-// permissions. The check is cheap, because the first bytes of nearly any subject show that it is not reserved. [P-20]
-// [P-32]
-func (c *Conn) isReservedSubject(s []byte) bool {
-	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
-		return false
-	}
-	acc := c.conn.Account()
-	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.systemAccount() || acc.IsServerOnlySubject(s)
-}
-
-// isReservedReply reports whether s is a reply subject that only servers may use: one for service imports, gateways or
-// JetStream.
-func isReservedReply(s []byte) bool {
-	if len(s) < 4 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
-		return false
-	}
-	return subject.HasPrefix(s, protocol.ServiceReplyPrefix) || protocol.ForGateways(s) || len(s) > len(protocol.StreamPrefix) && subject.HasPrefix(s, protocol.StreamPrefix)
 }

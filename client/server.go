@@ -20,8 +20,7 @@ type Server struct {
 }
 
 // NewServer returns a Server for the clients of one listener. The info argument is a function that fills in the
-// server's current INFO. The system argument is a function that returns the system account, whose users may publish to
-// $NRG subjects.
+// server's current INFO. The system argument is a function that returns the system account.
 func NewServer(b *core.Broker, auth core.Authenticator, info func(*protocol.Info), system func() *core.Account, s *Settings) *Server {
 	srv := &Server{broker: b, auth: auth, fillInfo: info, systemAccount: system}
 	srv.settings.Store(s)

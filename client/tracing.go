@@ -2,7 +2,6 @@ package client
 
 import (
 	"errors"
-	"math/rand/v2"
 	"strings"
 
 	"github.com/midge-nats/midge/core"
@@ -14,7 +13,7 @@ import (
 // startTrace decides whether a message with tracing headers is traced, and if so starts the trace. It returns false if
 // the message must be dropped.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{ShouldSample: shouldSample, MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceRules{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace})
 }
 
 // mayTrace reports whether the client has permission to publish to the trace destination dest, and sends the client an
@@ -24,7 +23,7 @@ func (c *Conn) mayTrace(dest string) bool {
 	if inbox := c.traceInbox.Load(); inbox != nil && strings.HasPrefix(dest, *inbox) {
 		return true
 	}
-	if c.isReservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
+	if c.conn.Account().IsReservedSubject([]byte(dest)) || !c.conn.Publisher().MayPublishTraces([]byte(dest)) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
 	}
@@ -61,7 +60,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 		return
 	}
 	if t := acc.Tracing(); h.External {
-		if t == nil || !shouldSample(t.Sampling) {
+		if t == nil || !core.ShouldSample(t.Sampling) {
 			return
 		}
 		h.Dest = t.Dest
@@ -70,10 +69,4 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 		return
 	}
 	c.conn.TraceTooLarge(h, acc, p)
-}
-
-// shouldSample decides at random whether to trace a message that has a traceparent header. It returns true with the
-// given probability, in percent.
-func shouldSample(percent int) bool {
-	return trace.Sampled(percent, func() int { return rand.IntN(100) })
 }

@@ -52,7 +52,7 @@ func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
 		switch c := sub.conn; {
 		case c != nil && c.Kind().IsLink() && sub.viaImport == nil:
 			note = hasLinks
-		case c == nil || !c.Kind().IsClient() || c.customFormat || seen[c]:
+		case c == nil || !c.Kind().IsClient() || c.mqtt != nil || seen[c]:
 			r.Memo.Store(needsOneByOne)
 			return needsOneByOne
 		default:

@@ -45,7 +45,7 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		c.broker.log.Debugf("%s - Read deadline: %v", c, err)
 	}
-	if flushesBeforeClose(reason) {
+	if c.queueDisconnect(reason) || flushesBeforeClose(reason) {
 		c.drain(nc)
 	} else {
 		o := &c.outbound

@@ -20,8 +20,7 @@ type Conn struct {
 	broker        *Broker
 	startTime     time.Time
 	style         ControlLineFormatter // formats the control lines of a link; nil for clients
-	format        Format               // formats the messages for a client
-	customFormat  bool                 // whether SetFormat has replaced the NATS format
+	mqtt          MQTTPeer             // the peer again if it is an MQTT client; otherwise nil
 	nonce         string               // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool                 // TLS began before INFO
 	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
@@ -89,7 +88,7 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.kind.Store(uint32(kind))
 	c.retriesWrites.Store(kind.IsLink())
 	c.startWriter = c.writeLoop
-	c.format = formatMsg
+	c.mqtt, _ = peer.(MQTTPeer)
 	c.publisher.init(b, c, kind)
 	c.outbound.setLimit(defaultMaxPending)
 	c.SetPeerLimits(0, 0)
@@ -234,7 +233,7 @@ func (c *Conn) Fail(e *protocol.Error) {
 	if e.Close && c.closeReason.Load() != 0 {
 		return
 	}
-	if e.Text != "" {
+	if e.Text != "" && c.mqtt == nil {
 		c.Send(protocol.AppendErr(nil, e.Text))
 	}
 	if e.Close {

@@ -5,6 +5,7 @@ package core
 import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -132,6 +133,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if isLatencyReply(reply) && m.From.IsLink() {
 		c.recordRequestTime(reply)
 	}
+	if c.mqtt != nil {
+		return p.deliverToMQTT(sub, subject, reply, m)
+	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.hasAllowResponses.Load() {
 		permission = c.responseRule(reply)
@@ -222,16 +226,27 @@ func (p *Publisher) localSubject(im *StreamImport, subject []byte) []byte {
 	return p.subjectScratch
 }
 
-// appendMsgLocked queues a message in the format of its receiver and returns the number of header and payload bytes
-// queued.
+// maxMsgLineOverhead is the maximum number of bytes in a MSG or HMSG line besides its subject, sid, reply and size fields.
+const maxMsgLineOverhead = 16
+
+// appendMsgLocked queues a MSG or HMSG and returns the number of header and payload bytes queued. A client that does not
+// support headers gets only the payload. [P-11]
 func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) int {
-	o := &c.outbound
-	most := maxFormatBytes + len(subject) + len(sid) + len(reply) + len(m.HdrText) + len(m.SizeText)
-	b := o.reserveLocked(most + len(m.Wire))
+	o, wire := &c.outbound, m.Wire
+	b := o.reserveLocked(maxMsgLineOverhead + len(subject) + len(sid) + len(reply) + len(m.HdrText) + len(m.SizeText) + len(wire))
 	before := len(b)
-	line, rest, size := c.format(b, subject, sid, reply, m, o.flags&outHeaders != 0)
-	o.commitLocked(line, before, rest)
-	return size
+	switch {
+	case m.HdrLen == 0:
+		b = protocol.AppendMsg(b, subject, sid, reply, m.SizeText)
+	case o.flags&outHeaders != 0:
+		b = protocol.AppendHMsg(b, subject, sid, reply, m.HdrText, m.SizeText)
+	default:
+		var text [20]byte
+		wire = wire[m.HdrLen:]
+		b = protocol.AppendMsg(b, subject, sid, reply, appendInt(text[:0], len(wire)-len(crlf)))
+	}
+	o.commitLocked(b, before, wire)
+	return len(wire) - len(crlf)
 }
 
 // removeExhaustedSubs removes the subscriptions that have reached their auto-unsubscribe maximum.

@@ -3,7 +3,7 @@
 //
 // Its API is not stable. Programs that embed midge use package server instead.
 //
-// It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, route, gateway, leafnode) is
+// It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, mqtt, route, gateway, leafnode) is
 // a package that imports core and implements [Peer]. The interfaces that core needs other packages to implement are
 // declared in seams.go.
 //

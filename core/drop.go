@@ -37,6 +37,13 @@ func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
 	}
 }
 
+// DropBetween counts one dropped message with the given sender and receiver, either of which may be nil.
+func (a *Account) DropBetween(r drops.Reason, subj string, from, to *Conn) {
+	a.Drop(r, 1, func() drops.Example {
+		return drops.Example{Subject: subj, From: from.describeForDrop(), To: to.describeForDrop()}
+	})
+}
+
 // dropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
 // of a large server never need one.
 func (a *Account) dropLedger() *drops.Ledger {
@@ -82,7 +89,7 @@ func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
 func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
 	m := p.Push()
 	m.Account, m.Subject = acc, subject
-	m.copyHeaderAndPayload(nil, nil)
+	m.SetContent(nil, nil)
 	return m
 }
 
@@ -109,6 +116,9 @@ func (c *Conn) describeForDrop() *drops.Party {
 // countRefusedDelivery counts a message that was not delivered to a connection. The why argument is a
 // trace.NotDelivered reason.
 func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
+	if why == NoMatch || isMQTTHousekeeping(m.Subject) && to.mqtt != nil {
+		return
+	}
 	r := drops.ReasonFromTrace(why)
 	if r == drops.ClientClosed && to.Kind().IsLink() {
 		r = drops.LinkDown
@@ -122,6 +132,12 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropNoInterest(m *Msg) {
+	if p.uncounted == m {
+		if !p.dropIfLeaderless(m) {
+			p.uncounted = nil
+		}
+		return
+	}
 	if !m.From.IsClient() && !m.From.IsLink() || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) || m.IsTraceOnly() {
 		return
 	}
@@ -133,11 +149,16 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	}
 }
 
-// isForwardedServerEvent reports whether a message is an event or a watch result that another server has published.
-// Such messages keep arriving for a moment after their last subscriber has left.
+// isForwardedServerEvent reports whether a message is an event, a watch result or MQTT housekeeping that another server
+// has published. Such messages keep arriving for a moment after their last subscriber has left.
 func isForwardedServerEvent(from Kind, acc *Account, subj []byte) bool {
-	return from.IsLink() && acc.IsSystem() &&
-		(subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT."))
+	return from.IsLink() && (isMQTTHousekeeping(subj) || acc.IsSystem() &&
+		(subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT.")))
+}
+
+// isMQTTHousekeeping reports whether a subject is one on which servers exchange their own messages about MQTT.
+func isMQTTHousekeeping(subj []byte) bool {
+	return subject.HasPrefix(subj, protocol.MQTTPrefix) && !subject.HasPrefix(subj, protocol.MQTTPublishPrefix) && !subject.HasPrefix(subj, "$MQTT.reply.")
 }
 
 // countUnsentAsDropped counts a drop for each message that was still queued when the connection closed. If a block was

@@ -40,6 +40,27 @@ type UserLimits struct {
 	PayloadBytes  int64
 }
 
+// RestrictLimits takes the server's limits for a client's subscriptions and payload size, and returns the strictest of
+// these, the account's and the user's. g may be nil.
+func (g *Grant) RestrictLimits(subs int, payload int64) (int, int64) {
+	if g == nil {
+		return subs, payload
+	}
+	l := g.Account.Limits()
+	return stricterLimit(stricterLimit(subs, l.Subscriptions), g.Limits.Subscriptions), stricterLimit(stricterLimit(payload, l.PayloadBytes), g.Limits.PayloadBytes)
+}
+
+// stricterLimit returns the stricter of two limits, where zero or a negative value means unlimited.
+func stricterLimit[T int | int64](a, b T) T {
+	switch {
+	case b <= 0:
+		return a
+	case a <= 0 || b < a:
+		return b
+	}
+	return a
+}
+
 // Grant returns the connection's account, user, permissions and limits, or nil before authentication.
 func (c *Conn) Grant() *Grant { return c.grant.Load() }
 

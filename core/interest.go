@@ -231,6 +231,13 @@ func (c *Conn) Subscriptions() []*Subscription {
 	return list
 }
 
+// HasSID reports whether the connection has a subscription with the given sid.
+func (c *Conn) HasSID(sid string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.subs[sid] != nil
+}
+
 // SubscriptionCount returns the number of the connection's subscriptions.
 func (c *Conn) SubscriptionCount() int {
 	c.mu.Lock()

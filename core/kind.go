@@ -51,6 +51,9 @@ func (k Kind) IsLink() bool { return kindInfo[k].link }
 // -ERR, or given a "no responders" response.
 func (k Kind) IsClient() bool { return k == KindClient }
 
+// IsAccount reports whether k is the server itself, publishing on behalf of an account.
+func (k Kind) IsAccount() bool { return k == KindAccount }
+
 // IsRoute reports whether the peer is another server of this cluster. A response for another cluster that arrived
 // over a route is not forwarded to another route. [gateway.md 8.3]
 func (k Kind) IsRoute() bool { return k == KindRoute }

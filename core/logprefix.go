@@ -19,6 +19,9 @@ func (c *Conn) setLogPrefix() {
 	if netx.IsWebSocket(c.nc) {
 		kind = kindInfo[c.Kind()].web
 	}
+	if c.mqtt != nil {
+		kind = "mid"
+	}
 	prefix := fmt.Sprintf("%s - %s:%d", remote, kind, c.id)
 	if s := c.clientDescription(); s != "" {
 		prefix += fmt.Sprintf(" - %q", s)
@@ -30,8 +33,13 @@ func (c *Conn) setLogPrefix() {
 }
 
 // clientDescription returns the client's version, language and name from CONNECT, joined by colons. It returns "" for a link,
-// and before CONNECT.
+// and before CONNECT. For an MQTT client it returns the client ID.
 func (c *Conn) clientDescription() string {
+	if c.mqtt != nil {
+		const maxLoggedBytes = 256
+		id := c.Name()
+		return id[:min(len(id), maxLoggedBytes)]
+	}
 	o := c.connect.Load()
 	if o == nil || !c.Kind().IsClient() {
 		return ""
@@ -48,8 +56,11 @@ func (c *Conn) clientDescription() string {
 	return strings.Join(words, ":")
 }
 
-// ClientType returns the connection's transport as monitoring and events report it: "websocket" or "nats".
+// ClientType returns the connection's transport as monitoring and events report it: "mqtt", "websocket" or "nats".
 func (c *Conn) ClientType() string {
+	if c.mqtt != nil {
+		return "mqtt"
+	}
 	if netx.IsWebSocket(c.Transport()) {
 		return "websocket"
 	}

@@ -75,6 +75,12 @@ func (m *Msg) WantsTrace() bool {
 	return trace.Wanted(m.Header(), m.Account.Tracing() != nil) || m.Account.HasViewHeader(m.Header())
 }
 
+// IsImported reports whether a service import has brought the message into its account.
+func (m *Msg) IsImported() bool { return m.crossedAccount }
+
+// SetIntent limits the reserved subjects that the message may reach.
+func (m *Msg) SetIntent(i Intent) { m.intent = i }
+
 // Payload returns the message without its header block.
 func (m *Msg) Payload() []byte { return m.Wire[m.HdrLen : len(m.Wire)-len(crlf)] }
 
@@ -82,7 +88,7 @@ const crlf = "\r\n"
 
 // ReplaceHeader replaces the message's header block with hdr. Header and payload are copied to a buffer that m owns,
 // because the read buffer has no space for a different header block.
-func (m *Msg) ReplaceHeader(hdr []byte) { m.copyHeaderAndPayload(hdr, m.Payload()) }
+func (m *Msg) ReplaceHeader(hdr []byte) { m.SetContent(hdr, m.Payload()) }
 
 // SetRequestInfo sets the value of the request info header, which describes the requester.
 func (m *Msg) SetRequestInfo(value string) {
@@ -93,8 +99,8 @@ func (m *Msg) SetRequestInfo(value string) {
 	m.appendPayload(payload)
 }
 
-// copyHeaderAndPayload copies hdr and payload to a buffer that m owns, and makes them the message's content.
-func (m *Msg) copyHeaderAndPayload(hdr, payload []byte) {
+// SetContent copies hdr and payload to a buffer that m owns, and makes them the message's content.
+func (m *Msg) SetContent(hdr, payload []byte) {
 	m.wire = append(m.wire[:0], hdr...)
 	m.appendPayload(payload)
 }

@@ -63,6 +63,11 @@ func (m *Msg) NeededPosition() Position {
 	return m.position
 }
 
+// RequireLeader marks the direct get m so that only the leader of the named stream serves it.
+func (m *Msg) RequireLeader(stream string) {
+	m.role, m.position = positionNeeded, Position{StreamKey(m.Account.name, []byte(stream)), LatestPosition, LatestPosition}
+}
+
 // PublishAck publishes the acknowledgement of a write to a stream, and attaches the write's position unless it is zero.
 // The connections that receive the acknowledgement remember the position, so that their later direct gets see the
 // write.
@@ -72,7 +77,7 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 		return false
 	}
 	m.Account, m.Subject, m.intent = acc, subject, intent
-	m.copyHeaderAndPayload(header, payload)
+	m.SetContent(header, payload)
 	if at != (Position{}) {
 		m.role, m.position = positionWritten, at
 		p.RecordWrittenPosition(m)

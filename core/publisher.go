@@ -58,6 +58,7 @@ type publishState struct {
 	replyScratch   []byte   // reusable buffer for the reply subject of a JetStream delivery over a link
 	deferredWork   []Worker // work to run at the end of the batch
 
+	uncounted *Msg       // the message of PublishUncounted, until it turns out to have no receiver
 	throttles []Throttle // throttles that the read loop waits for before its next read
 }
 

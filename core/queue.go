@@ -93,6 +93,9 @@ func (p *Publisher) tryQueueMember(sub *Subscription, m *Msg) bool {
 func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
+		if sub.conn == nil && g.Name == MQTTPublishQueue && p.tryQueueMember(sub, m) {
+			return true, true
+		}
 		if p.isEligibleMember(sub, m) && !sub.behindLeafnode() {
 			total += int(sub.weight.Load())
 		}

@@ -127,7 +127,7 @@ func (d *delayedMsg) resume(handle func(*Publisher, *Msg)) {
 	p.init(d.from.broker, d.from, d.from.Kind())
 	m := p.Push()
 	m.Account, m.Subject, m.Reply, m.Trace = d.account, d.subject, d.reply, d.trace
-	m.copyHeaderAndPayload(d.header, d.payload)
+	m.SetContent(d.header, d.payload)
 	handle(p, m)
 	p.Pop()
 	p.EndBatch()

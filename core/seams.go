@@ -2,8 +2,8 @@ package core
 
 import "github.com/midge-nats/midge/protocol"
 
-// Peer is the protocol-specific half of a connection. It parses the input, and may change the encoding of delivered
-// messages with [Conn.SetFormat]. Peers that speak the NATS protocol use [Operations].
+// Peer is the protocol-specific half of a connection. It parses the input. Peers that speak the NATS protocol use
+// [Operations]; MQTT clients implement [MQTTPeer].
 type Peer interface {
 	// Process handles all complete input in buf, on the connection's read loop. It returns the number
 	// of bytes used and how many more it needs; buf is valid only during the call. An error closes the connection; a

@@ -282,7 +282,7 @@ func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, ret
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}
 	}
-	n.copyHeaderAndPayload(hdr, m.Payload())
+	n.SetContent(hdr, m.Payload())
 	return id, returns
 }
 

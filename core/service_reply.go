@@ -140,7 +140,7 @@ func copyResponse(n, m *Msg) bool {
 		n.Wire, n.HdrLen, n.HdrText, n.SizeText = m.Wire, m.HdrLen, m.HdrText, m.SizeText
 		return true
 	}
-	n.copyHeaderAndPayload(protocol.AppendWithHeader(nil, m.Header(), trace.DestHeader, trace.DestDisabled), m.Payload())
+	n.SetContent(protocol.AppendWithHeader(nil, m.Header(), trace.DestHeader, trace.DestDisabled), m.Payload())
 	return !r.Only()
 }
 

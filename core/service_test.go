@@ -101,7 +101,7 @@ func TestServiceStreamOfResponses(t *testing.T) {
 		p := svc.Publisher()
 		m := p.Push()
 		m.Account, m.Subject = svc.Account(), []byte(inbox)
-		m.copyHeaderAndPayload([]byte("NATS/1.0\r\nState: busy\r\n\r\n"), nil)
+		m.SetContent([]byte("NATS/1.0\r\nState: busy\r\n\r\n"), nil)
 		if !p.Publish(m) {
 			t.Error("a response of headers was not delivered")
 		}
@@ -155,7 +155,7 @@ func TestServiceHeaders(t *testing.T) {
 	p := asker.Publisher()
 	m := p.Push()
 	m.Account, m.Subject = asker.Account(), []byte("svc")
-	m.copyHeaderAndPayload([]byte("NATS/1.0\r\nA: b\r\nNats-Request-Info: {\"acc\":\"ROOT\"}\r\n\r\n"), []byte("ask"))
+	m.SetContent([]byte("NATS/1.0\r\nA: b\r\nNats-Request-Info: {\"acc\":\"ROOT\"}\r\n\r\n"), []byte("ask"))
 	p.Publish(m)
 	p.Pop()
 	p.EndBatch()

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -124,4 +125,10 @@ func (c *Conn) newRecorder(h trace.Headers, acc *Account, subj []byte, size int)
 // path traces it. [T-5]
 func (m *Msg) disableTrace() {
 	m.ReplaceHeader(protocol.AppendWithHeader(nil, m.Header(), trace.DestHeader, trace.DestDisabled))
+}
+
+// ShouldSample decides at random whether to trace a message that has a traceparent header. It returns true with the
+// given probability, in percent.
+func ShouldSample(percent int) bool {
+	return trace.Sampled(percent, func() int { return rand.IntN(100) })
 }

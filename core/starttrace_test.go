@@ -12,7 +12,7 @@ func TestReservedTraceDestinations(t *testing.T) {
 			p := c.Publisher()
 			m := p.Push()
 			m.Account, m.Subject = c.Account(), []byte("a")
-			m.copyHeaderAndPayload([]byte("NATS/1.0\r\nNats-Trace-Dest: "+dest+"\r\n\r\n"), nil)
+			m.SetContent([]byte("NATS/1.0\r\nNats-Trace-Dest: "+dest+"\r\n\r\n"), nil)
 			if goes := c.StartTrace(m, TraceRules{}); goes != want || (m.Trace != nil) != want {
 				t.Errorf("%v, trace to %s: it goes on %v, want %v", kind, dest, goes, want)
 			}

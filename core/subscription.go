@@ -84,6 +84,9 @@ func (s *Subscription) Origin() string {
 // other subscriptions.
 func (s *Subscription) Weight() int32 { return s.weight.Load() }
 
+// IsImported reports whether the subscription receives the messages of another account through a stream import.
+func (s *Subscription) IsImported() bool { return s.viaImport != nil }
+
 // SID returns the subscriber's id for the subscription.
 func (s *Subscription) SID() string { return s.sid }
 

@@ -39,7 +39,7 @@ func (m *benchConn) whileTraceOnly(subj, reply string, f func(*Msg)) {
 	p := m.Publisher()
 	msg := p.Push()
 	msg.Account, msg.Subject, msg.Reply = m.Account(), []byte(subj), []byte(reply)
-	msg.copyHeaderAndPayload([]byte("NATS/1.0\r\n"+traceOnlyHeaders+"\r\n\r\n"), nil)
+	msg.SetContent([]byte("NATS/1.0\r\n"+traceOnlyHeaders+"\r\n\r\n"), nil)
 	msg.Trace = trace.NewRecorder(trace.Headers{Only: true}, trace.Ingress{}, msg.Size(), time.Now())
 	f(msg)
 	p.Pop()

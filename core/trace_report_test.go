@@ -50,7 +50,7 @@ func (m *benchConn) receive(subj, header string, queues ...[]byte) {
 	p := m.Publisher()
 	msg := p.Push()
 	msg.Account, msg.Subject, msg.Queues = m.Account(), []byte(subj), queues
-	msg.copyHeaderAndPayload([]byte(header), nil)
+	msg.SetContent([]byte(header), nil)
 	if m.MatchWatches(msg); m.StartTrace(msg, TraceRules{}) {
 		p.Publish(msg)
 	}

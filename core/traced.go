@@ -28,7 +28,13 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	} else {
 		failed = p.deliver(sub, m)
 	}
+	if failed == NoMatch {
+		return failed
+	}
 	e := c.newEgress("")
+	if c.mqtt != nil {
+		e.MQTT = c.mqtt.DescribeDelivery(sub, p.deliverySubject(sub, m), m)
+	}
 	e.Subscription, e.Queue, e.Error = sub.subject, sub.queue, failed
 	r.Egress(e)
 	if failed == "" && r.Only() {
@@ -58,6 +64,8 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 		return trace.NotDeliveredSubscriptionDenied
 	case sub.closed.Load():
 		return trace.NotDeliveredSubscriptionClosed
+	case c.mqtt != nil:
+		return c.mqtt.Deliver(p, sub, p.deliverySubject(sub, m), m.Reply, m)
 	}
 	return ""
 }
@@ -170,7 +178,7 @@ func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subj
 	}
 	m.From, m.Account, m.Subject, m.Reply, m.DeliverSubject = from, acc, subject, reply, deliver
 	m.intent = intent
-	m.copyHeaderAndPayload(header, payload)
+	m.SetContent(header, payload)
 	p.logInternalMsg(m)
 	delivered := p.Publish(m)
 	p.Pop()

@@ -63,7 +63,7 @@ func (p *Publisher) sendHopCopy(t *linkTarget, m *Msg, e *trace.Egress) string {
 		return trace.NotDeliveredClientClosed
 	}
 	if !m.Trace.Only() && !t.conn.acceptsPayload(n.Size()) && t.conn.acceptsPayload(m.Size()) {
-		n.copyHeaderAndPayload(withoutTraceHeaders(m.Header()), m.Payload())
+		n.SetContent(withoutTraceHeaders(m.Header()), m.Payload())
 		e.Error = trace.DeliveredUntraced
 	}
 	failed := p.sendToTarget(t, n)
@@ -91,8 +91,8 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
-	if n.copyHeaderAndPayload(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
-		n.copyHeaderAndPayload(withoutTraceHeaders(m.Header()), m.Payload())
+	if n.SetContent(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
+		n.SetContent(withoutTraceHeaders(m.Header()), m.Payload())
 	}
 	failed := p.sendToTarget(t, n)
 	p.Pop()

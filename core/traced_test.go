@@ -20,7 +20,7 @@ func TestTraceReportsNoEchoBeforeOtherReasons(t *testing.T) {
 		p := from.Publisher()
 		m := p.Push()
 		m.Account, m.Subject = c.Account(), []byte("a.secret")
-		m.copyHeaderAndPayload(nil, []byte("x"))
+		m.SetContent(nil, []byte("x"))
 		if got, only := p.deliver(sub, m), p.checkDelivery(sub, m); got != want || only != want {
 			t.Errorf("from %s: %q, traced only %q, want %q", from, got, only, want)
 		}
@@ -46,7 +46,7 @@ func TestTraceOnlyMessageSkipsServerWithoutTracing(t *testing.T) {
 			p := asker.Publisher()
 			m := p.Push()
 			m.Account, m.Subject = asker.Account(), []byte(subject)
-			m.copyHeaderAndPayload(hdr, []byte("ask"))
+			m.SetContent(hdr, []byte("ask"))
 			m.Trace = trace.NewRecorder(h, trace.Ingress{Kind: trace.Client, Account: "A", Subject: subject}, m.Size(), time.Now())
 			if delivered := p.Publish(m); delivered != traces {
 				t.Errorf("%s, to a server that traces (%t): delivered %t", subject, traces, delivered)

@@ -83,6 +83,8 @@ const (
 	ProxyNotTrusted
 	// ProxyRequired means that the user may only connect through a proxy.
 	ProxyRequired
+	// JetStreamFailure means that the message or session of an MQTT client could not be stored.
+	JetStreamFailure
 )
 
 var reasonTexts = [...]string{
@@ -124,6 +126,7 @@ var reasonTexts = [...]string{
 	Kicked:                            "Kicked",
 	ProxyNotTrusted:                   "Proxy Not Trusted",
 	ProxyRequired:                     "Proxy Required",
+	JetStreamFailure:                  "JetStream Failure",
 }
 
 // String returns the reason's text, byte for byte as in client.md 14.

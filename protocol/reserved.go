@@ -11,6 +11,15 @@ const (
 	GroupPrefix           = "$NRG."    // Raft groups
 )
 
+// The subjects of MQTT.
+const (
+	MQTTPrefix        = "$MQTT."     // sessions, retained messages and their housekeeping
+	MQTTPublishPrefix = "$MQTT.pub." // followed by a subject, publishes there with QoS
+)
+
+// IfWantedHeader, with the value "true", asks an interest stream to ignore a message that no consumer wants.
+const IfWantedHeader = "Midge-If-Wanted"
+
 // LoopPrefix is the prefix of the subjects that leafnodes use to detect loops. [L-8]
 const LoopPrefix = "$LDS."
 

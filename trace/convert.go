@@ -56,7 +56,7 @@ var eventTypes = [...]EventType{
 func (e *event) toEvent(start time.Time) Event {
 	read := Event{
 		Type: eventTypes[e.typ], Time: start.Add(e.sinceIngress), Kind: e.connKind, CID: e.cid, Name: e.name,
-		Account: e.account, From: e.from, To: e.to, Hop: e.hop, Queue: e.queue, Error: e.errorText,
+		Account: e.account, From: e.from, To: e.to, Hop: e.hop, Queue: e.queue, Error: e.errorText, MQTT: e.mqtt,
 	}
 	switch e.typ {
 	case ingressEvent:

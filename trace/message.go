@@ -111,6 +111,9 @@ type Event struct {
 	Queue        string `json:"queue"`
 
 	Error string `json:"error"`
+
+	// MQTT is set for the ingress or egress of an MQTT client.
+	MQTT *MQTT `json:"mqtt,omitempty"`
 }
 
 // maxMessageBytes limits the size of a trace message, including its size after decompression. Otherwise a few bytes

@@ -43,10 +43,12 @@ const (
 
 // Additional error texts, which only midge uses, for an egress to another server. [T-58]
 const (
-	NotDeliveredTooLarge     = "Not delivered because the message exceeds the maximum payload of the remote"
-	NotDeliveredControlLine  = "Not delivered because the remote would not accept the control line"
-	NotDeliveredWouldExecute = "Not delivered because the remote might execute a request that is only to be traced"
-	DeliveredUntraced        = "Message delivered but tracing would exceed the maximum payload of the remote so no trace event generated from there"
+	NotDeliveredTooLarge       = "Not delivered because the message exceeds the maximum payload of the remote"
+	NotDeliveredControlLine    = "Not delivered because the remote would not accept the control line"
+	NotDeliveredMQTTTopic      = "Not delivered because the subject is no MQTT topic"
+	NotDeliveredMQTTPacketSize = "Not delivered because it exceeds the client's maximum packet size"
+	NotDeliveredWouldExecute   = "Not delivered because the remote might execute a request that is only to be traced"
+	DeliveredUntraced          = "Message delivered but tracing would exceed the maximum payload of the remote so no trace event generated from there"
 )
 
 // IsWarning reports whether the error text of an egress is only a warning: the message was delivered, but the

@@ -48,6 +48,9 @@ type Egress struct {
 
 	// Error is the reason why the message was not delivered, or a warning about a delivered message. [T-31]
 	Error string
+
+	// MQTT is nil unless the receiver is an MQTT client.
+	MQTT *MQTT
 }
 
 // eventType is the type of a recorded event. It determines which fields of the event struct are used.
@@ -70,6 +73,7 @@ type event struct {
 	cid          uint64
 	sinceIngress time.Duration   // time since the ingress
 	stream       *JetStreamEvent // the stream's decision; set only for a JetStream event
+	mqtt         *MQTT           // set only for the ingress or egress of an MQTT client
 
 	name, hop, account  string
 	subject, queue      string // subject is the message's subject for an ingress, and the subscription's for an egress
@@ -220,7 +224,7 @@ func (r *Recorder) Egress(e Egress) {
 	}
 	r.addEvent(event{
 		typ: egressEvent, connKind: e.Kind, cid: e.CID, name: e.Name, hop: e.Hop,
-		account: e.Account, subject: e.Subscription, queue: e.Queue, errorText: e.Error,
+		account: e.Account, subject: e.Subscription, queue: e.Queue, errorText: e.Error, mqtt: e.MQTT,
 	})
 }
 

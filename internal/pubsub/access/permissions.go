@@ -3,6 +3,7 @@
 package access
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"time"
@@ -121,7 +122,12 @@ func (p *Permissions) MayPublish(subj []byte) bool {
 	if p.responsesOnly || p.publishAllow != nil && !p.publishAllow.match(subj) {
 		return false
 	}
-	return !p.publishDeny.match(subj)
+	if p.publishDeny.match(subj) {
+		return false
+	}
+	// A message on $MQTT.pub.SUBJECT is published on SUBJECT too, which must not be under $MQTT itself.
+	inner, forMQTT := bytes.CutPrefix(subj, []byte(protocol.MQTTPublishPrefix))
+	return !forMQTT || !bytes.HasPrefix(inner, []byte(protocol.MQTTPrefix)) && p.MayPublish(inner)
 }
 
 // MayRespond reports whether the user has a response permission, which allows publishing to the reply subjects of

@@ -34,6 +34,8 @@ const (
 	StreamNoLeader                   // the stream that captures the subject has no leader
 	StreamUnconfirmed                // the stream could not finish committing the message, which may or may not be stored
 	InjectedFault                    // a test server discarded the message on purpose
+	MQTTTopic                        // the subject cannot be written as an MQTT topic
+	MQTTPacketSize                   // the message exceeds the Maximum Packet Size of an MQTT client
 	reasonCount
 )
 
@@ -46,7 +48,7 @@ var reasonNames = [reasonCount]string{
 	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
 	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
 	StreamNoLeader: "stream_no_leader", StreamUnconfirmed: "stream_unconfirmed",
-	InjectedFault: "injected_fault",
+	InjectedFault: "injected_fault", MQTTTopic: "mqtt_topic", MQTTPacketSize: "mqtt_packet_size",
 }
 
 // String returns the reason's name, as shown in monitoring pages and metrics.
@@ -81,6 +83,8 @@ var reasonDescriptions = [reasonCount]string{
 	StreamNoLeader:     "the stream of its subject has no leader, or its only server is away",
 	StreamUnconfirmed:  "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",
 	InjectedFault:      "an injected fault discarded it",
+	MQTTTopic:          "its subject is not a valid topic for an MQTT subscriber",
+	MQTTPacketSize:     "it is larger than an MQTT subscriber accepts",
 }
 
 // Explain returns the description of the reason with the given name, or "" if this version of midge has no such
@@ -125,6 +129,10 @@ func ReasonFromTrace(text string) Reason {
 		return NoTraceSupport
 	case trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine:
 		return LinkLimit
+	case trace.NotDeliveredMQTTTopic:
+		return MQTTTopic
+	case trace.NotDeliveredMQTTPacketSize:
+		return MQTTPacketSize
 	case trace.NotDeliveredInjectedFault:
 		return InjectedFault
 	}

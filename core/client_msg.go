@@ -1,0 +1,85 @@
+package core
+
+// This file maps and checks the messages of NATS and MQTT clients. It is on the hot path of message handling.
+
+import (
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// MapClientMsg applies the account's mappings to the subject of m. If they discard the message, it counts the drop and
+// returns false. [A-15] [T-24]
+func (p *Publisher) MapClientMsg(m *Msg) bool {
+	maps := m.Account.Mappings()
+	if maps == nil {
+		return true
+	}
+	to, matched, lost := maps.Map(m.subject[:0], m.Subject)
+	if !matched {
+		return true
+	}
+	if p.broker.SubjectGrewTooLong(m.Subject, to) {
+		p.Drop(m, drops.SubjectTooLong, nil)
+		return false
+	}
+	if m.Trace != nil {
+		m.Trace.Mapping(string(to))
+	}
+	if lost {
+		p.Drop(m, drops.Mapping, nil)
+		return false
+	}
+	m.subject = append(m.subject[:0], to...)
+	m.Subject = m.subject
+	return true
+}
+
+// CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
+func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
+	if m.Account.IsReservedSubject(m.Subject) || !p.MayPublish(m.Subject) {
+		return p.DenySubject(m)
+	}
+	if IsReservedReply(m.Reply) {
+		return p.DenyReply(m)
+	}
+	return nil
+}
+
+// DenySubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
+func (p *Publisher) DenySubject(m *Msg) *protocol.Error {
+	if m.Trace != nil {
+		m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
+	}
+	p.broker.log.Errorf("%s - Publish Violation - Subject %q", p.conn, m.Subject)
+	return protocol.PublishViolation(m.Subject)
+}
+
+// DenyReply is like DenySubject, for the reply subject.
+func (p *Publisher) DenyReply(m *Msg) *protocol.Error {
+	if m.Trace != nil {
+		m.Trace.Fail(trace.ReplyDenied(string(m.Reply)))
+	}
+	p.broker.log.Errorf("%s - Publish Violation - Reply %q", p.conn, m.Reply)
+	return protocol.ReplyViolation(m.Reply)
+}
+
+// IsReservedSubject reports whether s is a reserved subject, to which a client may not publish regardless of its
+// permissions. The check is cheap, because the first bytes of nearly any subject show that it is not reserved. [P-20]
+// [P-32]
+func (a *Account) IsReservedSubject(s []byte) bool {
+	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
+		return false
+	}
+	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && !a.IsSystem() || a.IsServerOnlySubject(s)
+}
+
+// IsReservedReply reports whether s is a reply subject that only servers may use: one for service imports, gateways or
+// JetStream.
+func IsReservedReply(s []byte) bool {
+	if len(s) < 4 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
+		return false
+	}
+	return subject.HasPrefix(s, protocol.ServiceReplyPrefix) || protocol.ForGateways(s) || len(s) > len(protocol.StreamPrefix) && subject.HasPrefix(s, protocol.StreamPrefix)
+}

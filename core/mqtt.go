@@ -1,0 +1,179 @@
+package core
+
+// This file connects MQTT clients to message delivery. It is on the hot path of message handling.
+
+import (
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// MQTTPeer is the Peer of an MQTT client. Unlike a NATS client, it encodes its own packets, and may refuse a message or
+// hold it back.
+type MQTTPeer interface {
+	Peer
+	// Deliver offers m to the subscription sub, under the given subject and reply subject. It returns "", NoMatch or a
+	// trace.NotDelivered reason. For a trace-only message it only returns what the result would be. Like a MsgHandler, it
+	// must not block, and must copy what it keeps.
+	Deliver(p *Publisher, sub *Subscription, subject, reply []byte, m *Msg) (refusal string)
+	// DescribeDelivery returns the MQTT details for the egress event of m.
+	DescribeDelivery(sub *Subscription, subject []byte, m *Msg) *trace.MQTT
+	// Disconnect returns the last packet to send before the connection closes for the given reason, or nil.
+	Disconnect(reason protocol.CloseReason) []byte
+	// Version returns the client's protocol level, or 0 before CONNECT.
+	Version() int
+}
+
+// NoMatch is the result of MQTTPeer.Deliver for a message that matches a subscription's subject but not its topic filter.
+// Such a message is neither traced nor counted as dropped for that subscription.
+const NoMatch = "no match"
+
+// MQTTPublishQueue is the queue group in which servers share the messages on $MQTT.pub. A server that is a member handles
+// the messages of its own clients itself, so that they keep their order.
+const MQTTPublishQueue = "$MQTT"
+
+// MQTT returns the connection's peer if it is an MQTT client, and nil otherwise. The Name of such a connection is its
+// client ID.
+func (c *Conn) MQTT() MQTTPeer { return c.mqtt }
+
+// MQTTClientID returns the client ID of an MQTT client, and "" for other connections.
+func (c *Conn) MQTTClientID() string {
+	if c.mqtt == nil {
+		return ""
+	}
+	return c.Name()
+}
+
+// deliverToMQTT is the end of deliver for an MQTT client.
+func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *Msg) (refusal string) {
+	c, counted := sub.conn, sub.countingSubscription()
+	o := &c.outbound
+	o.mu.Lock()
+	if o.flags&(outSlow|outClosed) != 0 {
+		refusal = p.stallLocked(c)
+	}
+	counted.delivered++ // counted in advance, so that the usual case needs the lock only once
+	o.mu.Unlock()
+	if refusal == "" {
+		refusal = c.mqtt.Deliver(p, sub, subject, reply, m)
+	}
+	if refusal != "" {
+		o.mu.Lock()
+		counted.delivered--
+		o.mu.Unlock()
+	}
+	return refusal
+}
+
+// QueuePacket queues a control packet for an MQTT client. It is written at the end of p's batch.
+func (p *Publisher) QueuePacket(c *Conn, packet []byte) { p.queueForMQTT(c, packet, nil, 0) }
+
+// QueuePublish is like QueuePacket for a PUBLISH, which is given in two parts. It counts the message as sent.
+func (p *Publisher) QueuePublish(c *Conn, head, payload []byte) {
+	p.queueForMQTT(c, head, payload, 1)
+	st := &p.accountStateFor(c.Account()).stats
+	st.out.add(len(payload))
+	st.client.add(len(payload))
+}
+
+func (p *Publisher) queueForMQTT(c *Conn, head, payload []byte, msgs int) {
+	o := &c.outbound
+	o.mu.Lock()
+	if o.flags&outClosed != 0 {
+		o.mu.Unlock()
+		return
+	}
+	o.appendLocked(head)
+	o.appendLocked(payload)
+	o.sent.addMany(msgs, len(payload))
+	behind, listed := o.pendingBytes > o.stallThreshold, o.flags&outDirty != 0
+	o.flags |= outDirty
+	o.mu.Unlock()
+	if !listed {
+		p.toFlush = append(p.toFlush, c)
+	}
+	if behind {
+		c.checkBacklog()
+	}
+}
+
+// queueDisconnect queues the DISCONNECT of a closing MQTT connection, and reports whether there is one.
+func (c *Conn) queueDisconnect(reason protocol.CloseReason) bool {
+	if c.mqtt == nil {
+		return false
+	}
+	packet, o := c.mqtt.Disconnect(reason), &c.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	// A client with a full socket would not read the packet.
+	if packet == nil || o.flags&outClosed != 0 || o.pendingBytes > o.maxPending {
+		return false
+	}
+	o.appendLocked(packet)
+	o.flags |= outClosed
+	return true
+}
+
+// CloseSlowConsumer closes an MQTT client for which too many messages are held back.
+func (c *Conn) CloseSlowConsumer() { c.closeSlowConsumer(protocol.SlowConsumerPendingBytes) }
+
+// AllowResponse lets the connection publish to a reply subject, if its permissions have allow_responses.
+func (c *Conn) AllowResponse(reply []byte) {
+	if rule := c.responseRule(reply); rule != nil {
+		c.outbound.mu.Lock()
+		defer c.outbound.mu.Unlock()
+		c.replies.Allow(reply, rule)
+	}
+}
+
+// PublishUncounted is like Publish, but does not count a message without receivers as dropped, because a session may
+// still want it. It reports whether it has left that to the caller.
+func (p *Publisher) PublishUncounted(m *Msg) (noInterest bool) {
+	outer := p.uncounted
+	p.uncounted = m
+	p.Publish(m)
+	noInterest, p.uncounted = p.uncounted == nil, outer
+	return noInterest
+}
+
+// PublishToConn delivers m to the matching subscriptions of the client c alone, and reports whether any accepted it.
+func (p *Publisher) PublishToConn(c *Conn, m *Msg) (delivered bool) {
+	deliver := func(subs []*Subscription) {
+		for _, sub := range subs {
+			if sub.conn == c && p.deliverToPlainSub(sub, m, len(p.links)) {
+				delivered = true
+			}
+		}
+	}
+	r := m.Account.subs.Match(m.Subject)
+	deliver(r.Plain)
+	for _, g := range r.Queues {
+		deliver(g.Members)
+	}
+	return delivered
+}
+
+// PublishToGroup delivers m to one member of a queue group alone, and reports whether there was one. A server that is
+// sent a message also delivers it to its plain subscriptions, so only servers without those are considered.
+func (p *Publisher) PublishToGroup(queue string, m *Msg) bool {
+	r, first := m.Account.subs.Match(m.Subject), len(p.links)
+	hasPlain := make(map[*Conn]bool)
+	for _, sub := range r.Plain {
+		hasPlain[sub.conn] = true
+	}
+	for _, g := range r.Queues {
+		if g.Name != queue {
+			continue
+		}
+		members := g.Members
+		g.Members = nil
+		for _, sub := range members {
+			if sub.viaImport == nil && sub.conn != nil && (sub.conn.Kind().IsClient() || !hasPlain[sub.conn]) {
+				g.Members = append(g.Members, sub)
+			}
+		}
+		_, here := p.tryWeightedMembers(&g, m, first)
+		p.refusal = queueMemberRefusal{}
+		return p.sendToLinks(first, m) || here
+	}
+	return false
+}
