@@ -162,7 +162,8 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 		account, _ := acc.limitsOf(s.Config().Replicas)
 		limit = account.MaxConsumers
 	}
-	if limit <= 0 {
+	// Each persistent MQTT subscription has a consumer, so the default would limit the number of devices.
+	if limit <= 0 && s.Name != "$MQTT_msgs" && s.Name != "$MQTT_out" {
 		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
 	return consumer.IsForMirrorOrSource(cfg) || limit <= 0 || numExisting < limit

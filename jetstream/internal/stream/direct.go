@@ -169,6 +169,7 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	last, left, budget := uint64(0), q.Batch, directByteBudget(q)
 	from := requestStartSeq(s.Messages, q)
+	var pending uint64 // counted only once, because counting takes time in proportion to the matching subjects
 	for left > 0 && budget > 0 {
 		seq, err := s.Messages.Next(f, from, &rec)
 		if errors.Is(err, store.ErrLost) {
@@ -181,7 +182,12 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 		if err != nil {
 			break
 		}
-		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", s.Messages.NumPending(f, seq+1), last))
+		if pending == 0 {
+			pending = s.Messages.NumPending(f, seq+1)
+		} else {
+			pending--
+		}
+		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", pending, last))
 		last, from = seq, seq+1
 		left--
 		budget -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)

@@ -11,6 +11,10 @@ import (
 // countDropped records in the account's drop statistics that the stream has discarded n messages. The subject argument
 // is the subject of one of them, or nil if it is not known.
 func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
+	// MQTT relies on these streams to refuse conflicting and repeated writes, which are no losses.
+	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
+		return
+	}
 	s.Env.Account.Drop(r, n, func() drops.Example {
 		x := drops.Example{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
 		if n > 1 {

@@ -39,6 +39,7 @@ const (
 	effectNothing   effectKind = iota // no message; only calls fn and finishes the trace
 	effectStored                      // publish acknowledgement
 	effectDuplicate                   // publish acknowledgement for a duplicate
+	effectIgnored                     // publish acknowledgement with the sequence 0, for a message that no consumer wants
 	effectRefused                     // error response with effect.err
 	effectEmpty                       // empty reply, such as the confirmation of a consumer's ack
 	effectRepublish                   // republishes effect.record
@@ -211,7 +212,7 @@ func (s *Stream) handleCommitFailure(err error) {
 		case e.kind == effectEmpty:
 			e.kind = effectNothing
 			e.traced.fail(err.Error(), drops.StreamRefused)
-		case e.kind == effectRepublish || e.kind == effectMessage:
+		case e.kind == effectRepublish || e.kind == effectMessage || e.kind == effectIgnored:
 			e.kind = effectNothing
 		}
 		s.finishEffect(e, err)

@@ -125,6 +125,9 @@ func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 			}
 		}
 		s.queueTraceOutcome(p, o)
+	case unwanted && string(protocol.HeaderValue(p.header, protocol.IfWantedHeader)) == "true":
+		s.needsLeaderCheck = true // a newer leader may have a consumer for the message
+		s.queueReply(p, &effect{kind: effectIgnored}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 	case unwanted:
 		s.skipWithoutInterest(p)
 	default:
