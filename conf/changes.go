@@ -15,6 +15,7 @@ func describeChanges(old, next *Options) *Changes {
 	c.compareLimits(old, next)
 	c.compareLinks(old, next)
 	c.compareOther(old, next)
+	c.compareMQTT(&old.MQTT, &next.MQTT)
 	return c
 }
 
@@ -119,4 +120,16 @@ func tlsChanged(old, next *Options) bool {
 	a, b := *old.TLSBlock, *next.TLSBlock
 	a.Timeout, b.Timeout = 0, 0
 	return optionsDiffer(a, b)
+}
+
+func (c *Changes) compareMQTT(old, next *MQTTOpts) {
+	c.addIf(old.AckWait != next.AckWait, "MQTT ack_wait", next.AckWait)
+	c.addIf(old.MaxAckPending != next.MaxAckPending, "MQTT max_ack_pending", next.MaxAckPending)
+	c.addIf(old.StreamReplicas != next.StreamReplicas, "MQTT stream_replicas", next.StreamReplicas)
+	c.addIf(old.MemoryStorage != next.MemoryStorage, "MQTT consumer_memory_storage", next.MemoryStorage)
+	c.addIf(old.InactiveThreshold != next.InactiveThreshold, "MQTT consumer_inactive_threshold", next.InactiveThreshold)
+	c.addIf(old.APITimeout != next.APITimeout, "MQTT js_api_timeout", next.APITimeout)
+	c.addIf(old.RejectQoS2Publish != next.RejectQoS2Publish, "MQTT reject_qos2_publish", next.RejectQoS2Publish)
+	c.addIf(old.DowngradeQoS2Subs != next.DowngradeQoS2Subs, "MQTT downgrade_qos2_subscribe", next.DowngradeQoS2Subs)
+	c.addIf(old.MaxSessionExpiry != next.MaxSessionExpiry, "MQTT max_session_expiry", next.MaxSessionExpiry)
 }

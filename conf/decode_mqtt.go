@@ -28,8 +28,15 @@ func init() {
 		"consumer_inactive_threshold": durationOption(func(m *M) *time.Duration { return &m.InactiveThreshold }),
 		"reject_qos2_publish":         boolOption(func(m *M) *bool { return &m.RejectQoS2Publish }),
 		"downgrade_qos2_subscribe":    boolOption(func(m *M) *bool { return &m.DowngradeQoS2Subs }),
+		"max_session_expiry":          durationOption(func(m *M) *time.Duration { return &m.MaxSessionExpiry }),
+		"persistence": func(d *decoder, m *M, f *field) {
+			if on, ok := typedValue[bool](d, f); ok {
+				m.NoPersistence = !on
+			}
+		},
 		"consumer_replicas": func(d *decoder, m *M, f *field) {
 			d.warn(f.Pos, "invalid use of field %q: consumer replicas setting ignored in this server version", f.Key)
+			d.noteNoEffect(f, "consumers have the replicas of their stream")
 		},
 	}
 	mqttFields.addAliases("host", "net")

@@ -25,6 +25,13 @@ const (
 	DefaultReconnectErrorReports = 1    // every failed attempt to reconnect is logged
 )
 
+// The defaults of the mqtt block.
+const (
+	DefaultMQTTAckWait       = 30 * time.Second
+	DefaultMQTTMaxAckPending = 1024
+	DefaultMQTTAPITimeout    = 5 * time.Second
+)
+
 // defaultResolverInterval is how often, by default, a resolver of type "full" compares its account JWTs with those of
 // other servers.
 const defaultResolverInterval = time.Minute
@@ -50,6 +57,10 @@ func (o *Options) SetDefaults() {
 	}
 	setDefault(&o.AuthTimeout, DefaultAuthTimeout)
 	o.setLinkDefaults()
+	if o.MQTT.Port != 0 {
+		setDefault(&o.MQTT.Host, DefaultHost)
+		setDefault(&o.MQTT.TLSTimeout, DefaultTLSTimeout)
+	}
 	if r := o.Resolver; r != nil && r.Type == "full" {
 		setDefault(&r.Interval, defaultResolverInterval)
 	}
@@ -98,6 +109,9 @@ func (o *Options) withImplicitDefaults() *Options {
 	setDefault(&c.LeafNode.ReconnectInterval, time.Second)
 	setDefault(&c.LeafNode.DialTimeout, time.Second)
 	setDefault(&c.Websocket.HandshakeTimeout, 2*time.Second)
+	setDefault(&c.MQTT.AckWait, DefaultMQTTAckWait)
+	setDefault(&c.MQTT.MaxAckPending, DefaultMQTTMaxAckPending)
+	setDefault(&c.MQTT.APITimeout, DefaultMQTTAPITimeout)
 
 	c.SyncAlways = c.SyncAlways || c.SyncInterval == 0
 	if c.JetStreamCipher == "" || c.JetStreamCipher == "chachapoly" {

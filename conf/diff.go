@@ -36,7 +36,7 @@ var reloadableBlockFields = map[string][]string{
 		"Username", "Password", "Nkey", "Account", "ProxyRequired", "Users"},
 	"Websocket": {"TLSConfig", "TLSTimeout", "TLSBlock"},
 	"MQTT": {"TLSConfig", "TLSTimeout", "TLSBlock", "AckWait", "MaxAckPending", "StreamReplicas", "MemoryStorage", "InactiveThreshold",
-		"APITimeout", "RejectQoS2Publish", "DowngradeQoS2Subs"},
+		"APITimeout", "RejectQoS2Publish", "DowngradeQoS2Subs", "MaxSessionExpiry"},
 }
 
 // secretFields lists the fields whose values are redacted in error messages.

@@ -50,8 +50,7 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 	f.checkClientTLS(o)
 	f.checkOtherTLS(o)
 	f.checkMsgTrace(o)
-	_, mqtt := o.positions["mqtt"]
-	f.warnIf(mqtt || o.MQTT.Port != 0, "mqtt", "midge does not speak MQTT")
+	f.checkMQTT(o)
 	f.warnIf(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
 		`without "key", streams are stored unencrypted`)
 	f.warnIf(o.JetStream && o.JetStreamOldKey != "" && o.JetStreamKey == "", "jetstream.prev_key", `without "key", encrypted streams are not opened`)
@@ -128,6 +127,25 @@ func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 	f.warnIf(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
 }
 
+// checkMQTT looks for options of the mqtt block that would not take effect.
+func (f *ineffectiveOptions) checkMQTT(o *Options) {
+	m := &o.MQTT
+	if m.Port == 0 {
+		return
+	}
+	if alone := o.Cluster.Port == 0 && o.Gateway.Port == 0 && o.LeafNode.Port == 0 && len(o.LeafNode.Remotes) == 0; alone && !o.JetStream && !m.NoPersistence {
+		f.warnings = append(f.warnings, Problem{Pos: f.positions["mqtt"], Text: "mqtt requires JetStream to be enabled if running in standalone mode: " +
+			`"mqtt" has no persistent sessions and no retained messages; enable JetStream, or set "persistence: false"`}) // [Q-2]
+	}
+	const replaced = "with an operator, the password of an MQTT client is its JWT"
+	f.refuseIf(m.Password != "" && m.Username == "", "mqtt.authorization.password", whyNeedsUser)
+	f.warnIf(m.Token != "" && m.Username != "", "mqtt.authorization.token", "the user takes its place")
+	f.warnIf(o.hasOperators() && m.Username != "", "mqtt.authorization.user", replaced)
+	f.warnIf(o.hasOperators() && m.Token != "", "mqtt.authorization.token", replaced)
+	f.warnIf(m.TLSBlock != nil && m.TLSBlock.Map && (len(o.Users) == 0 && o.Username == "" && m.Username == "" || o.hasOperators() || o.AuthCallout != nil),
+		"mqtt.tls.verify_and_map", `no configured users are mapped to certificates; add them, or write "verify"`)
+}
+
 // checkClientTLS looks for TLS options of the client listener that would not take effect. The listener is secured only by
 // TLSConfig, so an embedding program that sets fields such as TLSCert must also build TLSConfig from them.
 func (f *ineffectiveOptions) checkClientTLS(o *Options) {
@@ -169,6 +187,7 @@ func (f *ineffectiveOptions) checkOtherTLS(o *Options) {
 	}{
 		{"cluster.tls", o.Cluster.TLSBlock, o.Cluster.TLSConfig, true}, {"gateway.tls", o.Gateway.TLSBlock, o.Gateway.TLSConfig, true},
 		{"leafnodes.tls", o.LeafNode.TLSBlock, o.LeafNode.TLSConfig, false}, {"websocket.tls", o.Websocket.TLSBlock, o.Websocket.TLSConfig, false},
+		{"mqtt.tls", o.MQTT.TLSBlock, o.MQTT.TLSConfig, false},
 	} {
 		if l.block == nil {
 			continue

@@ -182,8 +182,7 @@ type WebsocketOpts struct {
 	Compression      bool
 }
 
-// MQTTOpts holds the options of the mqtt block. midge does not support MQTT, but parses and validates the block as
-// nats-server does. [C-9]
+// MQTTOpts holds the options of the mqtt block.
 type MQTTOpts struct {
 	Host              string
 	Port              int
@@ -204,6 +203,8 @@ type MQTTOpts struct {
 	InactiveThreshold time.Duration
 	RejectQoS2Publish bool
 	DowngradeQoS2Subs bool
+	NoPersistence     bool          // do not use JetStream
+	MaxSessionExpiry  time.Duration // how long a persistent session lasts without a connection; 0 means unlimited
 }
 
 // JSLimitOpts holds the server-wide limits on streams and consumers, which apply in every account. A zero field

@@ -20,7 +20,7 @@ accounts {
         exports: [ {service: "s.*", response_type: stream, allow_trace: true}, {stream: "e.>"} ] }
   OTH { imports: [ {service: {account: APP, subject: "s.*"}, to: "my.*"}, {stream: {account: APP, subject: "e.>"}, prefix: p} ] }
 }
-mqtt { port: 1883 }
+disable_sublist_cache: true
 `, "test.conf")
 	if err != nil {
 		t.Fatal(err)

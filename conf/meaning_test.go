@@ -92,7 +92,7 @@ default_js_domain {A: hub}, feature_flags {js_ack_fc_v2: true}, server_metadata 
 		Host: "w", Port: 1, NoTLS: true, AllowedOrigins: []string{"http://a"}, Compression: true, HandshakeTimeout: 3 * time.Second,
 		UserCookie: "u", Headers: map[string]string{"X-A": "b"}, Token: "t",
 	})
-	equal(t, "mqtt", o.MQTT, MQTTOpts{Port: 5, AckWait: 2 * time.Second, MaxAckPending: 7})
+	equal(t, "mqtt", o.MQTT, MQTTOpts{Host: DefaultHost, TLSTimeout: DefaultTLSTimeout, Port: 5, AckWait: 2 * time.Second, MaxAckPending: 7})
 	equal(t, "limits", o.Accounts[0].JetStream, JetStreamLimits{
 		MaxMemory: 1000, MaxStore: 1024, MaxStreams: 3, MaxConsumers: 4, MaxBytesRequired: true, MaxAckPending: 5,
 		MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1, ClusterTraffic: "owner",

@@ -74,6 +74,9 @@ var defaultsElsewhere = map[string]string{
 	"cluster/compression": "", "leafnodes/compression": "", "leafnode-remote/compression": "",
 	"jetstream/sync_interval": "", "jetstream/cipher": "", "otlp/compression": "",
 
+	"mqtt/ack_wait":                              "conf.DefaultMQTTAckWait",
+	"mqtt/max_ack_pending":                       "conf.DefaultMQTTMaxAckPending",
+	"mqtt/js_api_timeout":                        "conf.DefaultMQTTAPITimeout",
 	"ocsp_peer/ca_timeout":                       "conf.DefaultOCSPTimeout",
 	"ocsp_peer/cache_ttl_when_next_update_unset": "conf.DefaultOCSPTTL",
 	"ocsp_cache/local_store":                     "conf.DefaultOCSPCacheDir",

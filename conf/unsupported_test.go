@@ -67,7 +67,7 @@ var verdicts = []struct {
 	{`@disable_sublist_cache: true`, isNoted},
 	{`feature_flags { @js_api_reply_v2: true }`, isNoted},
 	{`feature_flags { @js_ack_fc_v2: true }`, isSilent},
-	{`jetstream: true, @mqtt { port: 1883 }`, isWarned},
+	{`@mqtt { port: 1883 }`, isWarned},
 
 	{`tls { @cert_store: WindowsCurrentUser }`, isRefused},
 	{`tls { @cert_match: example.com }`, isRefused},
@@ -179,7 +179,7 @@ func TestVerdictsOnFields(t *testing.T) {
 		{"user", Options{Username: "u", Authorization: "t"}, isWarned},
 		{"token", Options{Authorization: "t", Users: []*User{{Username: "u"}}}, isWarned},
 		{"RoutesStr", Options{RoutesStr: "nats://a:6222"}, isWarned},
-		{"mqtt", Options{JetStream: true, MQTT: MQTTOpts{Port: 1883}}, isWarned},
+		{"mqtt", Options{MQTT: MQTTOpts{Port: 1883}}, isWarned},
 		{"", Options{NoSublistCache: true, DisableJetStreamBanner: true, CheckConfig: true}, isSilent},
 	} {
 		if got, p := verdictOf(t, &c.o, nil); got != c.want || !strings.Contains(p.Text, c.name) {

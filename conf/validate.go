@@ -18,7 +18,7 @@ import (
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
-		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkJetStream, o.checkWebsocket, o.checkMQTT, o.checkOTLP, o.checkOCSP,
+		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkMQTT, o.checkJetStream, o.checkWebsocket, o.checkOTLP, o.checkOCSP,
 		o.checkMsgTrace, o.checkNoSecurityOptionIgnored,
 	} {
 		if err := check(); err != nil {
@@ -324,10 +324,29 @@ func (o *Options) checkWebsocket() error {
 	return nil
 }
 
+// checkMQTT validates the mqtt block.
 func (o *Options) checkMQTT() error {
-	alone := o.Cluster.Port == 0 && o.Gateway.Port == 0 && len(o.LeafNode.Remotes) == 0
-	if o.MQTT.Port != 0 && !o.JetStream && alone {
-		return errors.New("mqtt requires JetStream to be enabled if running in standalone mode")
+	m, hasUsers := &o.MQTT, len(o.Users)+len(o.Nkeys) > 0
+	switch {
+	case m.Port == 0:
+	case o.ServerName == "" && (o.Cluster.Port != 0 || o.Gateway.Port != 0):
+		return errors.New("mqtt requires server name to be explicitly set")
+	case m.AckWait < 0:
+		return errors.New("ack wait must be a positive value")
+	case m.APITimeout < 0:
+		return errors.New("JS API timeout must be a positive value")
+	case m.MaxSessionExpiry < 0:
+		return errors.New("mqtt max_session_expiry must be a positive value")
+	case m.InactiveThreshold < 0:
+		return errors.New("mqtt consumer_inactive_threshold must be a positive value")
+	case m.StreamReplicas > 5:
+		return errors.New("mqtt stream_replicas must be at most 5")
+	case strings.ContainsAny(m.JSDomain, ".*> \t\r\n"):
+		return errors.New("invalid mqtt js_domain: may not contain spaces, ., * or >")
+	case m.Username != "" && hasUsers:
+		return errors.New("mqtt authentication username not compatible with presence of users/nkeys")
+	case m.Token != "" && hasUsers:
+		return errors.New("mqtt authentication token not compatible with presence of users/nkeys")
 	}
 	return nil
 }

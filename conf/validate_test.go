@@ -47,7 +47,7 @@ func TestStartChecks(t *testing.T) {
 		{"websocket {port: -1}", "websocket requires TLS configuration"}, {"websocket {port: -1, no_tls: true}", ""},
 		{"websocket {port: -1, no_tls: true, jwt_cookie: c}", `trusted operators or trusted keys configuration is required for JWT authentication via cookie "c"`},
 		{`websocket {port: -1, no_tls: true, allowed_origins: ":::"}`, `unable to parse allowed origin: parse ":::": missing protocol scheme`},
-		{"mqtt {port: -1}", "mqtt requires JetStream to be enabled if running in standalone mode"}, {"mqtt {port: -1}\njetstream: true", ""}, {"mqtt {port: -1}\nleafnodes {remotes: [{url: \"nats://h:1\"}]}", ""},
+		{"mqtt {port: -1}", ""}, {"mqtt {port: -1}\njetstream: true", ""}, {"mqtt {port: -1}\nleafnodes {remotes: [{url: \"nats://h:1\"}]}", ""},
 	} {
 		err := options(t, c[0]).Validate()
 		if got := fmt.Sprint(err); c[1] == "" && err != nil || c[1] != "" && got != c[1] {

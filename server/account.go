@@ -87,6 +87,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 		l = *limitsFromConfig(limits)
 	}
 	s.runtimeLimits.Store(a.name, &l)
+	defer s.enableMQTTPersistence(acc)
 	if err := e.Enable(acc, l, nil); err != nil || hasOperators(opts) {
 		return err
 	}

@@ -109,7 +109,7 @@ type listenerPort struct {
 }
 
 // listenerPorts returns the listeners whose ports an embedding program can read back from its options. These are the
-// client, cluster, leafnode, gateway and WebSocket listeners, but not the monitoring listener.
+// client, cluster, leafnode, gateway, WebSocket and MQTT listeners, but not the monitoring listener.
 func (s *Server) listenerPorts() []listenerPort {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,6 +123,9 @@ func (s *Server) listenerPorts() []listenerPort {
 	}
 	if s.webSocket != nil {
 		ports = append(ports, listenerPort{s.webSocket.listener, func(o *Options) *int { return &o.Websocket.Port }})
+	}
+	if s.mqtt != nil {
+		ports = append(ports, listenerPort{s.mqtt.listener, func(o *Options) *int { return &o.MQTT.Port }})
 	}
 	return ports
 }

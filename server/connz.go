@@ -42,7 +42,7 @@ type ConnzOptions struct {
 	Offset              int       `json:"offset"`
 	Limit               int       `json:"limit"`
 	CID                 uint64    `json:"cid"`         // only the connection with this id
-	MQTTClient          string    `json:"mqtt_client"` // matches no connection, because midge has no MQTT
+	MQTTClient          string    `json:"mqtt_client"` // client ID
 	State               ConnState `json:"state"`
 	User                string    `json:"user"`           // only connections of this user
 	Account             string    `json:"acc"`            // only connections in this account

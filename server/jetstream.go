@@ -157,6 +157,7 @@ func (s *Server) enableJetStream(opts *Options) error {
 		if err := e.Enable(s.broker.Account(name), *l, nil); err != nil {
 			return err
 		}
+		s.enableMQTTPersistence(s.broker.Account(name))
 	}
 	return nil
 }
@@ -187,6 +188,7 @@ func (s *Server) applyJetStreamClaims(acc *core.Account, l *jwt.OperatorLimits) 
 	if err := e.Enable(acc, limitsFromClaims(&l.JetStreamLimits), tiers); err != nil {
 		s.log.Errorf("JetStream for account [%s]: %v", acc.Name(), err)
 	}
+	s.enableMQTTPersistence(acc)
 }
 
 // limitsFromClaims converts the JetStream limits of an account's JWT claims. For some fields the claims use 0 to mean

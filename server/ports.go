@@ -22,6 +22,7 @@ type Ports struct {
 	Profile    []string `json:"profile,omitempty"` // the pprof listener
 	WebSocket  []string `json:"websocket,omitempty"`
 	LeafNodes  []string `json:"leafnodes,omitempty"`
+	MQTT       []string `json:"mqtt,omitempty"`
 }
 
 // PortsInfo waits up to maxWait for the server to become ready, and returns the URLs of its listeners. It returns nil
@@ -49,6 +50,9 @@ func (s *Server) openPorts() Ports {
 	p.LeafNodes = listenURLs("nats", opts.LeafNode.Host, s.leafListener())
 	if s.webSocket != nil {
 		p.WebSocket = listenURLs(webSocketScheme(opts), opts.Websocket.Host, s.webSocket.listener)
+	}
+	if s.mqtt != nil {
+		p.MQTT = listenURLs(mqttScheme(opts), opts.MQTT.Host, s.mqtt.listener)
 	}
 	if s.http != nil {
 		p.Monitoring = listenURLs(s.http.scheme, s.http.host, s.http.listener)

@@ -180,6 +180,8 @@ func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 	switch {
 	case netx.IsWebSocket(c.Transport()):
 		return tlsPolicy{config: opts.Websocket.TLSConfig, block: opts.Websocket.TLSBlock}
+	case c.MQTT() != nil:
+		return tlsPolicy{config: opts.MQTT.TLSConfig, block: opts.MQTT.TLSBlock}
 	case c.Kind().IsLeafnode():
 		return tlsPolicy{config: opts.LeafNode.TLSConfig, block: opts.LeafNode.TLSBlock}
 	}

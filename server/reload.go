@@ -138,6 +138,9 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	s.reloadCallout(next)
 	s.clients.Apply(clientSettings(next, st.rules))
 	s.reloadWebSocket(next, st.rules)
+	if s.mqtt != nil {
+		s.mqtt.Apply(s.mqttSettings(next))
+	}
 	recheck := func(c *core.Conn, was, rules *auth.Rules) {
 		if s.isOperatorGrant(c.Grant()) {
 			return

@@ -49,6 +49,7 @@ type Server struct {
 	calloutRequester *callout.Requester           // sends requests to auth callout services
 	clients          *client.Server               // serves TCP and in-process clients
 	webSocket        *webSocketServer             // nil without a WebSocket listener
+	mqtt             *mqttServer                  // nil without an MQTT listener
 	monitor          *monitor.Monitor
 	system           *system.System   // nil without a system account
 	jwtLimits        sync.Map         // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream
@@ -231,6 +232,9 @@ func (s *Server) start() error {
 	}
 	s.loadStoredAccounts()
 	if err := s.startWebSocket(opts); err != nil {
+		return err
+	}
+	if err := s.startMQTT(opts); err != nil {
 		return err
 	}
 	if !opts.DontListen {

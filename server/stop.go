@@ -36,6 +36,9 @@ func (s *Server) Shutdown() {
 	listeners := s.clientListenersLocked()
 	s.mu.Unlock()
 	s.closeListeners(listeners)
+	if s.mqtt != nil {
+		s.mqtt.Stop()
+	}
 	s.revocation.Stop()
 	s.stopJetStream()
 	if s.system != nil {
@@ -73,13 +76,16 @@ func (s *Server) stopJetStream() {
 	}
 }
 
-// clientListenersLocked returns the open TCP and WebSocket listeners for clients. The caller must hold s.mu.
+// clientListenersLocked returns the open TCP, WebSocket and MQTT listeners for clients. The caller must hold s.mu.
 func (s *Server) clientListenersLocked() (list []net.Listener) {
 	if s.clientListener != nil {
 		list = append(list, s.clientListener)
 	}
 	if s.webSocket != nil && s.webSocket.listener != nil {
 		list = append(list, s.webSocket.listener)
+	}
+	if s.mqtt != nil && s.mqtt.listener != nil {
+		list = append(list, s.mqtt.listener)
 	}
 	return list
 }

@@ -44,6 +44,7 @@ type Varz struct {
 	Cluster               ClusterOptsVarz        `json:"cluster"`
 	Gateway               GatewayOptsVarz        `json:"gateway"`
 	LeafNode              LeafNodeOptsVarz       `json:"leaf"`
+	MQTT                  MQTTOptsVarz           `json:"mqtt"`
 	Websocket             WebsocketOptsVarz      `json:"websocket"`
 	JetStream             JetStreamVarz          `json:"jetstream"`
 	TLSTimeout            float64                `json:"tls_timeout"` // in seconds

@@ -24,10 +24,6 @@ import (
 // webSocketHandshakeTimeout is the default timeout of the TLS handshake and of the WebSocket handshake.
 const webSocketHandshakeTimeout = 2 * time.Second
 
-// mqttPath is the prefix of the URL paths that MQTT clients request. Such clients are rejected, because they would not
-// understand the INFO line of the NATS protocol.
-const mqttPath = "/mqtt"
-
 // webSocketServer holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
 // accepts leafnodes if a leafnode port is configured.
 type webSocketServer struct {
@@ -61,7 +57,7 @@ func (w *webSocketServer) apply(opts *Options) error {
 	r := &websocket.AcceptOptions{
 		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webSocketHandshakeTimeout),
 		Timeout: cmp.Or(o.HandshakeTimeout, webSocketHandshakeTimeout), SameOrigin: o.SameOrigin, Origins: origins,
-		Compression: o.Compression, Headers: make(http.Header),
+		MQTT: opts.MQTT.Port != 0, Compression: o.Compression, Headers: make(http.Header),
 		// A WebSocket message may be as large as max_pending, the most data that can be queued for one connection.
 		MaxMessage: opts.MaxPending,
 	}
@@ -88,23 +84,29 @@ func webSocketSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	return set
 }
 
-// webSocketAuthRules returns the authentication rules for WebSocket clients. They are the same as for TCP clients, except
-// that the websocket block may define its own user or token, and its own no_auth_user.
+// webSocketAuthRules returns the authentication rules for WebSocket clients.
 func webSocketAuthRules(opts *Options, rules *auth.Rules) *auth.Rules {
-	o, own := &opts.Websocket, *rules
-	own.MapTLS = o.TLSBlock != nil && o.TLSBlock.Map
+	o := &opts.Websocket
+	return listenerAuthRules(rules, o.TLSBlock, o.Username, o.Password, o.Token, o.NoAuthUser)
+}
+
+// listenerAuthRules returns the authentication rules of the WebSocket or MQTT listener. They are those for TCP clients,
+// except that the listener has its own tls block, and may have its own user or token and its own no_auth_user.
+func listenerAuthRules(rules *auth.Rules, block *conf.TLS, user, password, token, noAuthUser string) *auth.Rules {
+	own := *rules
+	own.MapTLS = block != nil && block.Map
 	switch {
-	case o.Username != "":
-		own.Token, own.SingleUser = "", &auth.User{Name: o.Username, Password: o.Password, Account: rules.GlobalAccount}
-	case o.Token != "":
-		own.Token, own.SingleUser = o.Token, nil
+	case user != "":
+		own.Token, own.SingleUser = "", &auth.User{Name: user, Password: password, Account: rules.GlobalAccount}
+	case token != "":
+		own.Token, own.SingleUser = token, nil
 	}
-	if o.Username != "" || o.Token != "" {
+	if user != "" || token != "" {
 		own.AllowAnonymous = false
 	}
-	if o.NoAuthUser != "" {
-		if own.DefaultUser = own.Users[o.NoAuthUser]; own.DefaultUser == nil {
-			own.DefaultUser = own.NKeys[o.NoAuthUser]
+	if noAuthUser != "" {
+		if own.DefaultUser = own.Users[noAuthUser]; own.DefaultUser == nil {
+			own.DefaultUser = own.NKeys[noAuthUser]
 		}
 	}
 	return &own
@@ -202,9 +204,8 @@ func (s *Server) serveWebSocket(nc net.Conn) {
 		return
 	}
 	switch {
-	case strings.HasPrefix(wc.Path, mqttPath):
-		s.log.Errorf("%s - MQTT is not supported", nc.RemoteAddr())
-		s.closeSocket(nc)
+	case strings.HasSuffix(wc.Path, websocket.MQTTPath):
+		s.serveMQTT(wc)
 	case !strings.HasSuffix(wc.Path, websocket.LeafPath):
 		s.serveClient(wc, s.webSocket.clients)
 	case s.leafListener() != nil && s.Running():
@@ -299,9 +300,11 @@ func (s *Server) reloadWebSocket(next *Options, rules *auth.Rules) {
 	}
 }
 
-// authRulesFor returns the authentication rules that apply to the client c: the WebSocket rules for a WebSocket client,
-// and otherwise the given rules.
+// authRulesFor returns the authentication rules that apply to the client c, given those for TCP clients.
 func authRulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
+	if c.MQTT() != nil {
+		return mqttAuthRules(c, opts, rules)
+	}
 	if netx.IsWebSocket(c.Transport()) {
 		return webSocketAuthRules(opts, rules)
 	}

@@ -36,11 +36,12 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	if s.webSocket, err = s.newWebSocketServer(opts, setup.rules, authenticator); err != nil {
 		return err
 	}
+	s.mqtt = s.newMQTTServer(opts, authenticator)
 	s.monitor = monitor.New(monitor.Source{
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.configLoadTime, ConfigDigest: s.configDigest,
 		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.monitoredStreams,
-		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
+		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err

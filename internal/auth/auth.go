@@ -84,6 +84,10 @@ func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 	if err != nil {
 		return nil, err
 	}
+	// The certificate names the user of an MQTT client, but does not replace the password.
+	if r.MapTLS && c.MQTT() != nil && u.Name != "" && (u != r.DefaultUser || !r.isAnonymous(req)) && !secretMatches(u.Password, req.Pass) {
+		return nil, errCredentials
+	}
 	if !u.allowsType(ConnectionType(c)) {
 		return nil, errConnectionType
 	}
@@ -196,6 +200,10 @@ func (u *User) allowsType(typ string) bool {
 func ConnectionType(c *core.Conn) string {
 	web := netx.IsWebSocket(c.Transport())
 	switch host, _ := c.RemoteHost(); {
+	case c.MQTT() != nil && web:
+		return "MQTT_WS"
+	case c.MQTT() != nil:
+		return "MQTT"
 	case !c.Kind().IsClient() && web:
 		return "LEAFNODE_WS"
 	case !c.Kind().IsClient():

@@ -50,6 +50,8 @@ type ConnInfo struct {
 	Tags           jwt.TagList    `json:"tags,omitempty"`
 	Subs           []string       `json:"subscriptions_list,omitempty"`
 	SubsDetail     []SubDetail    `json:"subscriptions_list_detail,omitempty"`
+	MQTTClient     string         `json:"mqtt_client,omitempty"`  // client ID
+	MQTTVersion    int            `json:"mqtt_version,omitempty"` // protocol level: 3, 4 or 5
 }
 
 // connEntry is a ConnInfo plus the data that /connz needs to filter and sort connections.
@@ -92,6 +94,9 @@ func newConnEntry(c *core.Conn) connEntry {
 	}
 	if g := c.Grant(); g != nil {
 		ci.Account, ci.AuthorizedUser = g.Account.Name(), cmp.Or(g.User, ci.AuthorizedUser)
+	}
+	if m := c.MQTT(); m != nil {
+		ci.MQTTClient, ci.MQTTVersion = c.Name(), m.Version()
 	}
 	return ci
 }

@@ -24,7 +24,7 @@ type ConnzOptions struct {
 	Offset     int    `json:"offset"`
 	Limit      int    `json:"limit"`
 	CID        uint64 `json:"cid"`
-	MQTTClient string `json:"mqtt_client"` // matches no connection, because midge has no MQTT
+	MQTTClient string `json:"mqtt_client"` // client ID
 	State      int    `json:"state"`       // StateOpen, StateClosed or StateAll
 	User       string `json:"user"`
 	Account    string `json:"acc"`
@@ -109,7 +109,7 @@ func (o *ConnzOptions) matches(c *connEntry) bool {
 	case o.CID != 0 && c.Cid != o.CID,
 		o.User != "" && c.AuthorizedUser != o.User,
 		o.Account != "" && c.Account != o.Account,
-		o.MQTTClient != "":
+		o.MQTTClient != "" && c.MQTTClient != o.MQTTClient:
 		return false
 	}
 	if o.Subject == "" {

@@ -50,6 +50,8 @@ type Source struct {
 	// RaftGroups returns this server's Raft groups (the meta group and the groups of replicated streams), or nil if it
 	// has none.
 	RaftGroups func() RaftGroups
+	// MQTTPort returns the port of the MQTT listener. It is called only if one is configured.
+	MQTTPort func() int
 	// WebSocket describes the listener for WebSocket clients. The function may be nil if there is no such listener.
 	WebSocket func() WebsocketOptsVarz
 	// IsReady reports whether clients can connect.

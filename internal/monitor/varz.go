@@ -43,7 +43,7 @@ type Varz struct {
 	Cluster           ClusterOptsVarz    `json:"cluster"`
 	Gateway           GatewayOptsVarz    `json:"gateway"`
 	Leaf              LeafNodeOptsVarz   `json:"leaf"`
-	MQTT              struct{}           `json:"mqtt"` // always empty, because midge has no MQTT
+	MQTT              MQTTOptsVarz       `json:"mqtt"`
 	WebSocket         WebsocketOptsVarz  `json:"websocket"`
 	JetStream         api.Varz           `json:"jetstream"`
 	TLSTimeout        float64            `json:"tls_timeout"`
@@ -212,6 +212,9 @@ func (m *Monitor) Varz() *Varz {
 	}
 	if m.LeafOptions != nil {
 		v.Leaf = m.LeafOptions()
+	}
+	if o.MQTT.Port != 0 {
+		v.MQTT = describeMQTT(&o.MQTT, m.MQTTPort())
 	}
 	if m.WebSocket != nil {
 		v.WebSocket = m.WebSocket()

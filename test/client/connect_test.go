@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -243,16 +242,13 @@ func TestRetryOnFailedConnect(t *testing.T) {
 	})
 }
 
-// A block for a protocol that midge does not support does not stop it from serving, with or without JetStream. The log
-// reports the block as unused. [C-3]
-func TestServesBesideUnusedBlock(t *testing.T) {
+// MQTT without JetStream does not stop the server from starting. The log says what is missing. [C-3] [Q-2]
+func TestServesMQTTWithoutJetStream(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", t.TempDir()))
+		srv := start(t, `mqtt { listen: "127.0.0.1:-1" }`)
 		nc := harness.Connect(t, srv)
 		harness.AwaitDelivery(t, nc, nc, "a")
-		harness.Request(t, nc, "$JS.API.INFO", "")
-		if !strings.Contains(srv.Log(), `"mqtt" is not used`) {
-			t.Errorf("the log does not say it:\n%s", srv.Log())
-		}
+		harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "device"})
+		harness.AwaitLog(t, srv, "no persistent sessions")
 	})
 }

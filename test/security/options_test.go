@@ -61,7 +61,6 @@ func TestProtectiveOptionsAreRefused(t *testing.T) {
 func TestCheckFailsWhereTheServerWarns(t *testing.T) {
 	t.Parallel()
 	for config, warns := range map[string]bool{
-		fmt.Sprintf("jetstream { store_dir: %q }, mqtt { port: 1883 }", t.TempDir()): true,
 		"resolver: MEMORY":            true,
 		"disable_sublist_cache: true": false,
 	} {

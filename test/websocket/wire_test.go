@@ -115,10 +115,15 @@ func TestClosingCodes(t *testing.T) {
 // MQTT clients are not taken for NATS clients.
 func TestNoMQTT(t *testing.T) {
 	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
-		if got := dialPath(t, srv, "/mqtt").next(t); got != "EOF" {
-			t.Errorf("%q, want the end", got)
+		resp, err := http.Get("http" + strings.TrimPrefix(srv.WebURL(), "ws") + "/mqtt")
+		if err != nil {
+			t.Fatal(err)
 		}
-		harness.Until(t, "the log tells", func() bool { return strings.Contains(srv.Log(), "MQTT is not supported") })
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusNotFound {
+			t.Errorf("status %d, want 404", resp.StatusCode)
+		}
+		harness.AwaitLog(t, srv, "MQTT is not enabled")
 	})
 }
 

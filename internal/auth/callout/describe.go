@@ -16,7 +16,7 @@ import (
 func describeClient(r *jwt.AuthorizationRequest, c *core.Conn, req *protocol.Connect) {
 	host, _ := c.RemoteHost()
 	r.ClientInformation = jwt.ClientInformation{
-		Host: host, ID: c.ID(), User: req.User, Name: req.Name, Kind: c.Kind().String(), Type: c.ClientType(),
+		Host: host, ID: c.ID(), User: req.User, Name: req.Name, Kind: c.Kind().String(), Type: c.ClientType(), MQTT: c.MQTTClientID(),
 	}
 	if req.NKey != "" {
 		r.ClientInformation.User = req.NKey

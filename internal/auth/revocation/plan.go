@@ -60,6 +60,7 @@ func endpoints(o *conf.Options) []endpoint {
 	list := []endpoint{
 		{"tls", KindClient, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // the HTTPS monitoring port uses this block too
 		{"websocket", KindClient, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
+		{"mqtt", KindClient, &o.MQTT.TLSConfig, o.MQTT.TLSBlock, o.MQTT.TLSTimeout, o.MQTT.Port != 0},
 		{"cluster", KindRouter, &c.TLSConfig, c.TLSBlock, c.TLSTimeout, c.Port != 0},
 		{"gateway", KindGateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
 		{"leafnodes", KindLeafnode, &l.TLSConfig, l.TLSBlock, l.TLSTimeout, l.Port != 0},

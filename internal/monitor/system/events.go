@@ -31,6 +31,7 @@ type ClientInfo struct {
 	NameTag    string         `json:"name_tag,omitempty"` // the account's display name
 	Kind       string         `json:"kind,omitempty"`
 	ClientType string         `json:"client_type,omitempty"`
+	ClientID   string         `json:"client_id,omitempty"` // of an MQTT client
 	JWT        string         `json:"jwt,omitempty"`
 	IssuerKey  string         `json:"issuer_key,omitempty"`
 	Tags       []string       `json:"tags,omitempty"`
@@ -40,7 +41,7 @@ func clientInfo(c *core.Conn) *ClientInfo {
 	start := c.StartTime().UTC()
 	ci := &ClientInfo{Start: &start, ID: c.ID(), Name: c.Name(), Kind: c.Kind().String()}
 	if c.Kind().IsClient() {
-		ci.ClientType = c.ClientType()
+		ci.ClientType, ci.ClientID = c.ClientType(), c.MQTTClientID()
 	}
 	ci.Host, _ = c.RemoteHost()
 	if o := c.Connect(); o != nil {

@@ -13,7 +13,7 @@ func (s *System) RequestInfo(c *core.Conn, service string) []byte {
 	ci := clientInfo(c)
 	info := protocol.RequestInfo{
 		Start: *ci.Start, Host: ci.Host, ID: ci.ID, Account: ci.Account, Service: service, User: ci.User,
-		Name: ci.Name, Lang: ci.Lang, Version: ci.Version, RTT: c.RTT(), Kind: ci.Kind, ClientType: ci.ClientType,
+		Name: ci.Name, Lang: ci.Lang, Version: ci.Version, RTT: c.RTT(), Kind: ci.Kind, ClientType: ci.ClientType, ClientID: ci.ClientID,
 		JWT: ci.JWT, IssuerKey: ci.IssuerKey, Tags: ci.Tags,
 	}
 	if g := c.Grant(); g != nil {

@@ -35,6 +35,7 @@ type AcceptOptions struct {
 	Cookies     []string      // names of the cookies to keep for Conn.Cookie
 	Headers     http.Header   // extra headers for the response that accepts the handshake
 	Compression bool          // accept permessage-deflate if the client offers it
+	MQTT        bool          // the server accepts MQTT clients
 	MaxMessage  int64         // maximum message size in bytes, after decompression
 }
 
@@ -97,6 +98,8 @@ func (r *AcceptOptions) checkRequest(req *http.Request) *handshakeRefusal {
 	switch {
 	case req.Method != http.MethodGet:
 		return &handshakeRefusal{http.StatusMethodNotAllowed, "request method must be GET"}
+	case !r.MQTT && strings.HasSuffix(req.URL.Path, MQTTPath):
+		return &handshakeRefusal{http.StatusNotFound, "MQTT is not enabled: add an mqtt block with a port"}
 	case req.Host == "":
 		return bad("'Host' missing in request")
 	case !hasToken(req.Header, "Upgrade", "websocket"):
@@ -142,6 +145,9 @@ func (r *AcceptOptions) switchProtocols(nc net.Conn, req *http.Request, a connPa
 	if a.deflate {
 		b.WriteString("Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n")
 	}
+	if strings.HasSuffix(req.URL.Path, MQTTPath) {
+		b.WriteString("Sec-WebSocket-Protocol: " + chooseMQTTProtocol(req.Header) + "\r\n")
+	}
 	if !a.masked {
 		b.WriteString(noMaskingHeader + ": true\r\n")
 	}
@@ -151,6 +157,17 @@ func (r *AcceptOptions) switchProtocols(nc net.Conn, req *http.Request, a connPa
 	b.WriteString("\r\n")
 	_, err := io.WriteString(nc, b.String())
 	return err
+}
+
+// MQTTPath is the end of the URL paths that MQTT clients request.
+const MQTTPath = "/mqtt"
+
+// chooseMQTTProtocol returns the subprotocol for an MQTT client. Clients of MQTT 3.1 may know only the older name.
+func chooseMQTTProtocol(h http.Header) string {
+	if hasToken(h, "Sec-Websocket-Protocol", "mqttv3.1") && !hasToken(h, "Sec-Websocket-Protocol", "mqtt") {
+		return "mqttv3.1"
+	}
+	return "mqtt"
 }
 
 // offersDeflate reports whether the request offers permessage-deflate with parameters that this package can accept.

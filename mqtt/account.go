@@ -1,0 +1,113 @@
+package mqtt
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// account is the MQTT state of one account on this server.
+type account struct {
+	// Immutable after construction.
+	server *Server
+	core   *core.Account
+	domain string // the JetStream domain of the streams, or ""
+	streams
+	callSlots chan struct{} // limits the concurrent API requests
+
+	subscribeOnce   sync.Once
+	awaitRoutesOnce sync.Once
+	warnRetainOnce  sync.Once
+	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
+	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds
+	// lastRetain is closed when the stream has responded to the latest retained message of this server.
+	lastRetain atomic.Pointer[chan struct{}]
+
+	requests requestTable
+	sweeper  sweeper
+
+	mu    sync.Mutex       // guards the fields below, which are keyed by client ID
+	conns map[string]*Conn // the latest connection, until its session has been stored
+	wills map[string]*Conn // closed connections whose will waits for its delay
+	// discarded has the IDs whose stored session must be removed because of a clean CONNECT. The value identifies
+	// that CONNECT.
+	discarded map[string]string
+}
+
+// EnableJetStream tells the server that an account has JetStream, so that the account's sessions expire and
+// $MQTT.pub is served even before a client connects.
+func (s *Server) EnableJetStream(acc *core.Account) { s.account(acc).noJetStreamAt.Store(0) }
+
+// account returns the state for acc, creating it if necessary.
+func (s *Server) account(acc *core.Account) *account {
+	s.mu.Lock()
+	a := s.accounts[acc]
+	if a == nil {
+		a = &account{
+			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), callSlots: make(chan struct{}, maxConcurrentCalls),
+			conns: make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
+		}
+		a.streams = newStreams(a)
+		s.accounts[acc] = a
+	}
+	s.mu.Unlock()
+	a.subscribeOnce.Do(func() {
+		a.handle(inboxPrefix+s.instance+".*", "", a.handleResponse)
+		a.handle(a.takeoverSubject(), "", a.handleTakeover)
+		a.handle(replyPrefix+s.instance+".>", "", a.handleCorrelatedReply, core.WithTraceOnly)
+		a.handle(protocol.MQTTPublishPrefix+">", core.MQTTPublishQueue, a.handleNATSPublish, core.WithTraceOnly)
+	})
+	return a
+}
+
+func (s *Server) listAccounts() []*account {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.accounts))
+}
+
+// handle adds an internal subscription. It logs an error and returns nil if the subject is invalid.
+func (a *account) handle(subject, queue string, h core.MsgHandler, opts ...core.HandlerOption) *core.Subscription {
+	sub, err := a.core.Handle(subject, queue, h, opts...)
+	if err != nil {
+		a.warnf("subscribe to %q: %v", subject, err)
+	}
+	return sub
+}
+
+// takeoverSubject returns the subject on which the servers of a JetStream domain announce CONNECTs.
+func (a *account) takeoverSubject() string { return "$MQTT.connect." + cmp.Or(a.domain, "_") }
+
+// hasPersistence reports whether the account uses streams. That is assumed until the API says otherwise.
+func (a *account) hasPersistence() bool {
+	return a.server.settings.Load().Persistence && a.noJetStreamAt.Load() == 0
+}
+
+// mayHavePersistence is like hasPersistence, but trusts a negative response of the API for only a second, because
+// JetStream may have been enabled on another server since.
+func (a *account) mayHavePersistence() bool {
+	return a.server.settings.Load().Persistence && time.Since(time.Unix(0, a.noJetStreamAt.Load())) > time.Second
+}
+
+// isServerRunning reports whether the server with the given instance token is reachable.
+func (a *account) isServerRunning(instance string) bool {
+	return instance != "" && a.core.HasSubscription([]byte(inboxPrefix+instance+".*"), "")
+}
+
+// warnInterval is the minimum time between two warnings about one account.
+const warnInterval = 10 * time.Second
+
+// warnf logs a warning about the account, unless it has logged one recently.
+func (a *account) warnf(format string, v ...any) {
+	now, last := time.Now().UnixNano(), a.warnedAt.Load()
+	if now-last >= int64(warnInterval) && a.warnedAt.CompareAndSwap(last, now) {
+		a.server.log.Warnf("MQTT in account %q: %s", a.core.Name(), fmt.Sprintf(format, v...))
+	}
+}

@@ -1,0 +1,148 @@
+package mqtt
+
+// This file acknowledges a client's publishes, in order, once the streams have responded.
+
+import (
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/trace"
+)
+
+// pendingAck collects the outcome of one publish. The publisher and each request to a stream call complete once. Each
+// of them writes its own fields before that call, and the last one reads them all.
+type pendingAck struct {
+	account *account
+	conn    *Conn       // nil for a message from $MQTT.pub
+	reply   []byte      // reply subject of a message from $MQTT.pub
+	kind    packet.Type // 0 if the client gets no packet
+	id      uint16
+
+	remaining atomic.Int32 // calls of complete that are outstanding
+	err       atomic.Pointer[packet.Error]
+
+	stored      bool   // a persistent session wanted the message
+	retained    bool   // the message was sent to the stream of retained messages
+	unwanted    string // the message's subject if it had no subscriber
+	trace       *trace.Recorder
+	traceDetail *trace.MQTT
+
+	// Guarded by conn.mu.
+	finished bool
+	next     *pendingAck
+}
+
+// ackQueue is the list of a connection's publishes that have not been acknowledged yet, oldest first.
+type ackQueue struct {
+	first, last *pendingAck
+	length      int
+	shrunk      chan struct{}       // closed when the queue has become shorter; nil while nobody waits
+	unreleased  map[uint16]struct{} // identifiers of the publishes of QoS 2 whose PUBREL has not arrived
+}
+
+// newAck appends an acknowledgement to the queue. It blocks the read loop while the queue is full.
+func (c *Conn) newAck(kind packet.Type, id uint16) *pendingAck {
+	ack := &pendingAck{account: c.account, conn: c, kind: kind, id: id}
+	ack.remaining.Store(1)
+	q := &c.acks
+	c.mu.Lock()
+	if q.length >= receiveMaximum {
+		c.mu.Unlock()
+		c.runBlocking(func() { c.awaitAcks(receiveMaximum / 2) })
+		c.mu.Lock()
+	}
+	if q.length++; q.first == nil {
+		q.first = ack
+	} else {
+		q.last.next = ack
+	}
+	q.last = ack
+	c.mu.Unlock()
+	return ack
+}
+
+// awaitAcks waits until the queue has at most the given length. The deadlines of the requests limit the wait.
+func (c *Conn) awaitAcks(length int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.acks.length > length {
+		shrunk := make(chan struct{})
+		c.acks.shrunk = shrunk
+		c.mu.Unlock()
+		<-shrunk
+		c.mu.Lock()
+	}
+}
+
+// completeStore is complete for the response of a stream. An account that turns out to have no JetStream needs no copy.
+func (k *pendingAck) completeStore(p *core.Publisher, err error) {
+	if err == nil || isNoJetStream(err) {
+		k.complete(p, nil)
+		return
+	}
+	k.account.warnf("a message cannot be stored: %v", err)
+	k.complete(p, toPacketError(err))
+}
+
+// complete records that one part of the publish has ended, with the error e if it is not nil.
+func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
+	if e != nil {
+		k.err.CompareAndSwap(nil, e)
+	}
+	if k.remaining.Add(-1) > 0 {
+		return
+	}
+	if e = k.err.Load(); k.unwanted != "" && !k.stored && !k.retained && e == nil {
+		var from *core.Conn
+		if k.conn != nil {
+			from = k.conn.conn
+		}
+		k.account.core.DropBetween(drops.NoInterest, k.unwanted, from, nil)
+	}
+	if k.trace != nil {
+		if k.traceDetail.Stored = k.stored; e != nil && e.Code != packet.NotAuthorized {
+			k.trace.Fail(e.Text)
+		}
+		p.FinishTrace(k.trace)
+	}
+	if k.conn == nil {
+		k.account.respondToNATS(p, k.reply, e)
+	} else {
+		k.conn.sendFinishedAcks(p, k)
+	}
+}
+
+// sendFinishedAcks marks k as finished, and sends the finished acknowledgements at the front of the queue.
+func (c *Conn) sendFinishedAcks(p *core.Publisher, k *pendingAck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	q := &c.acks
+	for k.finished = true; q.first != nil && q.first.finished; q.first, q.length = q.first.next, q.length-1 {
+		switch k, e := q.first, q.first.err.Load(); {
+		case k.kind == 0 || c.isClosing():
+		case e != nil && c.version != packet.V5 && e.Code != packet.NotAuthorized && e.Code != packet.PacketIDNotFound:
+			c.fail(packet.NewError(e.Code, "a message cannot be stored: "+e.Text)) // MQTT 3 has no other way to refuse it
+		default:
+			if e != nil && k.kind == packet.PUBREC {
+				delete(q.unreleased, k.id)
+			}
+			c.sendAckLocked(p, k.kind, k.id, e)
+		}
+	}
+	if q.shrunk != nil {
+		close(q.shrunk)
+		q.shrunk = nil
+	}
+}
+
+// sendAckLocked queues a PUBACK, PUBREC, PUBREL or PUBCOMP, which reports the failure e if that is not nil.
+func (c *Conn) sendAckLocked(p *core.Publisher, kind packet.Type, id uint16, e *packet.Error) {
+	code := packet.Success
+	if e != nil {
+		code = e.Code
+	}
+	c.packetBuf = packet.AppendAck(c.packetBuf[:0], c.version, kind, id, code, c.ackReasonString(e, 0))
+	p.QueuePacket(c.conn, c.packetBuf)
+}

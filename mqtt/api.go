@@ -1,0 +1,246 @@
+package mqtt
+
+// This file is a blocking client of the JetStream API. [Q-44]
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+)
+
+// maxConcurrentCalls limits an account's blocking requests, so that thousands of clients that connect at once do not
+// overflow the API's queue.
+const maxConcurrentCalls = 512
+
+// retryPause is the pause before a request that found no responder is repeated.
+const retryPause = 25 * time.Millisecond
+
+// firstAttemptTimeout is how long a blocking request waits before it is repeated, since a request to a leader that has
+// just failed gets no response. The timeout doubles with each such attempt.
+const firstAttemptTimeout = time.Second
+
+// apiError is the error in a response of JetStream.
+type apiError struct {
+	Status      int    `json:"code"`
+	Code        int    `json:"err_code"`
+	Description string `json:"description"`
+}
+
+// Error returns the description.
+func (e *apiError) Error() string { return e.Description }
+
+// The values of apiError.Code that MQTT tells apart.
+const (
+	codeAccountResources  = 10002
+	codeNoPeers           = 10005
+	codeUnavailable       = 10008
+	codeNotLeader         = 10009
+	codeConsumerNotFound  = 10014
+	codeServerResources   = 10023
+	codeMaxConsumers      = 10026
+	codeMaxStreams        = 10027
+	codeNoMessage         = 10037
+	codeNotForAccount     = 10039
+	codeSequenceNotFound  = 10043
+	codeStorageResources  = 10047
+	codeMessageTooLarge   = 10054
+	codeDeleteFailed      = 10057
+	codeStreamNameInUse   = 10058
+	codeStreamNotFound    = 10059
+	codeWrongLastSequence = 10071
+	codeNotEnabled        = 10076
+	codeStoreFailed       = 10077
+	codeStreamOffline     = 10118
+	codeMaxAckPending     = 10121
+	codeWriteInProgress   = 10164
+	codeTooManyRequests   = 10167
+)
+
+// hasCode reports whether err is an apiError with one of the codes.
+func hasCode(err error, codes ...int) bool {
+	e, ok := errors.AsType[*apiError](err)
+	return ok && slices.Contains(codes, e.Code)
+}
+
+func isNoJetStream(err error) bool { return hasCode(err, codeNotForAccount, codeNotEnabled) }
+
+// isTemporary reports whether a request that failed with err may succeed if it is repeated.
+func isTemporary(err error) bool {
+	return errors.Is(err, errTimeout) || errors.Is(err, errNoResponders) || errors.Is(err, errOverloaded) ||
+		hasCode(err, codeNoPeers, codeUnavailable, codeNotLeader, codeStreamOffline, codeWriteInProgress, codeTooManyRequests)
+}
+
+// toPacketError returns the reason code and text that a client gets for a failure of JetStream. [Q-47]
+func toPacketError(err error) *packet.Error {
+	if e, ok := errors.AsType[*packet.Error](err); ok {
+		return e
+	}
+	if hasCode(err, codeAccountResources, codeServerResources, codeMaxConsumers, codeMaxStreams, codeStorageResources, codeMessageTooLarge, codeStoreFailed) {
+		return packet.NewError(packet.QuotaExceeded, err.Error())
+	}
+	return packet.NewError(packet.UnspecifiedError, err.Error())
+}
+
+// response has the members of JetStream's responses that MQTT reads.
+type response struct {
+	Error      *apiError       `json:"error"`
+	Seq        uint64          `json:"seq"`
+	Message    *storedMsg      `json:"message"`
+	Config     json.RawMessage `json:"config"`
+	AckPending int             `json:"num_ack_pending"`
+	PushBound  bool            `json:"push_bound"`
+	Consumers  []string        `json:"consumers"`
+	State      struct {
+		LastSeq uint64 `json:"last_seq"`
+	} `json:"state"`
+}
+
+// storedMsg is a message in a stream.
+type storedMsg struct {
+	Subject string    `json:"subject"`
+	Seq     uint64    `json:"seq"`
+	Header  []byte    `json:"hdrs"`
+	Payload []byte    `json:"data"`
+	Time    time.Time `json:"time"`
+}
+
+// parseResponse decodes a response, and returns the error that it reports, if any.
+func parseResponse(payload []byte) (r response, err error) {
+	if len(payload) == 0 { // a status without a body
+		return r, errNoResponders
+	}
+	if err := json.Unmarshal(payload, &r); err != nil {
+		return r, fmt.Errorf("invalid response of JetStream: %w", err)
+	}
+	if r.Error != nil {
+		return r, r.Error
+	}
+	return r, nil
+}
+
+// object is a JSON object in a request.
+type object = map[string]any
+
+// apiSubject returns the subject of an API endpoint. It applies the account's mappings, which implement domains.
+func (a *account) apiSubject(endpoint string) []byte {
+	subject := []byte("$JS.API." + endpoint)
+	if domain := a.server.settings.Load().APIDomain; domain != "" {
+		subject = []byte("$JS." + domain + ".API." + endpoint)
+	}
+	if maps := a.core.Mappings(); maps != nil {
+		if to, matched, lost := maps.Map(nil, subject); matched && !lost {
+			return to
+		}
+	}
+	return subject
+}
+
+// call sends an idempotent request to the API and waits for the response. If s is not nil, that stream is created first
+// if necessary.
+func (a *account) call(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
+	var payload []byte
+	if body != nil {
+		if payload, err = json.Marshal(body); err != nil {
+			return r, err
+		}
+	}
+	return a.roundTripWithRetry(request{stream: s, subject: a.apiSubject(endpoint), payload: payload, deadline: deadline})
+}
+
+// roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline. [Q-40]
+func (a *account) roundTripWithRetry(template request) (resp response, err error) {
+	for timeout := firstAttemptTimeout; ; {
+		var payload []byte
+		if payload, err = a.roundTrip(template, timeout); err == nil {
+			resp, err = parseResponse(payload)
+		}
+		switch {
+		case errors.Is(err, errTimeout):
+			timeout *= 2
+		case template.stream != nil && hasCode(err, codeStreamNotFound):
+			template.stream.ready.Store(false)
+		case isNoJetStream(err):
+			a.noJetStreamAt.Store(time.Now().UnixNano())
+			return resp, err
+		case !isTemporary(err):
+			return resp, err
+		}
+		if time.Until(template.deadline) < retryPause || !a.server.pause(retryPause) {
+			return resp, err
+		}
+	}
+}
+
+// roundTrip sends r once and returns the payload of the final response. It waits for at most timeout after sending.
+func (a *account) roundTrip(r request, timeout time.Duration) (payload []byte, err error) {
+	// The requests that create a stream take no slot, because the holders of all slots may be waiting for them.
+	if r.stream != nil {
+		select {
+		case a.callSlots <- struct{}{}:
+			defer func() { <-a.callSlots }()
+		case <-time.After(time.Until(r.deadline)):
+			return nil, errTimeout
+		}
+	}
+	if end := time.Now().Add(timeout); end.Before(r.deadline) {
+		r.deadline = end
+	}
+	result := make(chan error, 1)
+	r.done = func(_ *core.Publisher, m *core.Msg, err error) {
+		if err == nil {
+			payload = bytes.Clone(m.Payload())
+		}
+		result <- err
+	}
+	a.server.withPublisher(func(p *core.Publisher) { a.send(p, &r) })
+	err = <-result
+	return payload, err
+}
+
+// call sends a request about the stream to the endpoint with the given prefix, such as "STREAM.INFO".
+func (s *stream) call(deadline time.Time, prefix string, body object) (response, error) {
+	return s.account.call(s, deadline, prefix+"."+s.name, body)
+}
+
+// loadMsg returns the message that the query selects, as the stream's leader has it, or nil if there is none.
+func (s *stream) loadMsg(deadline time.Time, query object) (*storedMsg, error) {
+	r, err := s.call(deadline, "STREAM.MSG.GET", query)
+	return r.Message, ignoreCodes(err, codeNoMessage)
+}
+
+// eachMsg calls f for the messages that match filter, in order, starting at the sequence from.
+func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
+	for {
+		m, err := s.loadMsg(s.account.deadline(), object{"seq": from, "next_by_subj": filter})
+		if m == nil {
+			return err
+		}
+		f(m)
+		from = m.Seq + 1
+	}
+}
+
+// deleteMsg removes a message. It is no error if the message is gone already.
+func (s *stream) deleteMsg(seq uint64) error {
+	_, err := s.call(s.account.deadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
+	if hasCode(err, codeSequenceNotFound, codeNoMessage, codeDeleteFailed) {
+		if m, loadErr := s.loadMsg(s.account.deadline(), object{"seq": seq}); m == nil {
+			return loadErr
+		}
+	}
+	return err
+}
+
+// ignoreCodes returns nil if err has one of the codes, and err otherwise.
+func ignoreCodes(err error, codes ...int) error {
+	if hasCode(err, codes...) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,226 @@
+package mqtt
+
+// This file manages the consumers of a persistent session, and receives their messages. [Q-37] [Q-43]
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// consumerConfig is the configuration of a consumer, as the API takes it and a session's record holds it.
+type consumerConfig struct {
+	Durable           string        `json:"durable_name"`
+	DeliverPolicy     string        `json:"deliver_policy"`
+	AckPolicy         string        `json:"ack_policy"`
+	AckWait           time.Duration `json:"ack_wait,omitempty"`
+	FilterSubject     string        `json:"filter_subject"`
+	ReplayPolicy      string        `json:"replay_policy"`
+	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
+	DeliverSubject    string        `json:"deliver_subject"`
+	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`
+	Replicas          int           `json:"num_replicas"`
+	MemoryStorage     bool          `json:"mem_storage,omitempty"`
+}
+
+func (s *Server) newConsumerConfig(name, filter, deliverSubject string) *consumerConfig {
+	set := s.settings.Load()
+	return &consumerConfig{
+		Durable: name, DeliverPolicy: "new", AckPolicy: "explicit", AckWait: set.AckWait, FilterSubject: filter, ReplayPolicy: "instant",
+		MaxAckPending: set.MaxAckPending, DeliverSubject: deliverSubject, InactiveThreshold: set.InactiveThreshold, MemoryStorage: set.MemoryConsumers,
+	}
+}
+
+// isValid reports whether a configuration from a record is safe to use in subjects.
+func (c *consumerConfig) isValid() bool {
+	return c != nil && isToken(c.Durable) && subject.ValidLiteral(c.DeliverSubject) &&
+		(strings.HasPrefix(c.DeliverSubject, deliverPrefix) || strings.HasPrefix(c.DeliverSubject, pubrelDeliverPrefix))
+}
+
+func isToken(s string) bool { return subject.ValidLiteral(s) && !strings.Contains(s, ".") }
+
+// deliverPrefix begins the deliver subjects of the consumers of messages.
+const deliverPrefix = "$MQTT.sub."
+
+func newDeliverSubject() string { return deliverPrefix + rand.Text()[:22] }
+
+// putConsumer creates or updates a consumer.
+func (s *stream) putConsumer(name string, config any) error {
+	a := s.account
+	_, err := a.call(s, a.deadline(), "CONSUMER.DURABLE.CREATE."+s.name+"."+name, object{"stream_name": s.name, "config": config})
+	return err
+}
+
+// createConsumer creates a consumer. If the account allows fewer unacknowledged messages, its limit applies.
+func (s *stream) createConsumer(config *consumerConfig) error {
+	err := s.putConsumer(config.Durable, config)
+	if hasCode(err, codeMaxAckPending) {
+		config.MaxAckPending = 0
+		return s.putConsumer(config.Durable, config)
+	}
+	return err
+}
+
+func (s *stream) deleteConsumer(name string) error {
+	_, err := s.account.call(s, s.account.deadline(), "CONSUMER.DELETE."+s.name+"."+name, nil)
+	return ignoreCodes(err, codeConsumerNotFound)
+}
+
+// inspectConsumer returns the state of a session's consumer, and creates the consumer again if it is missing. It waits
+// briefly for the session's previous server to unsubscribe, because that server's last acknowledgements arrive first.
+func (s *stream) inspectConsumer(config *consumerConfig) (response, error) {
+	a := s.account
+	for end := time.Now().Add(handoverWait); ; {
+		info, err := a.call(s, a.deadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
+		if hasCode(err, codeConsumerNotFound) {
+			return response{}, s.createConsumer(config)
+		}
+		if err != nil || !info.PushBound || time.Now().After(end) || !a.server.pause(retryPause) {
+			return info, err
+		}
+	}
+}
+
+// resumeConsumer prepares a consumer of messages for a new connection, and updates config.DeliverSubject. If the
+// consumer has unacknowledged messages, it gets a new deliver subject, which makes it redeliver them at once. [Q-38]
+func (a *account) resumeConsumer(config *consumerConfig) error {
+	info, err := a.messages.inspectConsumer(config)
+	if err != nil || info.Config == nil {
+		return err
+	}
+	if info.AckPending == 0 || info.PushBound {
+		var current consumerConfig
+		if err = json.Unmarshal(info.Config, &current); err == nil && current.isValid() {
+			config.DeliverSubject = current.DeliverSubject
+		}
+		return err
+	}
+	var update map[string]json.RawMessage // keeps whatever an operator has changed
+	if err := json.Unmarshal(info.Config, &update); err != nil || update == nil {
+		return err
+	}
+	config.DeliverSubject = newDeliverSubject()
+	update["deliver_subject"] = strconv.AppendQuote(nil, config.DeliverSubject)
+	return a.messages.putConsumer(config.Durable, update)
+}
+
+// source identifies the delivery of a stored message by one consumer.
+type source struct {
+	Consumer string `json:"consumer,omitempty"`
+	Seq      uint64 `json:"seq,omitempty"` // in the stream
+}
+
+// ackSubject returns the subject that acknowledges a message of the stream.
+func (s *stream) ackSubject(src source, consumerSeq uint64) []byte {
+	b := append(append(append(append(make([]byte, 0, 80), protocol.AckPrefix...), s.name...), '.'), src.Consumer...)
+	b = strconv.AppendUint(append(b, ".1."...), src.Seq, 10)
+	return append(strconv.AppendUint(append(b, '.'), consumerSeq, 10), ".0.0"...)
+}
+
+// parseAckSubject returns the numbers in the reply subject of a consumer's delivery. seq is 0 for any other subject.
+func parseAckSubject(reply []byte) (deliveries, seq, consumerSeq uint64) {
+	if reply = core.PlainReply(reply); !subject.HasPrefix(reply, protocol.AckPrefix) {
+		return 0, 0, 0
+	}
+	i := -4 // index among the numbers, which follow four tokens, or six if the subject names domain and account
+	if subject.TokenCount(reply) > 9 {
+		i = -6
+	}
+	var numbers [3]uint64
+	for token := range bytes.SplitSeq(reply, []byte(".")) {
+		if i >= 0 && i < len(numbers) {
+			numbers[i], _ = strconv.ParseUint(string(token), 10, 64) // 0 on error
+		}
+		i++
+	}
+	return numbers[0], numbers[1], numbers[2]
+}
+
+// bindConsumer subscribes to the deliveries of a subscription's consumer, unless it has done so already.
+func (c *Conn) bindConsumer(s *subscription, config *consumerConfig) {
+	if s.binding == nil {
+		name := config.Durable
+		s.binding = c.account.handle(config.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			c.receiveStored(p, s, name, m)
+			return true
+		})
+	}
+}
+
+// unbind removes the internal subscription in *binding, if there is one.
+func (c *Conn) unbind(binding **core.Subscription) {
+	if *binding != nil {
+		c.account.core.RemoveHandler(*binding)
+		*binding = nil
+	}
+}
+
+func (c *Conn) unbindConsumers() {
+	for _, s := range c.subs {
+		c.unbind(&s.binding)
+	}
+	if c.session != nil {
+		c.unbind(&c.session.pubrelBinding)
+	}
+}
+
+// receiveStored queues a message that the named consumer of s has delivered. Hot path.
+func (c *Conn) receiveStored(p *core.Publisher, s *subscription, consumer string, m *core.Msg) {
+	deliveries, seq, consumerSeq := parseAckSubject(m.Reply)
+	src, w := source{consumer, seq}, &c.window
+	c.mu.Lock()
+	defer c.unlock(p)
+	switch d, known := w.bySource[src]; {
+	case c.closed || seq == 0 || s.consumer != consumer:
+	case !known:
+		d = &delivery{sub: s, source: src, consumerSeq: consumerSeq, dup: deliveries > 1 && !w.knowsOpen}
+		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
+			c.fillStoredLocked(d, m.DeliverSubject, m.Header(), m.Payload())
+		}
+		c.enqueueLocked(p, d)
+	case d == nil:
+		delete(w.bySource, src)
+		w.acks = append(w.acks, c.account.messages.ackSubject(src, consumerSeq))
+	default:
+		d.resumed = false // this was the expected redelivery
+	}
+}
+
+// fillStoredLocked copies a stored message into d. It leaves d empty if the subscription does not get the message.
+func (c *Conn) fillStoredLocked(d *delivery, storedSubject, header, payload []byte) {
+	subj := bytes.TrimPrefix(storedSubject, []byte(c.account.messages.prefix))
+	d.message = restoreMessage(subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
+	if subject.Matches(subj, d.sub.subject) && c.adaptLocked(d) == "" {
+		d.message = d.clone()
+	} else {
+		d.message = message{}
+	}
+}
+
+// loadFirstWaiting reads the first waiting message, d, from the stream, and continues sending.
+func (c *Conn) loadFirstWaiting(d *delivery) {
+	m, err := c.account.messages.loadMsg(c.account.deadline(), object{"seq": d.source.Seq})
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	c.whileOpen(func(p *core.Publisher) {
+		w, sentQoS := &c.window, d.qos
+		if w.loading, d.unloaded = false, false; m != nil {
+			w.count(d, -1)
+			c.fillStoredLocked(d, []byte(m.Subject), m.Header, m.Payload)
+			w.count(d, 1)
+		}
+		if sentQoS > 0 { // the subscription's QoS may have changed since the first attempt
+			d.qos = sentQoS
+		}
+		c.sendWaitingLocked(p)
+	})
+}

@@ -1,0 +1,144 @@
+package mqtt
+
+// This file turns a message into a PUBLISH for a client. It is on the hot path of message handling.
+
+import (
+	"bytes"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/topic"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Deliver implements core.MQTTPeer.
+func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []byte, m *core.Msg) (refusal string) {
+	d := delivery{message: message{subject: subj, reply: reply, header: m.Header(), payload: m.Payload()}}
+	d.parseHeader()
+	c.mu.Lock()
+	defer c.unlock(p)
+	if c.closed {
+		return trace.NotDeliveredClientClosed
+	}
+	if d.sub = c.subs[to.SID()]; d.sub == nil || isInternal(m.Subject) {
+		return core.NoMatch
+	}
+	if refusal = c.adaptLocked(&d); refusal != "" {
+		return refusal
+	}
+	payload, refusal := c.encodeLocked(&d)
+	if refusal != "" || m.IsTraceOnly() {
+		return refusal
+	}
+	if d.sub.replay != nil {
+		c.supersedeRetainedLocked(d.sub.replay, subj)
+	}
+	switch {
+	case d.qos > 0 && d.sub.consumer != "" && hasStoredCopy(p, to, m):
+	case d.qos == 0 && c.window.waitingRetained == 0: // it must not overtake a retained message
+		c.writePublishLocked(p, &d, payload)
+	default:
+		c.enqueueLocked(p, &delivery{message: d.clone(), sub: d.sub})
+	}
+	return ""
+}
+
+// DescribeDelivery implements core.MQTTPeer.
+func (c *Conn) DescribeDelivery(to *core.Subscription, subj []byte, m *core.Msg) *trace.MQTT {
+	qos := parseQoS(protocol.HeaderValue(m.Header(), qosHeader))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.subs[to.SID()]; s != nil {
+		qos = min(qos, s.QoS)
+	}
+	return &trace.MQTT{Version: int(c.version), Topic: string(topic.Append(nil, subj)), QoS: int(qos)}
+}
+
+// hasStoredCopy reports whether a message of QoS 1 or 2 has also been sent to the stream of the subscriber's account, so
+// that a consumer delivers it.
+func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
+	switch {
+	case to.IsImported(), m.IsImported(), len(m.DeliverSubject) > 0:
+		return false
+	case m.From.IsClient():
+		return p.Conn().MQTT() != nil
+	case !m.From.IsLink():
+		return m.From.IsAccount()
+	}
+	// The server that applied a service import has added the request info.
+	h := m.Header()
+	return bytes.Equal(protocol.HeaderValue(h, storedHeader), m.Subject) ||
+		protocol.HeaderValue(h, streamHeader) == nil && protocol.HeaderValue(h, requestInfoHeader) == nil
+}
+
+// adaptLocked applies the options of d.sub to the message. It returns why the subscription does not get the message, or
+// "" if it does.
+func (c *Conn) adaptLocked(d *delivery) (refusal string) {
+	s := d.sub
+	switch {
+	case len(d.subject) == 0, d.subject[0] == '$' && (s.subject[0] == '*' || s.subject[0] == '>'):
+		return core.NoMatch
+	case s.NoLocal && !d.isRetained && string(protocol.HeaderValue(d.header, fromHeader)) == c.hash:
+		return trace.NotDeliveredNoEcho
+	}
+	d.qos = min(d.qos, s.QoS)
+	d.retain = d.isRetained || d.retain && (s.RetainAsPublished || subject.HasPrefix(d.subject, certificatePrefix))
+	return ""
+}
+
+// encodeLocked encodes the PUBLISH for d, up to its payload, into c.packetBuf. It returns the payload, or why the client
+// cannot be sent the message.
+func (c *Conn) encodeLocked(d *delivery) (payload []byte, refusal string) {
+	pub := packet.Publish{Payload: d.payload, ID: d.id, QoS: d.qos, Retain: d.retain, Dup: d.dup}
+	if c.version == packet.V5 {
+		c.propertyBuf = appendHeaderProperties(c.propertyBuf[:0], &d.message)
+		if response := c.responseTopicLocked(&d.message); response != nil {
+			c.propertyBuf = c.propertyBuf.AppendBytes(packet.ResponseTopic, response)
+		}
+		if d.sub.ID != 0 {
+			c.propertyBuf = c.propertyBuf.AppendInt(packet.SubscriptionID, d.sub.ID)
+		}
+		pub.Properties = c.propertyBuf
+	}
+	c.topicBuf = topic.Append(c.topicBuf[:0], d.subject)
+	if pub.Topic = c.topicBuf; !isSendable(pub.Topic) {
+		return nil, trace.NotDeliveredMQTTTopic
+	}
+	if isSparkplugDeath(d.subject) {
+		pub.Payload = withTimestamp(pub.Payload)
+	}
+	if c.packetBuf = pub.AppendHead(c.packetBuf[:0], c.version); len(c.packetBuf)+len(pub.Payload) > c.maxPacketSize {
+		return nil, trace.NotDeliveredMQTTPacketSize
+	}
+	return pub.Payload, ""
+}
+
+func isSendable(name []byte) bool { return len(name) <= packet.MaxFieldLen && topic.Valid(name) }
+
+// responseTopicLocked returns the Response Topic of m in c.topicBuf, or nil if m has none.
+func (c *Conn) responseTopicLocked(m *message) []byte {
+	if named := protocol.HeaderValue(m.header, responseHeader); named != nil && !subject.HasPrefix(m.reply, protocol.ServiceReplyPrefix) {
+		c.topicBuf = appendUnescaped(c.topicBuf[:0], named)
+	} else {
+		c.topicBuf = topic.Append(c.topicBuf[:0], m.reply)
+	}
+	if !isSendable(c.topicBuf) {
+		return nil
+	}
+	return c.topicBuf
+}
+
+// writePublishLocked queues the packet that encodeLocked has just encoded for d.
+func (c *Conn) writePublishLocked(p *core.Publisher, d *delivery, payload []byte) {
+	if c.version == packet.V5 && c.conn.Grant().Permissions.MayRespond() {
+		if response := c.responseTopicLocked(&d.message); response != nil {
+			// A header must not grant what a reply subject could not.
+			if s := topic.AppendSubject(nil, response); bytes.Equal(s, d.reply) || !core.IsReservedReply(s) {
+				c.conn.AllowResponse(s)
+			}
+		}
+	}
+	p.QueuePublish(c.conn, c.packetBuf, payload)
+}

@@ -1,0 +1,116 @@
+package mqtt
+
+// This file serves the subjects on which NATS clients address MQTT clients.
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strconv"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// handleNATSPublish turns a message on $MQTT.pub.SUBJECT into a PUBLISH on SUBJECT.
+func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	in := message{subject: m.Subject[len(protocol.MQTTPublishPrefix):], header: m.Header(), payload: m.Payload(), qos: 1}
+	in.parseHeader()
+	h := startHeaderBlock(nil, in.qos, in.retain)
+	for name, value := range in.header.all {
+		if !isStorageHeader(name) && string(name) != retainHeader {
+			h = appendHeader(h, name, value)
+		}
+	}
+	in.header = append(markStored(h, in.subject), crlf...)
+	ack := &pendingAck{account: a}
+	ack.remaining.Store(1)
+	if !m.IsTraceOnly() {
+		ack.reply = bytes.Clone(m.Reply)
+	}
+	if isInternal(in.subject) || !subject.ValidLiteral(in.subject) || a.core.IsReservedSubject(in.subject) {
+		p.Drop(m, drops.PublishDenied, nil)
+		ack.complete(p, packet.NewError(packet.NotAuthorized, protocol.PublishViolation(in.subject).Text))
+		return true
+	}
+	n := a.pushMsg(p, in.subject, in.header, in.payload)
+	if n == nil {
+		return false
+	}
+	n.SetIntent(core.IntentUserSubject)
+	if n.Trace = m.Trace; n.Trace != nil {
+		n.Trace.Mapping(string(n.Subject))
+	}
+	a.distribute(p, n, &in, ack)
+	p.Pop()
+	ack.complete(p, nil)
+	return true
+}
+
+// respondToNATS sends the outcome of a request on $MQTT.pub to its reply subject, if it has one.
+func (a *account) respondToNATS(p *core.Publisher, reply []byte, e *packet.Error) {
+	result := object{}
+	if e != nil {
+		result["error"] = object{"code": 503, "description": e.Text}
+	}
+	if body, err := json.Marshal(result); err == nil && len(reply) > 0 {
+		p.PublishInternal(a.core, reply, nil, nil, body)
+	}
+}
+
+// replyPrefix begins the reply subject of a request with Correlation Data. The whole subject is
+//
+//	$MQTT.reply.SERVER.SIGNATURE.CONNECTION.DATA.SUBJECT
+//
+// The signature covers the rest, so that a responder can reach neither another connection nor another topic.
+const replyPrefix = "$MQTT.reply."
+
+// signReply returns the signature for the part of a reply subject that follows the signature.
+func (s *Server) signReply(rest []byte) []byte {
+	mac := hmac.New(sha256.New, s.replyKey)
+	mac.Write(rest)
+	return base64url.AppendEncode(nil, mac.Sum(nil)[:12])
+}
+
+// correlateReply replaces the reply subject of a request with Correlation Data. If the data is too long for a subject
+// that a NATS client may publish to, the reply subject stays the Response Topic.
+func (c *Conn) correlateReply(m *core.Msg) {
+	if len(m.Reply) == 0 {
+		return
+	}
+	const sizeFieldsBytes = 32 // room for the rest of the responder's control line
+	if data := protocol.HeaderValue(m.Header(), correlationHeader); len(data) > 0 {
+		rest := fmt.Appendf(nil, "%d.%s.%s", c.conn.ID(), data, m.Reply)
+		reply := fmt.Appendf(nil, "%s%s.%s.%s", replyPrefix, c.server.instance, c.server.signReply(rest), rest)
+		if len(reply)+sizeFieldsBytes <= c.server.settings.Load().MaxControlLine {
+			m.Reply = reply
+		}
+	}
+}
+
+// handleCorrelatedReply delivers a response to the connection that its subject names, with the Correlation Data.
+func (a *account) handleCorrelatedReply(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	dot := []byte(".")
+	signature, rest, _ := bytes.Cut(m.Subject[len(replyPrefix)+len(a.server.instance)+1:], dot)
+	if !hmac.Equal(signature, a.server.signReply(rest)) {
+		return false
+	}
+	f := bytes.SplitN(rest, dot, 3)
+	id, err := strconv.ParseUint(string(f[0]), 10, 64)
+	c := a.server.deps.Broker.Conn(id)
+	if err != nil || c == nil || c.Account() != a.core {
+		return false
+	}
+	n := a.pushMsg(p, f[2], protocol.AppendWithHeader(nil, m.Header(), correlationHeader, string(f[1])), m.Payload())
+	if n == nil {
+		return false
+	}
+	defer p.Pop()
+	n.DeliverSubject, n.Reply, n.Trace = n.Subject, m.Reply, m.Trace
+	return p.PublishToConn(c, n)
+}

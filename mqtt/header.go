@@ -1,0 +1,245 @@
+package mqtt
+
+// This file converts between the properties of a message and its headers. It is on the hot path of message handling.
+//
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/trace"
+)
+
+const (
+	headerStart = "NATS/1.0\r\n"
+	crlf        = "\r\n"
+)
+
+// The headers of a message.
+const (
+	headerPrefix      = "Nmqtt-"
+	qosHeader         = "Nmqtt-Pub"
+	retainHeader      = "Nmqtt-Retain"
+	fromHeader        = "Nmqtt-From" // hash of the publisher's client ID, for No Local
+	propertyHeader    = "Nmqtt-Prop"
+	contentTypeHeader = "Nmqtt-Content-Type"
+	responseHeader    = "Nmqtt-Response"
+	correlationHeader = "Nmqtt-Correlation"
+	formatHeader      = "Nmqtt-Format"
+	expiresHeader     = "Nmqtt-Expires"
+	// storedHeader marks a message that has a copy for persistent sessions although one of the next two headers
+	// suggests otherwise. Its value
+	// is the subject of that copy, so that the mark does not apply when a stream republishes the message.
+	storedHeader      = "Nmqtt-Stored"
+	streamHeader      = "Nats-Stream"
+	requestInfoHeader = "Nats-Request-Info"
+)
+
+// The headers that only the copies in streams have.
+const (
+	retainedTopicHeader  = "Nmqtt-RTopic"
+	retainedFlagsHeader  = "Nmqtt-RFlags"
+	retainedOriginHeader = "Nmqtt-ROrigin"
+	subjectHeader        = "Nmqtt-Subject"
+	unmappedHeader       = "Nmqtt-Mapped"
+	pubrelHeader         = "Nmqtt-PubRel"
+	pubrelSourceHeader   = "Nmqtt-PubRel-For" // consumer and stream sequence of the message that a PUBREL releases
+	expectedSeqHeader    = "Nats-Expected-Last-Subject-Sequence"
+)
+
+// plainHeaderStart is the beginning of the header block of every MQTT message. The digit of its QoS follows.
+const plainHeaderStart = headerStart + qosHeader + ":"
+
+var base64url = base64.RawURLEncoding
+
+// headerBlock is the header block of a message. It may be empty or malformed.
+type headerBlock []byte
+
+// all iterates over the names and values of the headers.
+func (h headerBlock) all(yield func(name, value []byte) bool) {
+	_, rest, _ := bytes.Cut(h, []byte(crlf))
+	for {
+		line, after, ok := bytes.Cut(rest, []byte(crlf))
+		if !ok || len(line) == 0 {
+			return
+		}
+		if name, value, ok := bytes.Cut(line, []byte(":")); ok && !yield(name, bytes.Trim(value, " \t")) {
+			return
+		}
+		rest = after
+	}
+}
+
+func appendHeader[N, V string | []byte](dst []byte, name N, value V) []byte {
+	return append(append(append(append(dst, name...), ':'), value...), crlf...)
+}
+
+// startHeaderBlock appends the first lines of a message's header block.
+func startHeaderBlock(dst []byte, qos byte, retain bool) []byte {
+	dst = append(append(dst, plainHeaderStart...), '0'+qos, '\r', '\n')
+	if retain {
+		dst = appendHeader(dst, retainHeader, "1")
+	}
+	return dst
+}
+
+// appendPropertyHeaders appends a header for each property of a message.
+func appendPropertyHeaders(dst []byte, props packet.Properties) []byte {
+	for p := range props.All {
+		switch p.ID {
+		case packet.UserProperty:
+			dst = appendUserHeader(dst, p.Name, p.Value)
+		case packet.ContentType:
+			dst = appendEscapedHeader(dst, contentTypeHeader, p.Value)
+		case packet.ResponseTopic:
+			dst = appendEscapedHeader(dst, responseHeader, p.Value)
+		case packet.CorrelationData:
+			dst = append(base64url.AppendEncode(append(dst, correlationHeader+":"...), p.Value), crlf...)
+		case packet.MessageExpiry:
+			dst = append(strconv.AppendInt(append(dst, expiresHeader+":"...), time.Now().UnixMilli()+1000*int64(p.Int), 10), crlf...)
+		case packet.PayloadFormat:
+			if p.Int == 1 {
+				dst = appendHeader(dst, formatHeader, "1")
+			}
+		}
+	}
+	return dst
+}
+
+func isControl(r rune) bool { return r < ' ' || r == 0x7f }
+
+// appendUserHeader appends a User Property as a header of the same name if possible, and encoded otherwise.
+func appendUserHeader(dst, name, value []byte) []byte {
+	if len(name) == 0 || subject.HasPrefix(name, headerPrefix) || bytes.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) ||
+		len(value) == 0 || value[0] == ' ' || value[len(value)-1] == ' ' || bytes.ContainsFunc(value, isControl) {
+		return appendEncodedHeader(dst, name, value)
+	}
+	return appendHeader(dst, name, value)
+}
+
+func appendEncodedHeader(dst, name, value []byte) []byte {
+	dst = append(base64url.AppendEncode(append(dst, propertyHeader+":"...), name), '.')
+	return append(base64url.AppendEncode(dst, value), crlf...)
+}
+
+// decodeUserProperty is the inverse of appendEncodedHeader. The results point into buf if they fit.
+func decodeUserProperty(buf, encoded []byte) (name, value []byte, ok bool) {
+	name, value, ok = bytes.Cut(encoded, []byte("."))
+	name, nameErr := base64url.AppendDecode(buf, name)
+	value, valueErr := base64url.AppendDecode(name[len(name):], value)
+	return name, value, ok && nameErr == nil && valueErr == nil
+}
+
+// appendEscapedHeader appends a header in whose value "%", control characters and spaces at either end are %XX.
+func appendEscapedHeader(dst []byte, name string, value []byte) []byte {
+	const digits = "0123456789ABCDEF"
+	dst = append(append(dst, name...), ':')
+	for i, c := range value {
+		if c == '%' || isControl(rune(c)) || c == ' ' && (i == 0 || i == len(value)-1) {
+			dst = append(dst, '%', digits[c>>4], digits[c&15])
+		} else {
+			dst = append(dst, c)
+		}
+	}
+	return append(dst, crlf...)
+}
+
+// appendUnescaped appends value with each %XX decoded.
+func appendUnescaped(dst, value []byte) []byte {
+	for i := 0; i < len(value); i++ {
+		c := [1]byte{value[i]}
+		if c[0] == '%' && i+2 < len(value) {
+			if _, err := hex.Decode(c[:], value[i+1:i+3]); err == nil {
+				i += 2
+			}
+		}
+		dst = append(dst, c[0])
+	}
+	return dst
+}
+
+// appendHeaderProperties appends the properties that the headers of m stand for, except for the Response Topic.
+func appendHeaderProperties(props packet.Properties, m *message) packet.Properties {
+	var buf [256]byte
+	var hasType, hasCorrelation, hasFormat bool // a NATS client may repeat these headers, but MQTT allows each property once
+	for name, value := range m.header.all {
+		switch {
+		case !subject.HasPrefix(name, headerPrefix):
+			props = props.AppendUser(name, value)
+		case string(name) == propertyHeader:
+			if name, value, ok := decodeUserProperty(buf[:0], value); ok {
+				props = props.AppendUser(name, value)
+			}
+		case string(name) == contentTypeHeader && !hasType:
+			if text := appendUnescaped(buf[:0], value); packet.ValidString(text) {
+				props, hasType = props.AppendBytes(packet.ContentType, text), true
+			}
+		case string(name) == correlationHeader && !hasCorrelation:
+			if data, err := base64url.AppendDecode(buf[:0], value); err == nil && len(data) <= packet.MaxFieldLen {
+				props, hasCorrelation = props.AppendBytes(packet.CorrelationData, data), true
+			}
+		case string(name) == formatHeader && !hasFormat && string(value) == "1":
+			props, hasFormat = props.AppendInt(packet.PayloadFormat, 1), true
+		}
+	}
+	if m.expires != 0 {
+		left := max(m.expires-time.Now().UnixMilli(), 0)
+		props = props.AppendInt(packet.MessageExpiry, uint32(min((left+999)/1000, math.MaxUint32)))
+	}
+	return props
+}
+
+// isServerHeader reports whether streams or servers may act on the named header.
+func isServerHeader(name []byte) bool {
+	return subject.HasPrefix(name, "Nats-") || subject.HasPrefix(name, "Midge-")
+}
+
+// isStorageHeader reports whether the named header describes a copy in a stream, or is written separately for it.
+func isStorageHeader(name []byte) bool {
+	switch string(name) {
+	case qosHeader, storedHeader, retainedTopicHeader, retainedFlagsHeader, retainedOriginHeader, subjectHeader, unmappedHeader:
+		return true
+	}
+	return false
+}
+
+// finishStoredHeader completes the header block of a message's copy in a stream. It appends the headers h in a form that
+// has no effect on the stream, and that starts no trace.
+func finishStoredHeader(dst []byte, h headerBlock) []byte {
+	hasParent := false
+	for name, value := range h.all {
+		switch {
+		case isServerHeader(name):
+			dst = appendEncodedHeader(dst, name, value)
+		case !isStorageHeader(name):
+			dst = appendHeader(dst, name, value)
+			hasParent = hasParent || bytes.EqualFold(name, []byte("traceparent"))
+		}
+	}
+	if hasParent {
+		dst = appendHeader(dst, trace.DestHeader, trace.DestDisabled)
+	}
+	return append(dst, crlf...)
+}
+
+// restoreHeader returns the header block that a message had before it was stored with the given headers.
+func restoreHeader(stored headerBlock, qos byte) headerBlock {
+	dst := startHeaderBlock(make([]byte, 0, len(stored)), qos, false)
+	for name, value := range stored.all {
+		switch {
+		case string(name) == propertyHeader:
+			if name, value, ok := decodeUserProperty(nil, value); ok {
+				dst = appendUserHeader(dst, name, value)
+			}
+		case !isServerHeader(name) && !isStorageHeader(name):
+			dst = appendHeader(dst, name, value)
+		}
+	}
+	return append(dst, crlf...)
+}

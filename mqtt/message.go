@@ -1,0 +1,75 @@
+package mqtt
+
+// This file is on the hot path of message handling.
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// message is an application message in the terms of NATS.
+type message struct {
+	subject, reply []byte
+	header         headerBlock
+	payload        []byte
+	expires        int64 // Unix milliseconds; 0 means never
+	qos            byte
+	retain         bool
+}
+
+// parseHeader sets the fields qos, retain and expires from the headers.
+func (m *message) parseHeader() {
+	if h := m.header; len(h) == len(plainHeaderStart+"0\r\n\r\n") && subject.HasPrefix(h, plainHeaderStart) {
+		m.qos = parseQoS(h[len(plainHeaderStart):])
+		return
+	}
+	for name, value := range m.header.all {
+		switch string(name) {
+		case qosHeader:
+			m.qos = parseQoS(value)
+		case retainHeader:
+			m.retain = string(value) == "1"
+		case expiresHeader:
+			if n, err := strconv.ParseInt(string(value), 10, 64); err == nil {
+				m.expires = max(n, 1)
+			}
+		}
+	}
+}
+
+// parseQoS returns the QoS that text begins with, or 0 if it begins with none.
+func parseQoS(text []byte) byte {
+	if len(text) > 0 && (text[0] == '1' || text[0] == '2') {
+		return text[0] - '0'
+	}
+	return 0
+}
+
+// restoreMessage returns the message whose copy in a stream has the given headers and payload.
+func restoreMessage(subj []byte, stored headerBlock, payload []byte, qos byte) message {
+	m := message{subject: subj, header: restoreHeader(stored, qos), payload: payload}
+	m.parseHeader()
+	return m
+}
+
+func (m *message) isExpired() bool { return m.expires != 0 && m.expires < time.Now().UnixMilli() }
+
+// messageOverhead is roughly the memory, in bytes, that a queued message needs besides its content.
+const messageOverhead = 256
+
+// size returns the memory, in bytes, that m needs in a queue.
+func (m *message) size() int64 {
+	return int64(messageOverhead + len(m.subject) + len(m.reply) + len(m.header) + len(m.payload))
+}
+
+// clone returns a copy of m that shares no memory with it.
+func (m *message) clone() message {
+	c, b := message{expires: m.expires, qos: m.qos, retain: m.retain}, slices.Concat(m.subject, m.reply, []byte(m.header), m.payload)
+	c.subject, b = b[:len(m.subject)], b[len(m.subject):]
+	c.reply, b = b[:len(m.reply)], b[len(m.reply):]
+	c.header, c.payload = b[:len(m.header)], b[len(m.header):]
+	return c
+}

@@ -1,0 +1,194 @@
+package mqtt
+
+// This file turns a client's PUBLISH into a message of core. It is on the hot path of message handling.
+
+import (
+	"bytes"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/topic"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+func (c *Conn) handlePublish(f *packet.Frame) *packet.Error {
+	var pub packet.Publish
+	var m message
+	e := pub.Parse(c.version, f)
+	if e == nil && len(pub.Properties) > 0 {
+		e = c.resolveAlias(&pub)
+	}
+	if e == nil {
+		e = c.convertPublish(&pub, &m)
+	}
+	switch {
+	case e != nil:
+		return e
+	case c.exceedsMaxPayload(len(m.header) + len(m.payload)):
+		c.dropTooLarge(pub.Topic)
+		return errTooLarge
+	case m.retain && !c.canRetain && c.version == packet.V5:
+		return errRetainUnavailable
+	case m.qos == 2:
+		return c.publishQoS2(&m, pub.ID)
+	case m.qos == 1:
+		c.publish(&m, c.newAck(packet.PUBACK, pub.ID))
+	case m.retain || isSparkplugBirth(m.subject):
+		c.publish(&m, c.newAck(0, 0)) // the client gets no packet, but is slowed down to the pace of the stream
+	default:
+		c.publish(&m, nil)
+	}
+	return nil
+}
+
+// resolveAlias defines or applies the Topic Alias of pub, if it has one.
+func (c *Conn) resolveAlias(pub *packet.Publish) *packet.Error {
+	switch alias, ok := pub.Properties.Find(packet.TopicAlias); {
+	case !ok:
+	case alias.Int == 0 || alias.Int > topicAliasMaximum:
+		return packet.NewError(packet.InvalidTopicAlias, "the topic alias is out of range")
+	case len(pub.Topic) == 0:
+		pub.Topic = c.aliases[alias.Int]
+	case c.aliases == nil:
+		c.aliases = map[uint32][]byte{alias.Int: bytes.Clone(pub.Topic)}
+	default:
+		c.aliases[alias.Int] = append(c.aliases[alias.Int][:0], pub.Topic...)
+	}
+	return nil
+}
+
+// convertPublish validates pub and fills in m, which is valid until the next call.
+func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
+	set := c.server.settings.Load()
+	c.subjectBuf = topic.AppendSubject(c.subjectBuf[:0], pub.Topic)
+	end := len(c.subjectBuf)
+	switch {
+	case len(pub.Topic) == 0:
+		return packet.NewError(packet.ProtocolError, "the topic is empty, or its alias is not defined")
+	case !topic.Valid(pub.Topic):
+		return packet.NewError(packet.InvalidTopic, "the topic has a wildcard")
+	case end > set.MaxControlLine:
+		return packet.NewError(packet.InvalidTopic, "the topic is longer than max_control_line allows")
+	case pub.QoS == 2 && set.RejectQoS2:
+		return packet.NewError(packet.QoSNotSupported, "QoS 2 is disabled by reject_qos2_publish")
+	}
+	h := startHeaderBlock(c.headerBuf[:0], pub.QoS, pub.Retain)
+	if c.hasNoLocal {
+		h = appendHeader(h, fromHeader, c.hash)
+	}
+	if len(pub.Properties) > 0 {
+		h = markStored(appendPropertyHeaders(h, pub.Properties), c.subjectBuf)
+		if response, ok := pub.Properties.Find(packet.ResponseTopic); ok {
+			if c.subjectBuf = topic.AppendSubject(c.subjectBuf, response.Value); !topic.Valid(response.Value) || len(c.subjectBuf)-end > set.MaxControlLine {
+				return packet.NewError(packet.ProtocolError, "the Response Topic is not a valid topic")
+			}
+			m.reply = c.subjectBuf[end:]
+		}
+	}
+	h = append(h, crlf...)
+	c.headerBuf = h
+	m.subject, m.header, m.payload, m.qos, m.retain = c.subjectBuf[:end], h, pub.Payload, pub.QoS, pub.Retain
+	return nil
+}
+
+// markStored appends the storedHeader to the unfinished header block h if the message needs it.
+func markStored(h, subj []byte) []byte {
+	if protocol.HeaderValue(h, streamHeader) != nil || protocol.HeaderValue(h, requestInfoHeader) != nil {
+		return appendHeader(h, storedHeader, subj)
+	}
+	return h
+}
+
+func (c *Conn) exceedsMaxPayload(size int) bool {
+	most := c.conn.MaxPayload()
+	return most > 0 && int64(size) > most
+}
+
+func (c *Conn) dropTooLarge(name []byte) {
+	c.conn.Publisher().DropTooLarge(c.account.core, topic.AppendSubject(nil, name))
+}
+
+// publish publishes a message as the connection's user. If ack is not nil, it is completed when the message has been
+// refused, or when its copies have been stored.
+func (c *Conn) publish(in *message, ack *pendingAck) {
+	p := c.conn.Publisher()
+	m := c.pushMsg(in)
+	e := c.startTrace(m, in, ack)
+	if e == nil {
+		var ok bool
+		if ok, e = c.admit(m); ok {
+			c.correlateReply(m)
+			in.subject, in.header = m.Subject, m.Header()
+			c.account.distribute(p, m, in, ack)
+			if ack != nil && !m.IsTraceOnly() {
+				c.account.publishBirthCertificate(p, in, ack)
+			}
+		}
+	}
+	p.Pop()
+	if ack != nil {
+		ack.complete(p, e)
+	}
+}
+
+// pushMsg pushes a message onto the connection's publisher.
+func (c *Conn) pushMsg(in *message) *core.Msg {
+	m := c.conn.Publisher().Push()
+	m.Account, m.Subject, m.Reply = c.account.core, in.subject, in.reply
+	m.SetContent(in.header, in.payload)
+	return m
+}
+
+// startTrace starts the trace and the watches of m, if it has any. It returns an error if m must be dropped.
+func (c *Conn) startTrace(m *core.Msg, in *message, ack *pendingAck) *packet.Error {
+	if m.Account.MayBeWatched(m.Subject) {
+		c.conn.MatchWatches(m)
+	}
+	if c.version == packet.V5 && m.WantsTrace() && !c.conn.StartTrace(m, core.TraceRules{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace}) {
+		return packet.NewError(packet.NotAuthorized, protocol.PublishViolation(protocol.HeaderValue(in.header, trace.DestHeader)).Text)
+	}
+	if m.Trace != nil {
+		detail := &trace.MQTT{Version: int(c.version), Topic: string(topic.Append(nil, m.Subject)), QoS: int(in.qos), Retain: in.retain}
+		m.Trace.SetIngressMQTT(detail)
+		if ack != nil {
+			m.Trace.Hold()
+			ack.trace, ack.traceDetail = m.Trace, detail
+		}
+	}
+	return nil
+}
+
+// mayTrace reports whether the client may publish to a trace destination. [T-14]
+func (c *Conn) mayTrace(dest string) bool {
+	b := []byte(dest)
+	return !isInternal(b) && !c.account.core.IsReservedSubject(b) && c.conn.Publisher().MayPublishTraces(b)
+}
+
+// isInternal reports whether a subject is one of the server's own, which MQTT clients may not use.
+func isInternal(subj []byte) bool { return subject.HasPrefix(subj, protocol.MQTTPrefix) }
+
+// admit applies the account's mappings and the user's permissions to m, and reports whether m is to be published. If a
+// mapping drops m, there is no error.
+func (c *Conn) admit(m *core.Msg) (ok bool, _ *packet.Error) {
+	p := c.conn.Publisher()
+	p.CountReceived(m.Account, m.Size())
+	var e *protocol.Error
+	switch {
+	case isInternal(m.Subject):
+		e = p.DenySubject(m)
+	case isInternal(m.Reply):
+		e = p.DenyReply(m)
+	case m.Account.Mappings() != nil && !p.MapClientMsg(m):
+		return false, nil
+	default:
+		e = p.CheckClientMsg(m)
+	}
+	if e != nil {
+		p.Drop(m, drops.PublishDenied, nil)
+		return false, packet.NewError(packet.NotAuthorized, e.Text)
+	}
+	return true, nil
+}

@@ -1,0 +1,211 @@
+package mqtt
+
+// This file receives messages of QoS 2. A clean session's message is published at once. A persistent session's message
+// is held in a stream until its PUBREL, which may arrive on any server.
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/topic"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+var errUnknownPacketID = packet.NewError(packet.PacketIDNotFound, "unknown packet identifier")
+
+func (c *Conn) publishQoS2(m *message, id uint16) *packet.Error {
+	if slices.Contains(c.released, id) { // the client reuses the identifier without waiting for PUBCOMP
+		c.runBlocking(c.releaseHeldMessages)
+	}
+	c.mu.Lock()
+	_, repeated := c.acks.unreleased[id]
+	if c.acks.unreleased == nil {
+		c.acks.unreleased = make(map[uint16]struct{})
+	}
+	c.acks.unreleased[id] = struct{}{}
+	open := len(c.acks.unreleased)
+	c.mu.Unlock()
+	if open > receiveMaximum && c.version == packet.V5 {
+		return packet.NewError(packet.ReceiveMaximumExceeded, "too many messages await their PUBREL")
+	}
+	ack := c.newAck(packet.PUBREC, id)
+	switch h, traced := trace.Scan(m.header); {
+	case repeated:
+		ack.complete(c.conn.Publisher(), nil)
+	case c.session == nil, traced && (h.Only || !h.External && !c.mayTrace(h.Dest)):
+		c.publish(m, ack)
+	default:
+		c.holdMessage(m, ack)
+	}
+	return nil
+}
+
+// heldPrefix returns the prefix of the subjects of a client's held messages.
+func (a *account) heldPrefix(clientID string) string {
+	const maxTokenBytes = 1024
+	if len(clientID) > maxTokenBytes || strings.ContainsAny(clientID, " .*>") || strings.ContainsFunc(clientID, isControl) {
+		clientID = "h." + hashName(clientID)
+	}
+	return a.qos2in.prefix + clientID + "."
+}
+
+// holdMessage stores a persistent session's message until its PUBREL. The message is traced when it is released, or
+// now if it is refused.
+func (c *Conn) holdMessage(in *message, ack *pendingAck) {
+	a, p := c.account, c.conn.Publisher()
+	m := c.pushMsg(in)
+	defer p.Pop()
+	if ok, e := c.admit(m); !ok {
+		if m.Subject = in.subject; c.startTrace(m, in, nil) == nil && m.Trace != nil && e != nil {
+			m.Trace.Fail(e.Text)
+		}
+		ack.complete(p, e)
+		return
+	}
+	h := appendHeader([]byte(headerStart), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
+	if h = appendHeader(h, subjectHeader, m.Subject); !bytes.Equal(m.Subject, in.subject) {
+		h = appendHeader(h, unmappedHeader, in.subject)
+	}
+	r := &request{
+		stream: a.qos2in, subject: []byte(a.heldPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
+		header: finishStoredHeader(h, in.header), payload: in.payload, deadline: a.deadline(),
+	}
+	a.store(p, r, func(p *core.Publisher, _ uint64, err error) {
+		if err == nil || hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject") { // held already
+			ack.complete(p, nil)
+		} else {
+			ack.complete(p, toPacketError(err))
+		}
+	})
+}
+
+func (c *Conn) handlePubrel(id uint16) {
+	if c.session == nil {
+		c.sendPubcomp(id, false)
+		return
+	}
+	if slices.Contains(c.released, id) || len(c.released) == maxParallel {
+		c.runBlocking(c.releaseHeldMessages)
+	}
+	c.released = append(c.released, id)
+}
+
+// sendPubcomp frees a packet identifier. wasHeld says whether the stream had a message for it.
+func (c *Conn) sendPubcomp(id uint16, wasHeld bool) {
+	c.mu.Lock()
+	_, known := c.acks.unreleased[id]
+	delete(c.acks.unreleased, id)
+	c.mu.Unlock()
+	var e *packet.Error
+	if !known && !wasHeld {
+		e = errUnknownPacketID
+	}
+	c.newAck(packet.PUBCOMP, id).complete(c.conn.Publisher(), e)
+}
+
+// heldMessage is a message whose PUBREL has arrived.
+type heldMessage struct {
+	message
+	stored *storedMsg  // nil if the stream has no message with the identifier
+	ack    *pendingAck // the outcome of storing its copies; nil if the message is not published
+}
+
+// releaseHeldMessages processes the PUBRELs in c.released. After a failure the client repeats them, so the order of the
+// steps matters: first the copies, which the stream deduplicates; then the removal of the held message; and last the
+// delivery to present subscribers, which must not happen twice.
+func (c *Conn) releaseHeldMessages() {
+	a, ids := c.account, c.released
+	c.released = nil
+	c.awaitAcks(0)
+	held := make([]heldMessage, len(ids))
+	err := c.server.parallel(len(ids), func(i int) (err error) {
+		held[i].stored, err = a.qos2in.loadMsg(a.deadline(), object{"last_by_subj": a.heldPrefix(c.clientID) + strconv.Itoa(int(ids[i]))})
+		return err
+	})
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	for i := range held {
+		c.storeReleased(&held[i])
+	}
+	c.conn.Publisher().EndBatch()
+	c.awaitAcks(0)
+	removed := make([]bool, len(ids))
+	err = c.server.parallel(len(ids), func(i int) (err error) {
+		if h := &held[i]; h.ack != nil && h.ack.err.Load() != nil {
+			return h.ack.err.Load()
+		} else if h.stored != nil {
+			err = a.qos2in.deleteMsg(h.stored.Seq)
+		}
+		removed[i] = err == nil
+		return err
+	})
+	for i, id := range ids {
+		if removed[i] {
+			c.deliverReleased(&held[i])
+			c.sendPubcomp(id, held[i].stored != nil)
+		}
+	}
+	if err != nil {
+		c.fail(err)
+	}
+}
+
+// storeReleased decodes a held message and sends its copies to the streams. The permissions are checked again, because
+// another user may have resumed the session.
+func (c *Conn) storeReleased(h *heldMessage) {
+	if h.stored == nil {
+		return
+	}
+	a, p, header := c.account, c.conn.Publisher(), h.stored.Header
+	h.message = restoreMessage(protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
+	flags, err := strconv.ParseUint(string(protocol.HeaderValue(header, qosHeader)), 16, 8)
+	h.retain = err == nil && flags&packet.FlagRetain != 0
+	rules := c.conn.Grant().Permissions
+	if !subject.ValidLiteral(h.subject) || a.core.IsReservedSubject(h.subject) || rules != nil && !rules.MayPublish(h.subject) && !rules.MayRespond() {
+		a.core.DropBetween(drops.PublishDenied, string(h.subject), c.conn, nil)
+		return
+	}
+	h.ack = c.newAck(0, 0)
+	a.storeCopies(p, &h.message, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
+	a.publishBirthCertificate(p, &h.message, h.ack)
+	h.ack.complete(p, nil)
+}
+
+// deliverReleased delivers a released message to the present subscribers.
+func (c *Conn) deliverReleased(h *heldMessage) {
+	if h.ack == nil {
+		return
+	}
+	p := c.conn.Publisher()
+	if response := protocol.HeaderValue(h.header, responseHeader); response != nil {
+		h.reply = topic.AppendSubject(nil, appendUnescaped(nil, response))
+	}
+	h.header = append(markStored(h.header[:len(h.header)-len(crlf)], h.subject), crlf...)
+	ack := c.newAck(0, 0)
+	ack.stored, ack.retained = h.ack.stored, h.ack.retained
+	m := c.pushMsg(&h.message)
+	unmapped := protocol.HeaderValue(h.stored.Header, unmappedHeader)
+	if unmapped != nil {
+		m.Subject = unmapped
+	}
+	if c.startTrace(m, &h.message, ack) == nil {
+		if m.Subject = h.subject; m.Trace != nil && unmapped != nil {
+			m.Trace.Mapping(string(m.Subject))
+		}
+		if c.correlateReply(m); p.PublishUncounted(m) {
+			ack.unwanted = string(m.Subject)
+		}
+	}
+	p.Pop()
+	ack.complete(p, nil)
+}

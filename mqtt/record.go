@@ -1,0 +1,238 @@
+package mqtt
+
+// This file reads and writes the record of a persistent session. [Q-42]
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+)
+
+// record is a session in the stream. All members but "midge" are those of nats-server.
+type record struct {
+	Origin    string                     `json:"origin,omitempty"` // hash of the name of the server that wrote the record
+	ID        string                     `json:"id"`
+	Clean     bool                       `json:"clean,omitempty"` // the session cannot be resumed
+	Subs      map[string]byte            `json:"subs,omitempty"`  // QoS by filter key
+	Consumers map[string]*consumerConfig `json:"cons,omitempty"`  // by filter key
+	Pubrel    *consumerConfig            `json:"pubrel,omitempty"`
+	Midge     extension                  `json:"midge"`
+}
+
+// extension is the part of a record that nats-server does not have.
+type extension struct {
+	Expiry  uint32             `json:"expiry"`            // seconds
+	Owner   string             `json:"owner,omitempty"`   // token of the last connection; empty in a record of nats-server
+	Server  string             `json:"server,omitempty"`  // instance token of the server, while the client is connected
+	Cluster string             `json:"cluster,omitempty"` // that server's cluster
+	Ended   time.Time          `json:"ended,omitzero"`    // when the last connection ended
+	Closed  bool               `json:"closed,omitempty"`  // the last connection has written Open
+	Options map[string]options `json:"options,omitempty"` // the filters that Subs cannot describe, by key
+	Open    []openDelivery     `json:"open,omitempty"`
+}
+
+// maxInlineBytes limits the total size of the unacknowledged messages that a record holds because no consumer has them.
+const maxInlineBytes = 64 << 10
+
+// openDelivery is a message that the client has been sent but has not acknowledged.
+type openDelivery struct {
+	ID     uint16 `json:"id"`
+	QoS    byte   `json:"qos"`
+	Filter string `json:"filter"`        // the key
+	Seq    uint64 `json:"seq,omitempty"` // in the stream; if it is 0, the following members hold the message
+
+	Released bool   `json:"released,omitempty"` // PUBREL was sent
+	Retain   bool   `json:"retain,omitempty"`
+	Subject  []byte `json:"subject,omitempty"`
+	Header   []byte `json:"header,omitempty"`
+	Payload  []byte `json:"payload,omitempty"`
+}
+
+func (d *delivery) toOpen() openDelivery {
+	o := openDelivery{ID: d.id, QoS: d.qos, Filter: d.sub.key(), Seq: d.source.Seq, Released: d.state == stateReleased}
+	if o.Seq == 0 && !o.Released {
+		o.Retain, o.Subject, o.Header, o.Payload = d.retain, d.subject, d.header, d.payload
+	}
+	return o
+}
+
+// session is a record with its place in the stream. One goroutine uses it at a time.
+type session struct {
+	record
+	account *account
+	seq     uint64 // of the record in the stream; 0 if there is none
+
+	// Set for the session of a connection.
+	pubrelBinding *core.Subscription // receives the stored PUBRELs
+	storedPubrels []*delivery        // from CONNECT until CONNACK
+	wasClosed     bool               // the previous connection has recorded its open deliveries
+}
+
+var (
+	errIDCollision   = packet.NewError(packet.InvalidClientID, "another client ID has the same hash")
+	errRecordChanged = errors.New("another server has changed the session")
+)
+
+// loadSession returns the stored session of a client ID. If there is none, the result is empty and its seq is 0.
+func (a *account) loadSession(clientID string, deadline time.Time) (*session, error) {
+	m, err := a.sessions.loadMsg(deadline, object{"last_by_subj": a.sessions.prefix + hashName(clientID)})
+	if m == nil {
+		return &session{account: a, record: record{ID: clientID}}, err
+	}
+	s := a.decodeSession(m)
+	if s == nil {
+		return &session{account: a, seq: m.Seq, record: record{ID: clientID, Clean: true}}, nil
+	}
+	if s.ID != clientID {
+		return nil, errIDCollision
+	}
+	return s, nil
+}
+
+// decodeSession decodes a record. It logs a warning and returns nil if the record is invalid. [Q-45]
+func (a *account) decodeSession(m *storedMsg) *session {
+	s := &session{account: a, seq: m.Seq, record: record{Midge: extension{Expiry: neverExpires}}}
+	if json.Unmarshal(m.Payload, &s.record) != nil || s.ID == "" {
+		a.warnf("skipped the session %q, which cannot be read", m.Subject)
+		return nil
+	}
+	maps.DeleteFunc(s.Consumers, func(_ string, c *consumerConfig) bool { return !c.isValid() })
+	if !s.Pubrel.isValid() {
+		s.Pubrel = nil
+	}
+	return s
+}
+
+// save replaces the record in the stream. It returns errRecordChanged if another owner has written it meanwhile.
+func (s *session) save() error {
+	a, deadline := s.account, s.account.deadline()
+	s.Origin = a.server.origin
+	payload, err := json.Marshal(&s.record)
+	for err == nil {
+		var r response
+		r, err = a.roundTripWithRetry(request{
+			stream: a.sessions, subject: []byte(a.sessions.prefix + hashName(s.ID)), payload: payload, deadline: deadline,
+			header: fmt.Appendf(nil, "%s%s:%d\r\n\r\n", headerStart, expectedSeqHeader, s.seq),
+		})
+		if err == nil {
+			s.seq = r.Seq
+		}
+		if !hasCode(err, codeWrongLastSequence) {
+			break
+		}
+		// The other write may be an earlier one of this owner, whose acknowledgement was lost.
+		var current *session
+		if current, err = a.loadSession(s.ID, deadline); err == nil {
+			if current.Midge.Owner != s.Midge.Owner || current.seq == s.seq {
+				return errRecordChanged
+			}
+			s.seq = current.seq
+		}
+	}
+	return err
+}
+
+// clear deletes everything that the session has in the streams, except for its record. It first marks the record, so that
+// the session is not resumed half deleted, and so that any server can finish the work. owner is a unique token.
+func (s *session) clear(owner string) error {
+	a := s.account
+	s.Clean, s.Midge = true, extension{Owner: owner, Ended: time.Now().UTC()}
+	if err := s.save(); err != nil {
+		return err
+	}
+	if err := s.deleteConsumers(slices.Collect(maps.Keys(s.Consumers))); err != nil {
+		return err
+	}
+	if s.Pubrel != nil {
+		if err := a.pubrels.deleteConsumer(s.Pubrel.Durable); err != nil {
+			return err
+		}
+	}
+	_, err := a.call(nil, a.deadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.heldPrefix(s.ID) + "*"})
+	return ignoreCodes(err, codeStreamNotFound)
+}
+
+// remove deletes the session from the streams. owner is a unique token. [Q-36]
+func (s *session) remove(owner string) error {
+	if s.seq == 0 {
+		return nil
+	}
+	if err := s.clear(owner); err != nil {
+		return err
+	}
+	return s.account.sessions.deleteMsg(s.seq)
+}
+
+// deleteConsumers deletes the consumers of the given filter keys, and removes them from the record in memory.
+func (s *session) deleteConsumers(keys []string) error {
+	keys = slices.DeleteFunc(keys, func(key string) bool { return s.Consumers[key] == nil })
+	err := s.account.server.parallel(len(keys), func(i int) error { return s.account.messages.deleteConsumer(s.Consumers[keys[i]].Durable) })
+	if err == nil {
+		for _, key := range keys {
+			delete(s.Consumers, key)
+		}
+	}
+	return err
+}
+
+// unlimitedLifetime is the lifetime of a session that does not expire.
+const unlimitedLifetime = neverExpires * time.Second
+
+// lifetime returns how long the session lasts without a connection. [Q-3]
+func (s *session) lifetime() time.Duration {
+	d := time.Duration(s.Midge.Expiry) * time.Second
+	if most := s.account.server.settings.Load().MaxSessionExpiry; most > 0 {
+		return min(d, most)
+	}
+	return d
+}
+
+// isResumable reports whether the session exists and has not expired. [Q-54]
+func (s *session) isResumable() bool {
+	return s.seq != 0 && !s.Clean && s.lifetime() > 0 && (s.Midge.Ended.IsZero() || time.Since(s.Midge.Ended) < s.lifetime())
+}
+
+// filters returns the options of the session's filters, by key.
+func (r *record) filters() map[string]options {
+	all := make(map[string]options, len(r.Subs))
+	for key, qos := range r.Subs {
+		all[key] = options{QoS: min(qos, 2)}
+	}
+	maps.Copy(all, r.Midge.Options)
+	return all
+}
+
+func (r *record) hasFilter(f filter) bool {
+	_, plain := r.Subs[f.key()]
+	_, extended := r.Midge.Options[f.key()]
+	return plain || extended
+}
+
+func (r *record) setFilter(f filter, o options) {
+	r.deleteFilter(f)
+	if f.group == "" {
+		setEntry(&r.Subs, f.key(), o.QoS)
+	}
+	if f.group != "" || o != (options{QoS: o.QoS}) {
+		setEntry(&r.Midge.Options, f.key(), o)
+	}
+}
+
+func (r *record) deleteFilter(f filter) {
+	delete(r.Subs, f.key())
+	delete(r.Midge.Options, f.key())
+}
+
+// setEntry sets an entry of a map that may be nil.
+func setEntry[V any](m *map[string]V, key string, value V) {
+	if *m == nil {
+		*m = make(map[string]V)
+	}
+	(*m)[key] = value
+}

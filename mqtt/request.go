@@ -1,0 +1,170 @@
+package mqtt
+
+// This file sends requests without blocking, and matches the responses to them.
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+// inboxPrefix begins the reply subjects of the server's requests. The server's instance token and a number follow.
+const inboxPrefix = "$MQTT.inbox."
+
+// maxRequests is the maximum number of an account's requests that await a response.
+const maxRequests = 1 << 18
+
+// timeoutCheckInterval is the precision of the requests' deadlines.
+const timeoutCheckInterval = 50 * time.Millisecond
+
+var (
+	errTimeout      = errors.New("JetStream does not respond")
+	errNoResponders = errors.New("JetStream is not available")
+	errOverloaded   = errors.New("too many requests wait for JetStream")
+	errStopped      = errors.New("the server is shutting down")
+)
+
+// request is a message to a stream or to the JetStream API.
+type request struct {
+	stream                   *stream // the stream that must exist first; may be nil
+	subject, header, payload []byte  // need be valid only until send returns
+	deadline                 time.Time
+	leaderOf                 string // for a direct get: the stream whose leader has to serve it
+	// isFinal is called for each response, and reports whether the response ends the request. If it is nil, the first
+	// response does.
+	isFinal func(m *core.Msg) bool
+	// done is called exactly once, with the final response or an error. It may publish on p, and must not block.
+	done func(p *core.Publisher, m *core.Msg, err error)
+
+	id uint64
+}
+
+// requestTable holds the requests that await a response.
+type requestTable struct {
+	mu       sync.Mutex
+	byID     map[uint64]*request
+	lastID   uint64
+	checking bool // a goroutine checks the deadlines
+}
+
+func (t *requestTable) find(id uint64) *request {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byID[id]
+}
+
+// send sends a request. Requests for one stream are sent in order, also if they have to wait for the stream.
+func (a *account) send(p *core.Publisher, r *request) {
+	switch {
+	case !a.registerRequest(r):
+		r.done(p, nil, errOverloaded)
+	case (r.stream == nil || r.stream.ready.Load()) && a.publishRequest(p, r):
+	case r.stream == nil:
+		a.finishRequest(p, r, nil, errNoResponders)
+	case !r.stream.addToBacklog(r):
+		a.finishRequest(p, r, nil, errOverloaded)
+	}
+}
+
+// registerRequest assigns an ID to r and adds r to the table. It returns false if the table is full.
+func (a *account) registerRequest(r *request) bool {
+	t := &a.requests
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.byID) >= maxRequests {
+		return false
+	}
+	if !t.checking {
+		t.checking, t.byID = true, make(map[uint64]*request)
+		a.server.deps.Broker.Go("mqtt timeouts", a.expireRequests)
+	}
+	t.lastID++
+	r.id, t.byID[t.lastID] = t.lastID, r
+	return true
+}
+
+// publishRequest publishes r and reports whether anybody received it.
+func (a *account) publishRequest(p *core.Publisher, r *request) bool {
+	m := a.pushMsg(p, r.subject, r.header, r.payload)
+	if m == nil {
+		return false
+	}
+	defer p.Pop()
+	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.')
+	m.Reply = strconv.AppendUint(reply, r.id, 36)
+	if r.leaderOf != "" {
+		m.RequireLeader(r.leaderOf)
+	}
+	return p.Publish(m)
+}
+
+// pushMsg pushes a message of the server's own onto p. It returns nil if the message stack is full.
+func (a *account) pushMsg(p *core.Publisher, subject, header, payload []byte) *core.Msg {
+	m := p.Push()
+	if m != nil {
+		m.Account, m.From, m.Subject = a.core, core.KindAccount, subject
+		m.SetContent(header, payload)
+	}
+	return m
+}
+
+// publish publishes a message of the server's own that needs no response.
+func (a *account) publish(p *core.Publisher, subject, payload []byte) {
+	if m := a.pushMsg(p, subject, nil, payload); m != nil {
+		p.Publish(m)
+		p.Pop()
+	}
+}
+
+func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
+	// A client that responds to every request it sees must not be taken for a stream.
+	if r := a.requests.find(id); err == nil && r != nil && !m.From.IsClient() && (r.isFinal == nil || r.isFinal(m)) {
+		a.finishRequest(p, r, m, nil)
+	}
+	return true
+}
+
+// finishRequest removes r from the table and calls r.done, unless r has finished already.
+func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err error) {
+	t := &a.requests
+	t.mu.Lock()
+	open := t.byID[r.id] != nil
+	delete(t.byID, r.id)
+	t.mu.Unlock()
+	if open {
+		r.done(p, m, err)
+	}
+}
+
+// expireRequests fails the requests whose deadline has passed. It runs until the table is empty.
+func (a *account) expireRequests() {
+	for t, more := &a.requests, true; more; {
+		running := a.server.pause(timeoutCheckInterval)
+		var expired []*request
+		now := time.Now()
+		t.mu.Lock()
+		for _, r := range t.byID {
+			if !running || now.After(r.deadline) {
+				expired = append(expired, r)
+			}
+		}
+		if more = len(t.byID) > 0; !more {
+			t.checking, t.byID = false, nil
+		}
+		t.mu.Unlock()
+		for _, r := range expired {
+			if r.stream != nil {
+				r.stream.ready.Store(false) // the stream may have been deleted
+			}
+			a.server.withPublisher(func(p *core.Publisher) { a.finishRequest(p, r, nil, errTimeout) })
+		}
+	}
+}
+
+// deadline returns the deadline of a request that is sent now.
+func (a *account) deadline() time.Time { return time.Now().Add(a.server.settings.Load().APITimeout) }

@@ -1,0 +1,232 @@
+package mqtt
+
+// This file opens, resumes and closes the persistent session of a connection.
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+// handoverWait is how long a CONNECT waits for another server to store the session and unsubscribe from its consumers.
+const handoverWait = time.Second
+
+// maxDiscarded limits the number of sessions whose removal waits for the streams to return.
+const maxDiscarded = 1 << 20
+
+// discardStoredSession removes the stored session for a clean CONNECT. If the streams do not respond in time, the
+// removal is left to the sweeper.
+func (c *Conn) discardStoredSession() {
+	a, done := c.account, make(chan struct{})
+	a.mu.Lock()
+	if len(a.discarded) < maxDiscarded {
+		a.discarded[c.clientID] = c.token
+	}
+	a.mu.Unlock()
+	c.server.deps.Broker.Go("mqtt discard", func() {
+		defer close(done)
+		c.awaitPrevious(c.server.settings.Load().APITimeout)
+		if err := a.removeDiscarded(c.clientID, c.token); err != nil {
+			c.server.log.Debugf("%s - MQTT: a stored session will be removed later: %v", c.conn, err)
+		}
+	})
+	c.server.await(done, cleanSessionWait)
+}
+
+// removeDiscarded removes the stored session of a client ID on behalf of the clean CONNECT with the given token.
+func (a *account) removeDiscarded(clientID, token string) error {
+	for {
+		s, err := a.loadSession(clientID, a.deadline())
+		a.mu.Lock()
+		isDue := a.discarded[clientID] == token
+		a.mu.Unlock()
+		if !isDue {
+			return nil
+		}
+		// A later connection, whose announcement this server may have missed, keeps its session.
+		if err == nil && (s.Midge.Owner <= token || time.Since(tokenTime(token)) < cleanSessionWait) {
+			err = s.remove(token)
+		}
+		switch {
+		case errors.Is(err, errRecordChanged):
+		case isTemporary(err):
+			return err
+		default:
+			a.mu.Lock()
+			if a.discarded[clientID] == token {
+				delete(a.discarded, clientID)
+			}
+			a.mu.Unlock()
+			return nil
+		}
+	}
+}
+
+// openSession creates or resumes the stored session, and reports whether it resumed one. It leaves c.session nil if
+// there is nothing to resume and the session is to end with the connection.
+func (c *Conn) openSession() (present bool, err error) {
+	a := c.account
+	c.awaitPrevious(c.server.settings.Load().APITimeout)
+	a.mu.Lock()
+	discardedBy, discarded := a.discarded[c.clientID]
+	delete(a.discarded, c.clientID)
+	a.mu.Unlock()
+	err = errRecordChanged
+	for start := time.Now(); errors.Is(err, errRecordChanged) && !c.isClosing(); {
+		present, err = c.claimSession(c.cleanStart || discarded, time.Since(start) < handoverWait)
+	}
+	if err != nil && discarded {
+		a.mu.Lock()
+		a.discarded[c.clientID] = discardedBy
+		a.mu.Unlock()
+	}
+	if err != nil || !present {
+		return false, err
+	}
+	s := c.session
+	if err := s.deleteUnusedConsumers(); err != nil {
+		return true, err
+	}
+	configs := slices.Collect(maps.Values(s.Consumers))
+	if err = c.server.parallel(len(configs), func(i int) error { return a.resumeConsumer(configs[i]) }); err != nil || s.Pubrel == nil {
+		return true, err
+	}
+	if _, err = a.pubrels.inspectConsumer(s.Pubrel); err == nil {
+		s.storedPubrels, err = c.loadPubrels()
+	}
+	return true, err
+}
+
+// claimSession makes c the owner of the record. If awaitsHandover is set and the client is still connected to another
+// server, it pauses and returns errRecordChanged, because that server is about to record the open deliveries.
+func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err error) {
+	a := c.account
+	s, err := a.loadSession(c.clientID, a.deadline())
+	if err != nil {
+		return false, err
+	}
+	if awaitsHandover && s.Midge.Server != c.server.instance && a.isServerRunning(s.Midge.Server) {
+		c.server.pause(retryPause)
+		return false, errRecordChanged
+	}
+	if present = !cleanStart && s.isResumable(); !present {
+		if c.requestedExpiry == 0 {
+			return false, s.remove(c.token)
+		}
+		if s.seq != 0 {
+			if err := s.clear(c.token); err != nil {
+				return false, err
+			}
+		}
+		s.record = record{ID: c.clientID}
+	}
+	// The open deliveries leave the record, because they would be out of date after a crash.
+	old := s.Midge
+	s.Midge = extension{Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster, Options: old.Options}
+	if err := s.save(); err != nil {
+		return false, err
+	}
+	c.session, s.wasClosed, s.Midge.Open = s, old.Closed || !present, old.Open
+	a.mu.Lock()
+	c.ownsRecord = true
+	a.mu.Unlock()
+	return present, nil
+}
+
+// resumeDeliveries restores the subscriptions of a resumed session, and sends again what was not acknowledged.
+func (c *Conn) resumeDeliveries() {
+	s, w := c.session, &c.window
+	c.mu.Lock()
+	w.knowsOpen, w.loading = s.wasClosed, true // new messages wait until the open ones have their identifiers
+	c.mu.Unlock()
+	var active []filter
+	for key, o := range s.filters() {
+		allowed, e := c.subscribeInCore(parseFilterKey(key))
+		if e != nil {
+			c.removeInactive(allowed)
+			continue
+		}
+		for _, f := range allowed {
+			c.activate(f, o, false)
+		}
+		active = append(active, allowed...)
+	}
+	var pubrels []*delivery
+	c.whileOpen(func(p *core.Publisher) {
+		newer := w.waiting
+		w.waiting, w.loading = nil, false
+		pubrels = c.restorePubrelsLocked()
+		for _, o := range s.Midge.Open {
+			c.restoreOpenLocked(p, o)
+		}
+		w.waiting = append(w.waiting, newer...)
+		c.sendWaitingLocked(p)
+	})
+	s.storedPubrels, s.Midge.Open = nil, nil
+	c.bindConsumers(active)
+	for _, d := range pubrels {
+		c.server.withPublisher(func(p *core.Publisher) { c.confirmAndRelease(p, d, c.account.deadline()) })
+	}
+}
+
+// restorePubrelsLocked adds the session's stored PUBRELs to the window, and returns them without duplicates.
+func (c *Conn) restorePubrelsLocked() (added []*delivery) {
+	w := &c.window
+	for _, d := range c.session.storedPubrels {
+		if d.id == 0 || w.byID[d.id] != nil || len(w.byID) >= maxWindow {
+			w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
+			continue
+		}
+		for _, s := range c.subs {
+			if s.consumer != "" && s.consumer == d.source.Consumer {
+				d.sub, d.resumed = s, true
+			}
+		}
+		w.add(d)
+		added = append(added, d)
+	}
+	return added
+}
+
+// restoreOpenLocked adds a delivery of an earlier connection to the window.
+func (c *Conn) restoreOpenLocked(p *core.Publisher, o openDelivery) {
+	w := &c.window
+	d := &delivery{sub: c.subs[o.Filter], id: o.ID, dup: true, message: message{subject: o.Subject, header: o.Header, payload: o.Payload}}
+	d.parseHeader()
+	d.qos, d.retain = o.QoS, o.Retain
+	switch {
+	case o.ID == 0 || o.QoS != 1 && o.QoS != 2 || w.byID[o.ID] != nil || len(w.byID) >= maxWindow:
+	case o.Released, d.sub == nil && o.QoS == 2 && c.session.Consumers[o.Filter] == nil:
+		// After an UNSUBSCRIBE the message is gone, but the client may still hold its identifier.
+		d.state, d.sub = stateReleased, &subscription{}
+		w.add(d)
+		c.sendPubrelLocked(p, d)
+	case d.sub == nil, o.Seq != 0 && d.sub.consumer == "":
+	case o.Seq != 0:
+		d.source, d.unloaded, d.resumed = source{d.sub.consumer, o.Seq}, true, true
+		fallthrough
+	default:
+		w.add(d)
+	}
+}
+
+// closeSession records that the connection has ended with the given open deliveries, or removes a session that ends
+// with its connection. If that fails, the sweeper later notices that the session has no connection.
+func (c *Conn) closeSession(open []openDelivery) {
+	s := c.session
+	var err error
+	if s.Midge.Expiry == 0 {
+		err = s.remove(c.token)
+	} else {
+		// The earlier deliveries are still in the record if CONNECT has failed.
+		s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = "", "", time.Now().UTC()
+		s.Midge.Open, s.Midge.Closed = append(s.Midge.Open, open...), s.wasClosed || c.accepted.Load()
+		err = s.save()
+	}
+	if err != nil && !errors.Is(err, errRecordChanged) {
+		c.account.warnf("the end of the connection of %.128q cannot be stored: %v", c.clientID, err)
+	}
+}

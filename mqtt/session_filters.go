@@ -1,0 +1,150 @@
+package mqtt
+
+// This file stores changes to the subscriptions of a persistent session. The record names a consumer before the consumer
+// is created and until it has been deleted. So a crash leaves no consumer that collects messages for nobody.
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+)
+
+// maxSessionFilters limits the filters of a persistent session, because each change rewrites its whole record.
+const maxSessionFilters = 10_000
+
+// newConsumer is a consumer that a SUBSCRIBE has added to the record.
+type newConsumer struct {
+	key    string // of the filter
+	config *consumerConfig
+}
+
+// storeSubscriptions adds the accepted filters of a SUBSCRIBE to the session. It sets the error of those that fail.
+func (c *Conn) storeSubscriptions(requests []*filterRequest) {
+	s := c.session
+	before, hadPubrel := s.filters(), s.Pubrel != nil
+	added, changed := c.addFiltersToRecord(requests, before)
+	if len(changed) == 0 {
+		return
+	}
+	err := s.save()
+	var pubrelErr error
+	if err == nil && s.Pubrel != nil && !hadPubrel {
+		pubrelErr = c.account.pubrels.createConsumer(s.Pubrel)
+	}
+	if !hadPubrel && cmp.Or(err, pubrelErr) != nil {
+		s.Pubrel = nil
+	}
+	failures := s.createConsumers(added, err)
+	mustSave := false
+	for _, r := range changed {
+		failure := err
+		for _, f := range r.allowed {
+			failure = cmp.Or(failure, failures[f.key()])
+		}
+		if r.QoS == 2 {
+			failure = cmp.Or(failure, pubrelErr)
+		}
+		if failure != nil {
+			c.server.log.Errorf("%s - MQTT: the subscription to %q cannot be stored: %v", c.conn, r.subject, failure)
+			r.err, mustSave = toPacketError(failure), true
+			s.restoreFilter(r.filter, before)
+		}
+	}
+	// During an outage the record is corrected later: by the next write, and when the session is resumed.
+	isOutage := slices.ContainsFunc(added, func(n newConsumer) bool { return isTemporary(failures[n.key]) })
+	if count := len(s.Consumers); err == nil && !isOutage {
+		if err = s.deleteUnusedConsumers(); err == nil && (mustSave || len(s.Consumers) < count) {
+			err = s.save()
+		}
+	}
+	if errors.Is(err, errRecordChanged) {
+		c.fail(errTakenOver)
+	}
+}
+
+// addFiltersToRecord changes the record in memory. It returns the consumers to create, and the requests that have
+// changed something.
+func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]options) (added []newConsumer, changed []*filterRequest) {
+	s := c.session
+	for _, r := range requests {
+		old, existed := before[r.key()]
+		if r.err == nil && !existed && len(before)+len(changed) >= maxSessionFilters {
+			r.err = packet.NewError(packet.QuotaExceeded, "the session has too many subscriptions")
+		}
+		if r.err != nil {
+			continue
+		}
+		isChange := !existed || old != r.options
+		s.setFilter(r.filter, r.options)
+		for _, f := range r.allowed {
+			// A consumer in the record of a filter without QoS is left from a failed SUBSCRIBE, and may not exist.
+			if config := s.Consumers[f.key()]; r.QoS > 0 && f.group == "" && (config == nil || old.QoS == 0) {
+				config = cmp.Or(config, c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject()))
+				setEntry(&s.Consumers, f.key(), config)
+				added, isChange = append(added, newConsumer{f.key(), new(*config)}), true
+			}
+		}
+		if r.QoS == 2 && s.Pubrel == nil {
+			s.Pubrel, isChange = c.server.newConsumerConfig(pubrelConsumerPrefix+c.hash, pubrelSubjectPrefix+c.hash, pubrelDeliverPrefix+c.hash), true
+		}
+		if isChange {
+			changed = append(changed, r)
+		}
+	}
+	return added, changed
+}
+
+// createConsumers creates consumers in order, and returns the errors by filter key. After a temporary error, or if err
+// is not nil, the remaining consumers fail without an attempt.
+func (s *session) createConsumers(list []newConsumer, err error) map[string]error {
+	failures := make(map[string]error)
+	for _, n := range list {
+		if failures[n.key] = err; err == nil {
+			if failures[n.key] = s.account.messages.createConsumer(n.config); isTemporary(failures[n.key]) {
+				err = failures[n.key]
+			}
+		}
+	}
+	return failures
+}
+
+// restoreFilter gives f the options that it has in before, or removes f if it has none there.
+func (r *record) restoreFilter(f filter, before map[string]options) {
+	if old, ok := before[f.key()]; ok {
+		r.setFilter(f, old)
+	} else {
+		r.deleteFilter(f)
+	}
+}
+
+// removeFilters removes filters from the stored session, with their consumers.
+func (s *session) removeFilters(filters []filter) error {
+	var keys []string
+	for _, f := range filters {
+		for _, part := range f.parts() {
+			keys = append(keys, part.key())
+		}
+	}
+	if err := s.deleteConsumers(keys); err != nil {
+		return err
+	}
+	for _, f := range filters {
+		s.deleteFilter(f)
+	}
+	return s.save()
+}
+
+// deleteUnusedConsumers deletes the consumers that no filter needs.
+func (s *session) deleteUnusedConsumers() error {
+	used := make(map[string]bool)
+	for key, qos := range s.Subs {
+		for _, part := range parseFilterKey(key).parts() {
+			used[part.key()] = qos > 0
+		}
+	}
+	return s.deleteConsumers(slices.DeleteFunc(slices.Collect(maps.Keys(s.Consumers)), func(key string) bool { return used[key] }))
+}

@@ -1,0 +1,268 @@
+package mqtt
+
+// This file processes SUBSCRIBE and UNSUBSCRIBE. [Q-19] [Q-24] [Q-26] [Q-53]
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/topic"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// filter is a topic filter as a subject.
+type filter struct {
+	subject  string
+	group    string // the queue group of a shared subscription
+	isParent bool   // the filter is the "a" that "a/#" includes
+}
+
+// parseFilter converts a topic filter. It returns false if the filter is invalid.
+func parseFilter(text []byte) (f filter, ok bool) {
+	if rest, shared := bytes.CutPrefix(text, []byte("$share/")); shared {
+		var group []byte
+		if group, text, _ = bytes.Cut(rest, []byte("/")); !topic.Valid(group) || len(text) == 0 {
+			return f, false
+		}
+		f.group = string(topic.AppendSubject(nil, group))
+	}
+	f.subject, ok = topic.FilterSubject(text)
+	return f, ok
+}
+
+// key returns the filter's key in a session's record, which is also its subscription ID in core. [Q-42]
+func (f filter) key() string {
+	key := f.subject
+	if f.group != "" {
+		key = "$share " + f.group + " " + key
+	}
+	if f.isParent {
+		key += " fwc"
+	}
+	return key
+}
+
+// parseFilterKey is the inverse of key, for a filter that is not a parent.
+func parseFilterKey(key string) filter {
+	if f := strings.Split(key, " "); len(f) == 3 {
+		return filter{group: f[1], subject: f[2]}
+	}
+	return filter{subject: key}
+}
+
+// parts returns the filters that core needs for f: f itself, and its parent if f ends in "/#".
+func (f filter) parts() []filter {
+	if parent, ok := strings.CutSuffix(f.subject, ".>"); ok {
+		return []filter{f, {subject: parent, group: f.group, isParent: true}}
+	}
+	return []filter{f}
+}
+
+// options are the options of a subscription.
+type options struct {
+	QoS               byte   `json:"qos,omitempty"`
+	NoLocal           bool   `json:"no_local,omitempty"`
+	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+	ID                uint32 `json:"id,omitempty"` // the Subscription Identifier
+}
+
+// subscription is one subscription of a client in core.
+type subscription struct {
+	filter // immutable
+
+	binding *core.Subscription // receives the consumer's messages; owned by the read loop
+
+	// Guarded by Conn.mu.
+	options
+	consumer string  // name of the consumer that delivers the stored messages; "" if there is none
+	replay   *replay // nil unless retained messages are being sent
+}
+
+func (c *Conn) maySubscribe(s *subscription) bool {
+	rules := c.conn.Grant().Permissions
+	return rules == nil || rules.MaySubscribe(s.subject, s.group)
+}
+
+// filterRequest is one filter of a SUBSCRIBE, with its outcome.
+type filterRequest struct {
+	filter
+	options
+	allowed       []filter // the parts that the user may subscribe to
+	wantsRetained bool
+	err           *packet.Error
+}
+
+func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
+	requests := make([]*filterRequest, len(s.Filters))
+	for i, x := range s.Filters {
+		if requests[i] = c.newFilterRequest(x, s.SubscriptionID); x.NoLocal && requests[i].group != "" {
+			return packet.NewError(packet.ProtocolError, "a shared subscription cannot have No Local")
+		}
+	}
+	if c.session != nil {
+		c.storeSubscriptions(requests)
+	}
+	codes := make([]packet.Code, len(requests))
+	var replays []*replay
+	var failure *packet.Error
+	for i, r := range requests {
+		if codes[i] = packet.Code(r.QoS); r.err != nil {
+			codes[i], failure = r.err.Code, cmp.Or(failure, r.err)
+			continue
+		}
+		for _, f := range r.allowed {
+			if rp := c.activate(f, r.options, r.wantsRetained); rp != nil {
+				replays = append(replays, rp)
+			}
+		}
+	}
+	for _, r := range requests {
+		c.removeInactive(r.allowed)
+	}
+	c.prefetchRetained(replays, time.Now().Add(cleanSessionWait))
+	c.conn.Reply(packet.AppendSuback(nil, c.version, packet.SUBACK, s.ID, codes, c.ackReasonString(failure, len(codes))))
+	c.startReplays(replays)
+	for _, r := range requests {
+		c.bindConsumers(r.allowed)
+	}
+	return nil
+}
+
+// newFilterRequest validates a filter and subscribes to it in core. A new subscription gets no messages until it is
+// activated.
+func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
+	set := c.server.settings.Load()
+	f, ok := parseFilter(x.Text)
+	r := &filterRequest{filter: f, options: options{QoS: x.QoS, NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished, ID: id}}
+	if set.DowngradeQoS2 || f.group != "" {
+		r.QoS = min(r.QoS, 1)
+	}
+	r.wantsRetained = f.group == "" && c.account.hasPersistence() && (x.RetainHandling == 0 || x.RetainHandling == 1 && c.subs[f.key()] == nil)
+	switch {
+	case !ok || len(f.subject)+len(f.group) > set.MaxControlLine:
+		r.err = packet.NewError(packet.InvalidFilter, "invalid topic filter")
+	case set.MaxSubTokens > 0 && subject.TokenCount(f.subject) > set.MaxSubTokens:
+		r.err = packet.NewError(packet.NotAuthorized, protocol.TooManyTokens([]byte(f.subject)).Text)
+	default:
+		r.allowed, r.err = c.subscribeInCore(f)
+	}
+	return r
+}
+
+// subscribeInCore subscribes to the parts of f, and returns those that the user may have.
+func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
+	if isInternal([]byte(f.subject)) {
+		return nil, packet.NewError(packet.NotAuthorized, "topics under $MQTT/ are reserved")
+	}
+	for _, part := range f.parts() {
+		if part.isParent && !c.maySubscribe(&subscription{filter: part}) {
+			break
+		}
+		switch err := c.conn.Subscribe([]byte(part.subject), []byte(part.group), []byte(part.key())); {
+		case err == nil:
+		case errors.Is(err, protocol.ErrMaxSubscriptions):
+			if !c.conn.HasSID(part.key()) {
+				c.server.log.Errorf("%s - %v", c.conn, err)
+				c.removeInactive(allowed)
+				return nil, packet.NewError(packet.QuotaExceeded, err.Error())
+			}
+		case errors.Is(err, protocol.ErrInvalidSubject):
+			return allowed, packet.NewError(packet.InvalidFilter, err.Error())
+		default:
+			return allowed, packet.NewError(packet.NotAuthorized, err.Error())
+		}
+		allowed = append(allowed, part)
+	}
+	return allowed, nil
+}
+
+// removeInactive removes from core the filters that have not been activated.
+func (c *Conn) removeInactive(filters []filter) {
+	for _, f := range filters {
+		if c.subs[f.key()] == nil {
+			c.conn.UnsubscribeSID([]byte(f.key()), 0)
+		}
+	}
+}
+
+// activate starts the deliveries for f, or changes their options. If wantsRetained is set, it returns the replay that
+// the caller has to start.
+func (c *Conn) activate(f filter, o options, wantsRetained bool) *replay {
+	key, consumer := f.key(), ""
+	if c.session != nil && c.session.Consumers[key] != nil && o.QoS > 0 {
+		consumer = c.session.Consumers[key].Durable
+	}
+	s := cmp.Or(c.subs[key], &subscription{filter: f})
+	if s.consumer != consumer {
+		c.unbind(&s.binding)
+	}
+	c.hasNoLocal = c.hasNoLocal || o.NoLocal
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.subs == nil {
+		c.subs = make(map[string]*subscription)
+	}
+	c.subs[key], s.options, s.consumer = s, o, consumer
+	if !wantsRetained {
+		return nil
+	}
+	c.endReplayLocked(s.replay)
+	s.replay = &replay{sub: s, nextSeq: 1}
+	return s.replay
+}
+
+// bindConsumers starts the deliveries of the filters' consumers.
+func (c *Conn) bindConsumers(filters []filter) {
+	for _, f := range filters {
+		if s := c.subs[f.key()]; s != nil && s.consumer != "" && c.session.Consumers[f.key()] != nil {
+			c.bindConsumer(s, c.session.Consumers[f.key()])
+		}
+	}
+	c.bindPubrelConsumer()
+}
+
+func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
+	codes := make([]packet.Code, len(u.Filters))
+	var stored []filter
+	for i, x := range u.Filters {
+		f, ok := parseFilter(x.Text)
+		switch {
+		case !ok:
+			codes[i] = packet.InvalidFilter
+			continue
+		case c.session != nil && c.session.hasFilter(f):
+			stored = append(stored, f)
+		case c.subs[f.key()] == nil:
+			codes[i] = packet.NoSubscriptionExisted
+		}
+		for _, part := range f.parts() {
+			c.deactivate(part.key())
+		}
+	}
+	if len(stored) > 0 {
+		if err := c.session.removeFilters(stored); err != nil {
+			return toPacketError(err)
+		}
+	}
+	c.conn.Reply(packet.AppendSuback(nil, c.version, packet.UNSUBACK, u.ID, codes, nil))
+	return nil
+}
+
+// deactivate removes a subscription. The messages that are in the window already are still delivered.
+func (c *Conn) deactivate(key string) {
+	if s := c.subs[key]; s != nil {
+		c.conn.UnsubscribeSID([]byte(key), 0)
+		c.unbind(&s.binding)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.subs, key)
+		s.consumer = ""
+		c.endReplayLocked(s.replay)
+	}
+}

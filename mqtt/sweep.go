@@ -1,0 +1,160 @@
+package mqtt
+
+// This file removes expired sessions. Every server reads the records that have changed since its last sweep, so a session
+// expires even if the server that it was connected to is gone.
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+)
+
+// sweepInterval is the time between two sweeps of an account.
+const sweepInterval = 5 * time.Second
+
+// removalGrace is how long a server may take to remove a session before another server takes over the work.
+const removalGrace = 20 * time.Second
+
+// sweeper is the state of an account's sweeps. The goroutine that has set running owns the other fields.
+type sweeper struct {
+	running atomic.Bool
+
+	sweptAt       time.Time
+	lastSeq       uint64              // of the stream at the last sweep
+	maxExpiry     time.Duration       // the setting with which candidates was collected
+	candidates    map[string]*session // the sessions that may have to be removed, by client ID, without their filters
+	wasCutOff     bool                // the stream has been unreachable since the last sweep
+	legacyRemoved bool                // removeLegacyConsumers has succeeded
+}
+
+func (a *account) startSweepIfDue() {
+	w := &a.sweeper
+	if !a.hasPersistence() || !w.running.CompareAndSwap(false, true) {
+		return
+	}
+	reachable := a.sessions.isReachable()
+	if w.wasCutOff = w.wasCutOff || !reachable; !reachable || time.Since(w.sweptAt) < sweepInterval {
+		w.running.Store(false)
+		return
+	}
+	a.server.deps.Broker.Go("mqtt sweep", func() {
+		defer w.running.Store(false)
+		err := a.sweep()
+		if w.sweptAt, w.wasCutOff = time.Now(), isTemporary(err); err != nil {
+			a.server.log.Debugf("MQTT in account %q: removing expired sessions: %v", a.core.Name(), err)
+		}
+	})
+}
+
+func (a *account) sweep() error {
+	w := &a.sweeper
+	if err := a.readChangedSessions(); err != nil {
+		return err
+	}
+	a.mu.Lock()
+	discarded := maps.Clone(a.discarded)
+	a.mu.Unlock()
+	ids := slices.Collect(maps.Keys(discarded))
+	if err := a.server.parallel(len(ids), func(i int) error { return a.removeDiscarded(ids[i], discarded[ids[i]]) }); err != nil {
+		return err
+	}
+	hasNATSServer := a.server.deps.HasNATSServer()
+	due := slices.DeleteFunc(slices.Collect(maps.Values(w.candidates)), func(s *session) bool { return !a.needsSweep(s, hasNATSServer) })
+	if err := a.server.parallel(len(due), func(i int) error { return a.sweepSession(due[i]) }); err != nil {
+		return err
+	}
+	for _, s := range due {
+		delete(w.candidates, s.ID) // a record that was rewritten is read again
+	}
+	if !w.legacyRemoved && !hasNATSServer && !a.server.settings.Load().IsSpoke {
+		w.legacyRemoved = a.removeLegacyConsumers() == nil
+	}
+	return nil
+}
+
+// readChangedSessions updates the candidates from the stream. It closes the local connections that have lost their
+// session, which happens if this server was cut off while the session was taken over or expired.
+func (a *account) readChangedSessions() error {
+	w, maxExpiry := &a.sweeper, a.server.settings.Load().MaxSessionExpiry
+	a.mu.Lock()
+	owners := maps.Clone(a.conns)
+	maps.DeleteFunc(owners, func(_ string, c *Conn) bool { return !c.ownsRecord })
+	a.mu.Unlock()
+	info, err := a.sessions.call(a.deadline(), "STREAM.INFO", nil)
+	if err != nil {
+		return err
+	}
+	readsAll := w.candidates == nil || w.wasCutOff || w.maxExpiry != maxExpiry || info.State.LastSeq < w.lastSeq
+	if readsAll {
+		w.candidates, w.lastSeq, w.maxExpiry = make(map[string]*session), 0, maxExpiry
+	}
+	errLost := packet.NewError(packet.UnspecifiedError, "the session has expired or was taken over")
+	if info.State.LastSeq > w.lastSeq {
+		err = a.sessions.eachMsg(a.sessions.prefix+"*", w.lastSeq+1, func(m *storedMsg) {
+			w.lastSeq = m.Seq
+			s := a.decodeSession(m)
+			if s == nil {
+				return
+			}
+			if c := owners[s.ID]; c != nil && c.token != s.Midge.Owner {
+				c.fail(errLost)
+			}
+			delete(owners, s.ID)
+			if delete(w.candidates, s.ID); s.Clean || s.lifetime() < unlimitedLifetime {
+				s.Subs, s.Consumers, s.Pubrel, s.Midge.Options, s.Midge.Open = nil, nil, nil, nil, nil
+				w.candidates[s.ID] = s
+			}
+		})
+	}
+	if err != nil {
+		return err
+	}
+	if w.lastSeq = max(w.lastSeq, info.State.LastSeq); readsAll {
+		for _, c := range owners {
+			c.fail(errLost)
+		}
+	}
+	return nil
+}
+
+// needsSweep reports whether a session has to be removed, or has lost its connection without recording that.
+func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
+	x, set := &s.Midge, a.server.settings.Load()
+	switch {
+	case x.Owner == "" && s.Clean: // a record of nats-server does not say whether the client is connected
+		return s.Origin == a.server.origin
+	case x.Owner == "":
+		return s.Origin == a.server.origin || !hasNATSServer && !set.IsSpoke
+	case s.Clean:
+		return time.Since(x.Ended) > removalGrace
+	case x.Server == "":
+		return !s.isResumable()
+	case x.Server == a.server.instance:
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.conns[s.ID] == nil
+	}
+	return !a.isServerRunning(x.Server) && (!set.IsSpoke || x.Cluster == set.Cluster)
+}
+
+// sweepSession removes a session that has ended, or starts the expiry of one whose connection is gone. It does nothing
+// if the record has changed since it was read.
+func (a *account) sweepSession(seen *session) error {
+	s, err := a.loadSession(seen.ID, a.deadline())
+	switch token := a.server.newToken(0); {
+	case err != nil || s.seq != seen.seq:
+	case s.isResumable():
+		s.Midge.Owner, s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = token, "", "", time.Now().UTC()
+		err = s.save()
+	default:
+		err = s.remove(token)
+	}
+	if errors.Is(err, errRecordChanged) || errors.Is(err, errIDCollision) {
+		return nil
+	}
+	return err
+}

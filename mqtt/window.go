@@ -1,0 +1,346 @@
+package mqtt
+
+// This file limits the unacknowledged messages to a client, and sends them again.
+
+import (
+	"cmp"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// maxWindow is the highest number of unacknowledged messages. Messages from consumers have the packet identifiers above
+// it, and other messages those up to it.
+const maxWindow = 1<<15 - 1
+
+// deliveryState is the progress of a message towards the client.
+type deliveryState uint8
+
+const (
+	stateWaiting   deliveryState = iota // for room in the window
+	statePublished                      // awaits PUBACK or PUBREC
+	stateReceived                       // PUBREC has arrived, and the PUBREL is being stored
+	stateReleased                       // awaits PUBCOMP
+)
+
+// delivery is a message on its way to one subscription.
+type delivery struct {
+	message
+	sub        *subscription
+	isRetained bool // the message is sent because of a SUBSCRIBE
+
+	source      source // zero unless a consumer has delivered the message
+	consumerSeq uint64
+	unloaded    bool   // the message has to be read from the stream before it is sent
+	resumed     bool   // the message was open in an earlier connection, so its consumer may still redeliver it
+	pubrelSeq   uint64 // stream sequence of the stored PUBREL, or 0
+
+	state  deliveryState
+	id     uint16
+	dup    bool
+	order  uint64 // position among the connection's deliveries
+	sentAt time.Time
+}
+
+// window holds a connection's messages until the client has acknowledged them.
+type window struct {
+	limit   int
+	waiting []*delivery
+	byID    map[uint16]*delivery
+	// bySource has the messages from consumers, to recognize redeliveries. The value is nil if the message is finished
+	// but a redelivery may be on its way.
+	bySource map[source]*delivery
+
+	inFlight        int   // deliveries that are past stateWaiting
+	inFlightBytes   int64 // their size
+	waitingBytes    int64 // size of the waiting messages that exist only in memory
+	prefetchedBytes int64 // size of the waiting messages from consumers
+	waitingRetained int   // number of waiting retained messages
+	lastID          uint16
+	lastOrder       uint64
+	loading         bool        // a goroutine reads the first waiting message from the stream
+	knowsOpen       bool        // the session's record listed all messages that earlier connections had sent
+	resendTimer     *time.Timer // nil unless it runs
+	acks            [][]byte    // ack subjects to publish to when Conn.mu is released
+}
+
+// unlock releases c.mu, and then sends the acknowledgements to consumers that have become due.
+func (c *Conn) unlock(p *core.Publisher) {
+	acks := c.window.acks
+	if acks != nil {
+		c.window.acks = nil
+	}
+	c.mu.Unlock()
+	for _, subject := range acks {
+		c.account.publish(p, subject, nil)
+	}
+}
+
+// whileOpen calls f with c.mu held and a publisher, unless the connection has closed.
+func (c *Conn) whileOpen(f func(p *core.Publisher)) {
+	c.server.withPublisher(func(p *core.Publisher) {
+		c.mu.Lock()
+		defer c.unlock(p)
+		if !c.closed {
+			f(p)
+		}
+	})
+}
+
+// count adds d to the window's totals if sign is 1, and removes it if sign is -1.
+func (w *window) count(d *delivery, sign int) {
+	switch size := int64(sign) * d.size(); {
+	case d.state != stateWaiting:
+		w.inFlight, w.inFlightBytes = w.inFlight+sign, w.inFlightBytes+size
+	case d.isRetained:
+		w.waitingRetained, w.waitingBytes = w.waitingRetained+sign, w.waitingBytes+size
+	case d.source.Seq != 0:
+		w.prefetchedBytes += size
+	default:
+		w.waitingBytes += size
+	}
+}
+
+// add registers d, and appends it to the waiting messages unless it has been sent.
+func (w *window) add(d *delivery) {
+	if w.byID == nil {
+		w.byID, w.bySource = make(map[uint16]*delivery), make(map[source]*delivery)
+	}
+	w.lastOrder++
+	d.order = w.lastOrder
+	if d.id != 0 {
+		w.byID[d.id] = d
+	}
+	if d.source.Seq != 0 {
+		w.bySource[d.source] = d
+	}
+	if w.count(d, 1); d.state == stateWaiting {
+		w.waiting = append(w.waiting, d)
+	}
+}
+
+// remove unregisters d, which must not be in w.waiting any more.
+func (w *window) remove(d *delivery) {
+	w.count(d, -1)
+	delete(w.byID, d.id)
+	if d.resumed {
+		w.bySource[d.source] = nil
+	} else if d.source.Seq != 0 {
+		delete(w.bySource, d.source)
+	}
+}
+
+// assignID gives d a free packet identifier. That of a stored message is derived from its consumer and sequence. So it
+// is nearly always the same after a crash, and the client recognizes a message of QoS 2 that it has received already.
+func (w *window) assignID(d *delivery) {
+	if d.source.Seq != 0 {
+		d.id = uint16(d.source.Seq) + uint16(crc32.ChecksumIEEE([]byte(d.source.Consumer))) | (maxWindow + 1)
+		for w.byID[d.id] != nil {
+			d.id = d.id + 1 | (maxWindow + 1)
+		}
+	} else {
+		for d.id == 0 || w.byID[d.id] != nil {
+			w.lastID = w.lastID%maxWindow + 1
+			d.id = w.lastID
+		}
+	}
+	w.byID[d.id] = d
+}
+
+// enqueueLocked sends d as soon as the window has room.
+func (c *Conn) enqueueLocked(p *core.Publisher, d *delivery) {
+	c.window.add(d)
+	c.sendWaitingLocked(p)
+	c.checkBacklogLocked()
+}
+
+func (c *Conn) checkBacklogLocked() {
+	if c.window.waitingBytes > c.server.settings.Load().MaxPending {
+		c.conn.CloseSlowConsumer()
+	}
+}
+
+// sendWaitingLocked sends waiting messages while the window has room. The messages in flight may take up half of
+// max_pending, so that a session's large backlog does not make its client a slow consumer.
+func (c *Conn) sendWaitingLocked(p *core.Publisher) {
+	w, maxBytes := &c.window, c.server.settings.Load().MaxPending/2
+	for len(w.waiting) > 0 && !w.loading {
+		d := w.waiting[0]
+		if (d.qos > 0 || d.unloaded) && (w.inFlight >= w.limit || w.inFlight > 0 && w.inFlightBytes+d.size() > maxBytes) {
+			return
+		}
+		if d.unloaded {
+			w.loading = true
+			c.server.deps.Broker.Go("mqtt load", func() { c.loadFirstWaiting(d) })
+			return
+		}
+		if w.waiting[0] = nil; len(w.waiting) == 1 && cap(w.waiting) == 1 {
+			w.waiting = w.waiting[:0] // the usual case reuses its memory
+		} else {
+			w.waiting = w.waiting[1:]
+		}
+		w.count(d, -1)
+		d.state = statePublished
+		w.count(d, 1)
+		c.sendLocked(p, d)
+	}
+}
+
+// sendLocked sends the PUBLISH for d, or finishes d if the client must not get it.
+func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
+	w, rules := &c.window, c.conn.Grant().Permissions
+	if d.id == 0 && d.qos > 0 {
+		w.assignID(d)
+	}
+	switch payload, refusal := c.encodeLocked(d); {
+	case d.subject == nil: // the stream no longer has the message, or the subscription leaves it out
+	case !c.maySubscribe(d.sub) && d.source.Seq != 0:
+		d.resumed = false
+		w.remove(d) // the message stays in the stream for a user who may have it
+		return
+	case !c.maySubscribe(d.sub), rules != nil && !rules.MayReceive(d.subject, d.sub.group):
+		c.dropDelivery(d, drops.SubscriptionDenied)
+	case d.isExpired() && !d.dup:
+		c.dropDelivery(d, drops.Expired)
+	case refusal != "":
+		c.dropDelivery(d, drops.ReasonFromTrace(refusal))
+	default:
+		if c.writePublishLocked(p, d, payload); d.qos > 0 {
+			c.awaitAckLocked(d)
+			return
+		}
+	}
+	c.finishLocked(d)
+}
+
+func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
+	c.account.core.DropBetween(why, string(d.subject), nil, c.conn)
+}
+
+// finishLocked removes d from the window, and acknowledges what the streams hold for it.
+func (c *Conn) finishLocked(d *delivery) {
+	w := &c.window
+	if w.remove(d); d.pubrelSeq != 0 {
+		w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
+	} else if d.source.Seq != 0 {
+		w.acks = append(w.acks, c.account.messages.ackSubject(d.source, d.consumerSeq))
+	}
+}
+
+// handleAck processes a PUBACK, PUBREC or PUBCOMP.
+func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
+	p, w := c.conn.Publisher(), &c.window
+	var received *delivery
+	c.mu.Lock()
+	switch d, refused := w.byID[id], code >= packet.UnspecifiedError; {
+	case d == nil:
+		if kind == packet.PUBREC && !refused {
+			c.sendAckLocked(p, packet.PUBREL, id, errUnknownPacketID)
+		}
+	case d.state == statePublished && (kind == packet.PUBACK && d.qos == 1 || kind == packet.PUBREC && refused),
+		d.state == stateReleased && kind == packet.PUBCOMP:
+		c.finishLocked(d)
+		c.sendWaitingLocked(p)
+	case kind != packet.PUBREC || d.qos != 2:
+	case d.state == statePublished && d.source.Seq != 0:
+		d.state, received = stateReceived, d
+	case d.state == statePublished, d.state == stateReleased:
+		c.sendPubrelLocked(p, d)
+	}
+	c.unlock(p)
+	if received != nil {
+		c.storePubrel(p, received)
+	}
+}
+
+func (c *Conn) sendPubrelLocked(p *core.Publisher, d *delivery) {
+	d.state = stateReleased
+	c.sendAckLocked(p, packet.PUBREL, d.id, nil)
+	c.awaitAckLocked(d)
+}
+
+// awaitAckLocked starts the ack wait of d. MQTT 5 forbids resending on the same connection.
+func (c *Conn) awaitAckLocked(d *delivery) {
+	if w := &c.window; c.version != packet.V5 {
+		if d.sentAt = time.Now(); w.resendTimer == nil {
+			w.resendTimer = time.AfterFunc(c.server.settings.Load().AckWait, func() { c.whileOpen(c.resendLocked) })
+		}
+	}
+}
+
+// resendLocked repeats the PUBLISH or PUBREL of each delivery whose ack wait has passed.
+func (c *Conn) resendLocked(p *core.Publisher) {
+	w, wait := &c.window, c.server.settings.Load().AckWait
+	next, congested := wait, c.conn.Stats().Pending > 0 && c.conn.Stats().Pending >= w.inFlightBytes/2
+	for _, d := range w.listOpen() {
+		switch left := wait - time.Since(d.sentAt); {
+		case left > 0:
+			next = min(next, left)
+		case congested: // much of the first attempt has not even been written
+		case d.state == statePublished:
+			d.dup = true
+			c.sendLocked(p, d)
+		case d.state == stateReleased:
+			c.sendPubrelLocked(p, d)
+		}
+	}
+	if c.sendWaitingLocked(p); w.inFlight == 0 {
+		w.resendTimer = nil
+	} else {
+		w.resendTimer.Reset(max(next, wait/10))
+	}
+}
+
+// listOpen returns the deliveries that have a packet identifier, in the order in which they were sent.
+func (w *window) listOpen() []*delivery {
+	return slices.SortedFunc(maps.Values(w.byID), func(a, b *delivery) int { return cmp.Compare(a.order, b.order) })
+}
+
+// closeWindow empties the window of a closed connection. It returns the deliveries that the session's next connection
+// has to complete. The messages of shared subscriptions go to another member, and those that exist only in memory are
+// counted as dropped.
+func (c *Conn) closeWindow(reason protocol.CloseReason) (open []openDelivery) {
+	c.mu.Lock()
+	w := c.window
+	c.window = window{}
+	c.mu.Unlock()
+	if w.resendTimer != nil {
+		w.resendTimer.Stop()
+	}
+	why := drops.ClientClosed
+	if reason == protocol.SlowConsumerPendingBytes || reason == protocol.SlowConsumerWriteDeadline {
+		why = drops.SlowConsumer
+	}
+	room := min(maxInlineBytes, int64(c.maxInputSize()-maxPacketOverhead)/4)
+	for _, d := range append(w.listOpen(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...) {
+		switch {
+		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // the streams have all that is needed
+		case d.source.Seq != 0:
+			open = append(open, d.toOpen())
+		case d.sub.group != "" && c.offerToGroup(d):
+		case c.session != nil && d.id != 0 && d.sub.group == "" && d.size() <= room:
+			room -= d.size()
+			open = append(open, d.toOpen())
+		case d.state == stateWaiting && !d.isRetained:
+			c.dropDelivery(d, why)
+		}
+	}
+	return open
+}
+
+// offerToGroup delivers d to another member of its shared subscription, and reports whether there was one.
+func (c *Conn) offerToGroup(d *delivery) (taken bool) {
+	c.server.withPublisher(func(p *core.Publisher) {
+		m := c.account.pushMsg(p, d.subject, d.header, d.payload)
+		m.Reply = d.reply
+		taken = p.PublishToGroup(d.sub.group, m)
+		p.Pop()
+	})
+	return taken
+}

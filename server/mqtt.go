@@ -1,0 +1,185 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/monitor/system"
+	"github.com/midge-nats/midge/mqtt"
+	"github.com/midge-nats/midge/protocol"
+)
+
+type (
+	// MQTTOpts configures the MQTT listener.
+	MQTTOpts = conf.MQTTOpts
+	// MQTTOptsVarz describes a server's MQTT configuration.
+	MQTTOptsVarz = monitor.MQTTOptsVarz
+)
+
+// mqttServer holds the MQTT part of a server.
+type mqttServer struct {
+	*mqtt.Server
+	listener net.Listener // guarded by the server's mutex
+	port     atomic.Int32 // of the listener; 0 until it is open
+}
+
+// newMQTTServer creates the MQTT part of the server. It returns nil if no MQTT port is configured.
+func (s *Server) newMQTTServer(opts *Options, next core.Authenticator) *mqttServer {
+	if opts.MQTT.Port == 0 {
+		return nil
+	}
+	return &mqttServer{Server: mqtt.NewServer(mqtt.Deps{
+		Broker: s.broker, ServerName: s.Name(),
+		Auth: &auth.ProxyAuthenticator{Next: mqttAuth{s, next}, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }},
+		HasNATSServer: func() bool {
+			return slices.ContainsFunc(s.knownPeers(), func(p system.Peer) bool { return p.IsNATSServer })
+		},
+	}, s.mqttSettings(opts))}
+}
+
+// mqttSettings converts the options to the settings for MQTT. [Q-1] [Q-5] [Q-44]
+func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
+	o := &opts.MQTT
+	return &mqtt.Settings{
+		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
+		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
+		AuthTimeout: seconds(cmp.Or(o.AuthTimeout, opts.AuthTimeout)), TLS: o.TLSConfig, TLSTimeout: seconds(o.TLSTimeout),
+		AckWait: cmp.Or(o.AckWait, conf.DefaultMQTTAckWait), MaxAckPending: int(cmp.Or(o.MaxAckPending, conf.DefaultMQTTMaxAckPending)),
+		RejectQoS2: o.RejectQoS2Publish, DowngradeQoS2: o.DowngradeQoS2Subs,
+		Persistence: !o.NoPersistence && (opts.JetStream || hasLinks(opts)), APIDomain: o.JSDomain, APITimeout: cmp.Or(o.APITimeout, conf.DefaultMQTTAPITimeout),
+		Domain: func(account string) string {
+			if opts.JetStream && (hasOperators(opts) || s.jetStreamLimits(opts, account) != nil) {
+				return cmp.Or(o.JSDomain, opts.JetStreamDomain)
+			}
+			return cmp.Or(o.JSDomain, opts.JsAccDefaultDomain[account], opts.JetStreamDomain)
+		},
+		StreamReplicas:  s.mqttStreamReplicas,
+		MemoryConsumers: o.MemoryStorage, InactiveThreshold: o.InactiveThreshold, MaxSessionExpiry: o.MaxSessionExpiry,
+		Cluster: cmp.Or(opts.Cluster.Name, s.Name()), IsSpoke: len(opts.LeafNode.Remotes) > 0,
+	}
+}
+
+// mqttStreamReplicas returns the number of replicas for a new MQTT stream. By default that is the size of the cluster, up
+// to three. The size of the meta group is more reliable than the routes, which may name only a seed server.
+func (s *Server) mqttStreamReplicas() int {
+	opts := s.getOpts()
+	if opts.MQTT.StreamReplicas > 0 {
+		return opts.MQTT.StreamReplicas
+	}
+	servers := len(opts.Routes)
+	if e := s.jetstream.Load(); e != nil {
+		if meta := e.Varz().Meta; meta != nil {
+			servers = min(meta.Size, max(servers, s.NumRoutes()+1, opts.JetStreamClusterSize))
+		}
+	}
+	return min(max(servers, 1), 3)
+}
+
+// enableMQTTPersistence tells the MQTT server, if there is one, that an account has JetStream.
+func (s *Server) enableMQTTPersistence(acc *core.Account) {
+	if s.mqtt != nil {
+		s.mqtt.EnableJetStream(acc)
+	}
+}
+
+// mqttAuthRules returns the authentication rules for the MQTT client c. [Q-8] [Q-10]
+func mqttAuthRules(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
+	o := &opts.MQTT
+	return listenerAuthRules(rules, tlsPolicyOf(c, opts).block, o.Username, o.Password, o.Token, o.NoAuthUser)
+}
+
+// mqttAuth authenticates MQTT clients.
+type mqttAuth struct {
+	server *Server
+	next   core.Authenticator // the server's own authenticator; used in operator mode or with an auth callout
+}
+
+// Authenticate implements core.Authenticator.
+func (a mqttAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
+	opts := a.server.getOpts()
+	switch o := &opts.MQTT; {
+	case hasOperators(opts):
+		withJWT := *req
+		// With a default sentinel, a password that is no JWT is meant for the auth callout.
+		if opts.DefaultSentinel == "" || strings.HasPrefix(req.Pass, natsJWTPrefix) {
+			withJWT.JWT = req.Pass
+		}
+		return a.next.Authenticate(c, &withJWT)
+	case opts.AuthCallout != nil && o.Username == "" && o.Token == "" && (o.NoAuthUser == "" || !auth.IsAnonymous(req)):
+		return a.next.Authenticate(c, req)
+	}
+	g, err := auth.New(mqttAuthRules(c, opts, a.server.auth.Rules())).Authenticate(c, req)
+	if err != nil {
+		return nil, err
+	}
+	return a.server.restrictCalloutGrant(g), nil
+}
+
+// natsJWTPrefix is the base64 form of `{"typ":"JWT","alg":"ed25519`, with which the JWTs of NATS begin.
+const natsJWTPrefix = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"
+
+func mqttScheme(opts *Options) string {
+	if opts.MQTT.TLSConfig == nil {
+		return "mqtt"
+	}
+	return "tls"
+}
+
+// startMQTT opens the MQTT listener.
+func (s *Server) startMQTT(opts *Options) error {
+	if s.mqtt == nil {
+		return nil
+	}
+	o := &opts.MQTT
+	l, err := netx.Listen(netx.JoinHostPort(o.Host, max(o.Port, 0)))
+	if err != nil {
+		return fmt.Errorf("unable to listen for MQTT connections: %w", err)
+	}
+	s.mu.Lock()
+	s.mqtt.listener = l
+	s.mu.Unlock()
+	port, _ := addrPort(l)
+	s.mqtt.port.Store(int32(port))
+	s.log.Noticef("Listening for MQTT clients on %s://%s", mqttScheme(opts), netx.JoinHostPort(o.Host, port))
+	s.mqtt.Start()
+	s.goroutines.Go("accept mqtt", func() { s.acceptLoop(l, s.serveMQTT) })
+	return nil
+}
+
+// serveMQTT serves one MQTT client until its connection ends.
+func (s *Server) serveMQTT(nc net.Conn) {
+	<-s.startDone // until then, JetStream may respond as if it were disabled
+	if !s.Running() {
+		s.closeSocket(nc)
+		return
+	}
+	s.monitor.CountClient()
+	most := s.getOpts().MaxConn
+	s.mqtt.Serve(nc, most > 0 && s.NumClients() >= most)
+}
+
+// mqttPort returns the port of the MQTT listener, or 0 if there is none.
+func (s *Server) mqttPort() int {
+	if s.mqtt == nil {
+		return 0
+	}
+	return int(s.mqtt.port.Load())
+}
+
+// MQTTURL returns the URL for an MQTT client on this machine, or "" if there is no MQTT listener.
+func (s *Server) MQTTURL() string {
+	if s.mqttPort() == 0 {
+		return ""
+	}
+	opts := s.getOpts()
+	return mqttScheme(opts) + "://" + netx.JoinHostPort(localHost(opts.MQTT.Host), s.mqttPort())
+}
