@@ -55,6 +55,40 @@ func (e *Engine) IsMetaCurrent() bool {
 	return st.Usable && st.Leader != "" && st.CaughtUp && len(e.metaHealthProblems()) == 0
 }
 
+// IsReadyWith reports whether this server has caught up with the meta leader, one of the named servers is that leader, and
+// all of them are present. A server that is not clustered, or was removed from the cluster, is always ready.
+func (e *Engine) IsReadyWith(servers []string) bool {
+	node := e.Node()
+	if node == nil || node.State().Removed {
+		return true
+	}
+	st := node.State()
+	return e.IsMetaCurrent() && slices.Contains(servers, st.Leader) && st.Leads == (st.Leader == e.opts.ServerName) &&
+		!slices.ContainsFunc(servers, func(name string) bool { return !st.IsPresent(name) }) && node.IsSettledVoter()
+}
+
+// StreamNames returns the names of an account's streams, including those on other servers of the JetStream cluster.
+func (e *Engine) StreamNames(account string) (names []string) {
+	if acc := e.account(account); acc != nil {
+		acc.eachStreamConfig(func(c *api.StreamConfig) bool {
+			names = append(names, c.Name)
+			return true
+		})
+	}
+	return names
+}
+
+// StreamMembers returns the servers that a stream is assigned to, or nil if the stream is unknown or JetStream is not
+// clustered. The caller must not modify the result.
+func (e *Engine) StreamMembers(account, name string) []string {
+	if ce := e.cluster.Load(); ce != nil {
+		if a := ce.assignments.GetLive(account, name); a != nil {
+			return a.Members
+		}
+	}
+	return nil
+}
+
 // StepDown transfers the leadership of a stream and its consumers to another replica. It does nothing if this server
 // is not the leader or has the only replica. If consumer is not empty, that consumer must exist.
 func (e *Engine) StepDown(account, name, consumer string) error {

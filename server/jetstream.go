@@ -42,6 +42,9 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) }, ClockOffset: s.clockOffset,
 	}
 	o.FS, o.FreeBytes = findDisk(o.Dir)
+	if s.isInSandbox() {
+		o.FS, o.ReserveBytes = vfs.Unsynced{}, 0
+	}
 	if s.isMemoryOnly(opts) {
 		o.MemoryOnly, o.FS, o.FreeBytes, o.ReserveBytes = true, vfs.NewMem(), nil, 0
 	}

@@ -50,7 +50,8 @@ func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 		s.broker.SetServer(s.describeServer(opts))
 		return false, nil
 	case jetstream.RoleUndecided:
-		if dialsOtherServers(opts) {
+		// A clustered server waits only to discover a nats-server, and a sandbox contains none.
+		if dialsOtherServers(opts) && !(s.isInSandbox() && isJetStreamClustered(opts)) {
 			return true, nil
 		}
 	}

@@ -1,6 +1,10 @@
 package server
 
-import "github.com/midge-nats/midge/internal/sandbox"
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/protocol"
+)
 
 // NewSandboxServer is like NewServer, but the server gets the injected faults, the message record and the clock of sb.
 // It exists for package test and for "midge dev". Other modules cannot create a sandbox, and use package test instead.
@@ -9,6 +13,43 @@ func NewSandboxServer(opts *Options, sb *sandbox.Sandbox) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	sb.Attach(&sandbox.Server{ID: s.ID(), Name: s.Name(), Broker: s.broker, JetStream: s.jetstream.Load, Stopped: s.stopped})
+	sb.Attach(&sandbox.Server{
+		ID: s.ID(), Name: s.Name(), Broker: s.broker, JetStream: s.jetstream.Load, Stopped: s.stopped,
+		Links: s.listLinks, IsLameDuck: s.isLameDuck, Kill: s.kill,
+	})
 	return s, nil
+}
+
+// isInSandbox reports whether the server was created by NewSandboxServer.
+func (s *Server) isInSandbox() bool { return s.clockOffset != nil }
+
+// kill implements sandbox.Server.Kill.
+func (s *Server) kill() {
+	s.mu.Lock()
+	listeners := s.clientListenersLocked()
+	s.mu.Unlock()
+	s.closeListeners(listeners)
+	s.broker.CloseAll(protocol.ServerShutdown)
+	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
+		e.Node().DisableHandover()
+	}
+	s.Shutdown()
+}
+
+// listLinks implements sandbox.Server.Links.
+func (s *Server) listLinks() (links []*core.Conn) {
+	if s.routes != nil {
+		for _, c := range s.routes.Peers() {
+			links = append(links, c.Core())
+		}
+	}
+	if s.gateways != nil {
+		for _, c := range s.gateways.Outbound() {
+			links = append(links, c.Core())
+		}
+	}
+	for _, c := range s.leafnodes.Peers() {
+		links = append(links, c.Core())
+	}
+	return links
 }

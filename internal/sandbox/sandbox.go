@@ -35,6 +35,12 @@ type Server struct {
 	JetStream func() *jetstream.Engine
 	// Stopped is closed when the server has shut down.
 	Stopped <-chan struct{}
+	// Links returns the established routes, outbound gateways and leafnode connections.
+	Links func() []*core.Conn
+	// IsLameDuck reports whether the server is in lame duck mode.
+	IsLameDuck func() bool
+	// Kill closes all connections, and only then shuts the server down, so that nobody is notified.
+	Kill func()
 }
 
 // New returns a sandbox without servers. The seed determines which messages are hit by faults that have a probability.

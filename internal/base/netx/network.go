@@ -22,3 +22,9 @@ func (Sockets) Listen(addr string) (net.Listener, error) { return Listen(addr) }
 func (Sockets) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	return net.DialTimeout("tcp", addr, timeout)
 }
+
+// RedialRequester is implemented by a Network that knows when other servers become reachable, as in a test cluster.
+type RedialRequester interface {
+	// RedialRequested returns a channel that is closed when a pause between attempts to dial should end early.
+	RedialRequested() <-chan struct{}
+}

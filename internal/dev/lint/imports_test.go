@@ -110,7 +110,7 @@ var graph = []layer{
 	},
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
-	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "trace", "internal/pubsub/...", "jetstream", "jetstream/api"}},
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
@@ -136,6 +136,10 @@ var graph = []layer{
 			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
 			"internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
+	},
+	{
+		packages:  []string{"internal/testbroker/..."},
+		mayImport: join(helpers, "server", "conf", "internal/sandbox", "internal/testbroker/assets", "jetstream/api", "jetstream/vfs", xsync),
 	},
 	{packages: []string{"test/conformance"}, mayImport: []string{"test/harness", compress, nkeys}},
 	{packages: []string{"test/..."}, mayImport: []string{"...", natsgo}, neverImport: []string{module + "/cmd"}},

@@ -83,11 +83,18 @@ func (a *Acceptor) Stopped() bool {
 	}
 }
 
-// SleepUnlessStopped waits for d and returns true, or returns false as soon as Stop is called.
+// SleepUnlessStopped waits for d and returns true, or returns false as soon as Stop is called. A network that is a
+// netx.RedialRequester can shorten the wait.
 func (a *Acceptor) SleepUnlessStopped(d time.Duration) bool {
+	var redial <-chan struct{}
+	if r, ok := a.network.(netx.RedialRequester); ok {
+		redial = r.RedialRequested()
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
+	case <-redial:
+		return true
 	case <-timer.C:
 		return true
 	case <-a.stop:

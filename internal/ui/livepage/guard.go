@@ -1,11 +1,10 @@
 package livepage
 
 import (
-	"net"
 	"net/http"
-	"net/netip"
-	"os"
 	"strings"
+
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // contentSecurityPolicy is the Content-Security-Policy of the live page. The page may load only its own files, and may not be
@@ -34,7 +33,7 @@ func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	switch {
-	case !g.isSafeHost(r.Host):
+	case !netx.IsSafeHost(r.Host, g.host):
 		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine. "+
 			"A reverse proxy must send one of these as Host.", http.StatusForbidden)
 	case !g.anyOrigin && !isOwnOrigin(r):
@@ -49,25 +48,6 @@ func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		g.next.ServeHTTP(w, r)
 	}
-}
-
-// isSafeHost reports whether a Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
-// not in the public DNS, or a name of this machine.
-func (g *requestGuard) isSafeHost(host string) bool {
-	name, _, err := net.SplitHostPort(host)
-	if err != nil {
-		name = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	}
-	if _, err := netip.ParseAddr(name); err == nil {
-		return true
-	}
-	name = strings.ToLower(strings.TrimSuffix(name, "."))
-	if name == "" {
-		return false
-	}
-	machine, err := os.Hostname()
-	return !strings.Contains(name, ".") || strings.HasSuffix(name, ".localhost") || strings.EqualFold(name, g.host) ||
-		err == nil && strings.EqualFold(name, machine)
 }
 
 // isOwnOrigin reports whether a request comes from the live page itself, from a user navigating to the page, or from

@@ -20,8 +20,26 @@ const startupTicks = 600
 func (node *Node) tick() {
 	node.ticks++
 	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.MetaUsable {
+		node.isNewSecond = node.ticks%10 == 0
 		node.checkMeta()
+		node.isNewSecond = false
 	}
+}
+
+// CheckMetaNow makes the node take its next step toward a complete meta group without waiting for a tick. Test clusters
+// call it to start quickly.
+func (node *Node) CheckMetaNow() { node.driver.events.Push(node.checkMeta) }
+
+// IsSettledVoter reports whether this server is a voter of the meta group, and no change of the voters is in progress.
+// Until that holds for all servers, the loss of a single server may leave the group without a majority.
+func (node *Node) IsSettledVoter() bool {
+	var members []raft.Member
+	err := node.driver.call(func() {
+		if node.group != nil && !node.group.IsJoint() {
+			members = node.listMembers()
+		}
+	})
+	return err == nil && allAreVoters(members, []*Peer{{Server: node.opt.Server}})
 }
 
 // checkMeta finds or maintains the meta group, and announces this server. It is called each second, and more
@@ -71,7 +89,7 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 // maintainMeta periodically syncs the meta store, and leaves the meta group if the group is abandoned or superseded.
 // On the meta leader it also adds all JetStream servers as members.
 func (node *Node) maintainMeta(others []*Peer) {
-	if node.ticks%10 == 0 {
+	if node.isNewSecond {
 		node.leaderlessSeconds++
 		node.secondsSinceSync++
 	}
@@ -138,7 +156,7 @@ func (node *Node) warnNotAdded(others []*Peer) {
 	}
 	if len(members) == 0 {
 		node.joinWaitSeconds = 0
-	} else if node.ticks%10 == 0 {
+	} else if node.isNewSecond {
 		if node.joinWaitSeconds++; node.joinWaitSeconds == leaderlessTimeoutSeconds {
 			node.opt.Log.Warnf("JetStream cluster: this server is new or has lost its disk, and cannot join the meta group of %q, which has no leader: start its missing servers with their disks or, if those are lost for good, run midge js rescue", members)
 		}

@@ -66,6 +66,7 @@ type Node struct {
 	driver          *raftDriver
 	startedWithMeta bool // whether Open found a meta group that is in use; immutable afterwards
 	state           atomic.Pointer[State]
+	noHandover      atomic.Bool   // see DisableHandover
 	metaApplied     atomic.Uint64 // the index of the last committed entry that the meta state machine contains
 
 	// Owned by the groups' goroutine.
@@ -74,6 +75,7 @@ type Node struct {
 	meta               *metaStateMachine // nil without a meta group
 	group              *raft.Group       // the meta group; nil until this server has one
 	ticks              int               // Raft ticks since the node was opened
+	isNewSecond        bool              // the current call of checkMeta advances the counts of seconds
 	leaderlessSeconds  int               // seconds without a meta leader
 	joinWaitSeconds    int               // seconds that this server has waited to join a meta group that has no leader
 	secondsSinceSync   int               // seconds since the meta store was synced
@@ -300,6 +302,13 @@ func (node *Node) openMeta(group string) (*metaStateMachine, error) {
 	return &metaStateMachine{StateMachine: sm, node: node}, nil
 }
 
+// DisableHandover tells the node that the server is about to stop and can no longer reach other servers. The shutdown then
+// does not wait for them to take over its leaderships.
+func (node *Node) DisableHandover() { node.noHandover.Store(true) }
+
+// IsHandoverDisabled reports whether DisableHandover was called.
+func (node *Node) IsHandoverDisabled() bool { return node.noHandover.Load() }
+
 // Close stops the node. If it is the meta leader, it transfers leadership first.
 func (node *Node) Close() error {
 	_ = node.driver.call(func() {
@@ -311,7 +320,7 @@ func (node *Node) Close() error {
 		}
 	})
 	deadline := time.After(time.Second)
-	for node.State().Leads && len(node.State().Members) > 1 {
+	for node.State().Leads && len(node.State().Members) > 1 && !node.IsHandoverDisabled() {
 		select {
 		case <-time.After(raft.TickInterval / 10):
 			_ = node.driver.call(func() {})

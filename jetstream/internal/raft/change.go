@@ -30,6 +30,9 @@ func (g *Group) SetDesiredServers(servers []string) {
 	g.scheduleWork()
 }
 
+// IsJoint reports whether the group is in a joint configuration, in which both the old and the new voters need a majority.
+func (g *Group) IsJoint() bool { return g.members.isJoint() }
+
 // isGrowing reports whether the group has fewer members than desired servers, or still has learners.
 func (g *Group) isGrowing() bool {
 	return len(g.members.list) < len(g.desiredServers) || g.members.countVoters() < len(g.members.list)

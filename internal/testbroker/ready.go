@@ -1,0 +1,103 @@
+package testbroker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The pause between two checks of a condition is a tenth of the time waited so far, within these bounds.
+const (
+	minPollInterval = time.Millisecond
+	maxPollInterval = 100 * time.Millisecond
+)
+
+// poll calls check until it returns nil. If ctx ends first, the error includes the last error of check.
+func poll(ctx context.Context, check func() error) error {
+	for begin := time.Now(); ; {
+		err := check()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", err, ctx.Err())
+		case <-time.After(min(max(time.Since(begin)/10, minPollInterval), maxPollInterval)):
+		}
+	}
+}
+
+// awaitReady waits until the servers that are neither stopped nor isolated are connected to each other and, if they are a
+// majority, have caught up with the meta leader. Meanwhile it makes the servers take the steps at once for which they
+// would otherwise wait for a timer.
+func (sys *System) awaitReady(ctx context.Context) error {
+	return poll(ctx, func() error {
+		linked := sys.filterNodes((*Node).isLinked)
+		// The round trips deliver pending subscriptions, and make the servers notice links that were just closed.
+		for _, n := range linked {
+			n.instance.Load().FlushLinks(ctx)
+		}
+		for _, n := range linked {
+			if err := n.checkLinks(linked); err != nil {
+				for _, n := range linked {
+					n.instance.Load().network.requestRedial()
+				}
+				return err
+			}
+		}
+		if err := sys.checkMetaGroup(linked); err != nil {
+			return err
+		}
+		for _, n := range linked {
+			n.instance.Load().FlushLinks(ctx)
+		}
+		return nil
+	})
+}
+
+// checkLinks returns an error if the server lacks a route, gateway or leafnode connection to the linked nodes.
+func (n *Node) checkLinks(linked []*Node) error {
+	srv := n.Server()
+	if n.IsLeaf {
+		isHub := func(hub *Node) bool { return hub.index < n.system.config.Servers && hub.State() == Running }
+		if srv.NumLeafNodes() == 0 && slices.ContainsFunc(linked, isHub) {
+			return fmt.Errorf("server %s has no leafnode connection; if the cluster has users, the leaf needs credentials", n.Name)
+		}
+		return nil
+	}
+	sizes := map[string]int{}
+	for _, peer := range linked {
+		if !peer.IsLeaf {
+			sizes[peer.Cluster]++
+		}
+	}
+	if srv.NumRoutes() < sizes[n.Cluster]-1 || srv.NumOutboundGateways() < len(sizes)-1 {
+		return fmt.Errorf("server %s is not connected to all other servers", n.Name)
+	}
+	return nil
+}
+
+// checkMetaGroup returns an error if the linked nodes could have a meta leader, but cannot place streams on each other yet.
+func (sys *System) checkMetaGroup(linked []*Node) error {
+	members := slices.DeleteFunc(slices.Clone(linked), func(n *Node) bool { return n.IsLeaf || !n.Server().JetStreamIsClustered() })
+	if 2*len(members) <= sys.numClusterServers() {
+		return nil
+	}
+	var names []string
+	for _, n := range members {
+		names = append(names, n.Name)
+	}
+	for _, n := range members {
+		if e := n.instance.Load().JetStream(); e == nil || e.IsReadyWith(names) {
+			continue
+		}
+		for _, n := range members {
+			if e := n.instance.Load().JetStream(); e != nil && e.Node() != nil {
+				e.Node().CheckMetaNow()
+			}
+		}
+		return fmt.Errorf("server %s has not joined the meta group", n.Name)
+	}
+	return nil
+}
