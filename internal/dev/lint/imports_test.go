@@ -153,6 +153,9 @@ var graph = []layer{
 		}),
 	},
 
+	// The examples use only what other modules can import.
+	{packages: []string{"examples/..."}, mayImport: []string{natsgo}},
+
 	// Development tools, which are not linked into any released binary.
 	{packages: []string{"internal/dev/..."}},
 }

@@ -1,0 +1,173 @@
+package test
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/server"
+)
+
+// Cluster is one or more servers with JetStream that run inside the test's process, on free loopback ports and with
+// temporary stores. Each Cluster has its own faults, record and clock, so tests that create their own may be parallel.
+//
+// The methods are safe for concurrent use. If one cannot do its job, it calls Fatal on the test that created the Cluster.
+type Cluster struct {
+	t       testing.TB
+	system  *testbroker.System
+	logs    logTails
+	servers sync.Map // *testbroker.Node -> *Server, so that a test can compare servers with ==
+}
+
+// NewServer starts a single server, named s1, that ends with the test.
+func NewServer(t testing.TB, options ...Option) *Cluster {
+	t.Helper()
+	return NewSuperCluster(t, 1, 1, options...)
+}
+
+// NewCluster starts a cluster that ends with the test. The servers are named s1, s2 and so on. NewCluster returns when a
+// replicated stream can be created.
+func NewCluster(t testing.TB, servers int, options ...Option) *Cluster {
+	t.Helper()
+	return NewSuperCluster(t, 1, servers, options...)
+}
+
+// NewSuperCluster is like NewCluster, but starts several clusters that are connected by gateways. The clusters are named
+// c1, c2 and so on, and the servers are numbered across all clusters. There may be 25 servers in all.
+func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option) *Cluster {
+	t.Helper()
+	if clusters < 1 || serversEach < 1 {
+		t.Fatalf("midge: cannot start %d clusters of %d servers; both numbers must be at least 1", clusters, serversEach)
+	}
+	c := &Cluster{t: t}
+	s := settings{t: t, Config: testbroker.Config{Clusters: clusters, Servers: serversEach, AcceptLeaves: true, Logger: c.logs.newLogger}}
+	for _, apply := range options {
+		c.check("apply an option", apply(&s))
+	}
+	var err error
+	// The methods do not use t.Context, because it ends before the test's cleanup functions run.
+	if c.system, err = testbroker.Start(context.Background(), s.Config); err != nil {
+		t.Fatalf("midge: start the servers: %v\n%s", err, c.logs.format())
+	}
+	t.Cleanup(func() {
+		t.Helper()
+		if t.Failed() {
+			t.Logf("%s", c.buildReport())
+		}
+		if err := c.system.Close(); err != nil {
+			t.Errorf("midge: stop the servers: %v", err)
+		}
+	})
+	return c
+}
+
+// check ends the test if err is not nil.
+func (c *Cluster) check(operation string, err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("midge: %s: %v", operation, err)
+	}
+}
+
+// URL returns the client URLs of all servers except the leaves, separated by commas, as nats.Connect accepts them.
+func (c *Cluster) URL() string {
+	var urls []string
+	for _, n := range c.system.Nodes() {
+		if !n.IsLeaf {
+			urls = append(urls, n.URL())
+		}
+	}
+	return strings.Join(urls, ",")
+}
+
+// Servers returns all servers, including the stopped ones. The leaves come last.
+func (c *Cluster) Servers() (list []*Server) {
+	for _, n := range c.system.Nodes() {
+		list = append(list, c.wrapNode(n))
+	}
+	return list
+}
+
+// Server returns the server with the given name, such as "s1".
+func (c *Cluster) Server(name string) *Server {
+	c.t.Helper()
+	n, err := c.system.Node(name)
+	c.check("find a server", err)
+	return c.wrapNode(n)
+}
+
+func (c *Cluster) wrapNode(n *testbroker.Node) *Server {
+	s, _ := c.servers.LoadOrStore(n, &Server{c, n})
+	return s.(*Server)
+}
+
+// AddLeaf starts a server with a leafnode connection to the first cluster, and returns when it is connected. The leaves
+// are named leaf1, leaf2 and so on, and each has a JetStream domain of its name. The configure functions may change the
+// leaf's options, for example to add credentials to LeafNode.Remotes[0].
+func (c *Cluster) AddLeaf(configure ...func(*server.Options)) *Server {
+	c.t.Helper()
+	n, err := c.system.AddLeaf(context.Background(), func(o *server.Options) {
+		for _, change := range configure {
+			change(o)
+		}
+	})
+	c.check("add a leaf", err)
+	return c.wrapNode(n)
+}
+
+// Reset returns the streams, faults, record and clock to their state after the start, and heals and starts all servers.
+// Clients stay connected.
+func (c *Cluster) Reset() {
+	c.t.Helper()
+	c.check("reset", c.system.Reset(context.Background()))
+}
+
+// StreamLeader waits until a stream has a leader, and returns that server.
+func (c *Cluster) StreamLeader(stream string) *Server {
+	c.t.Helper()
+	return c.Account("").StreamLeader(stream)
+}
+
+// StepDown makes another replica the leader of a stream, and returns the new leader.
+func (c *Cluster) StepDown(stream string) *Server {
+	c.t.Helper()
+	return c.Account("").StepDown(stream)
+}
+
+// DisconnectClient closes the connections with the given connection name (see nats.Name), and returns their number. An
+// empty name matches all connections. The clients may reconnect.
+func (c *Cluster) DisconnectClient(name string) int { return c.Account("").DisconnectClient(name) }
+
+// Account restricts operations to one account. Use it if several accounts have a stream or a client of the same name.
+type Account struct {
+	cluster *Cluster
+	name    string
+}
+
+// Account returns the account with the given name.
+func (c *Cluster) Account(name string) Account { return Account{c, name} }
+
+// StreamLeader is like [Cluster.StreamLeader].
+func (a Account) StreamLeader(stream string) *Server {
+	c := a.cluster
+	c.t.Helper()
+	n, err := c.system.StreamLeader(context.Background(), a.name, stream)
+	c.check("find a stream's leader", err)
+	return c.wrapNode(n)
+}
+
+// StepDown is like [Cluster.StepDown].
+func (a Account) StepDown(stream string) *Server {
+	c := a.cluster
+	c.t.Helper()
+	n, err := c.system.StepDown(context.Background(), a.name, stream)
+	c.check("step down", err)
+	return c.wrapNode(n)
+}
+
+// DisconnectClient is like [Cluster.DisconnectClient].
+func (a Account) DisconnectClient(name string) int {
+	return a.cluster.system.DisconnectClients(a.name, name)
+}
