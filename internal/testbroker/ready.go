@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -20,11 +21,19 @@ func poll(ctx context.Context, check func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !awaitNextPoll(ctx, begin) {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
-		case <-time.After(min(max(time.Since(begin)/10, minPollInterval), maxPollInterval)):
 		}
+	}
+}
+
+// awaitNextPoll pauses a wait that started at begin. It returns false if ctx ends first.
+func awaitNextPoll(ctx context.Context, begin time.Time) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(min(max(time.Since(begin)/10, minPollInterval), maxPollInterval)):
+		return true
 	}
 }
 
@@ -100,4 +109,23 @@ func (sys *System) checkMetaGroup(linked []*Node) error {
 		return fmt.Errorf("server %s has not joined the meta group", n.Name)
 	}
 	return nil
+}
+
+// speedUpNewGroups makes new replicated streams form their Raft groups without waiting for ticks, until stop is called.
+func (sys *System) speedUpNewGroups(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for begin := time.Now(); awaitNextPoll(ctx, begin); {
+			for _, n := range sys.Nodes() {
+				if e := n.instance.Load().JetStream(); e != nil && e.Node() != nil {
+					e.Node().ContactNewMembers()
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }

@@ -124,6 +124,7 @@ func (sys *System) deleteStreams(ctx context.Context) error {
 
 // createAssets creates the configured streams, and then the configured consumers.
 func (sys *System) createAssets(ctx context.Context) error {
+	defer sys.speedUpNewGroups(ctx)()
 	for _, streams := range []bool{true, false} {
 		var requests errgroup.Group
 		requests.SetLimit(maxParallelRequests)

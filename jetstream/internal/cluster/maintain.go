@@ -28,7 +28,13 @@ func (node *Node) tick() {
 
 // CheckMetaNow makes the node take its next step toward a complete meta group without waiting for a tick. Test clusters
 // call it to start quickly.
-func (node *Node) CheckMetaNow() { node.driver.events.Push(node.checkMeta) }
+func (node *Node) CheckMetaNow() {
+	node.driver.events.Push(node.checkMeta)
+	node.ContactNewMembers()
+}
+
+// ContactNewMembers makes new Raft groups take their next step without waiting for a tick.
+func (node *Node) ContactNewMembers() { node.driver.events.Push(node.driver.host.ContactNewMembers) }
 
 // IsSettledVoter reports whether this server is a voter of the meta group, and no change of the voters is in progress.
 // Until that holds for all servers, the loss of a single server may leave the group without a majority.

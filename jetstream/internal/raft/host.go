@@ -261,6 +261,27 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
+// ContactNewMembers sends the heartbeats for which new groups would otherwise wait until the next tick. A server ignores
+// a group's first messages if it has not created its replica yet, and only a heartbeat makes the leader try again.
+func (h *Host) ContactNewMembers() {
+	if h.err != nil {
+		return
+	}
+	for _, p := range h.peers {
+		if len(p.outFrame) == 0 {
+			h.beginFrame(p)
+		}
+		p.mustFlush = true
+	}
+	for _, g := range h.awake {
+		// An extra tick cannot cause an election, or the loss of a quorum, while the leader is the only voter.
+		if g.err == nil && g.leads && g.isGrowing() && g.members.countVoters() == 1 && !g.members.isJoint() {
+			g.node.Tick()
+			g.scheduleWork()
+		}
+	}
+}
+
 // Quiesced reports whether the host has groups and all of them are quiesced. Until a group wakes, the host's owner may
 // sleep for QuiescedTicks intervals and then call Tick that many times. The other servers get only one heartbeat for
 // all of those ticks.
