@@ -53,7 +53,7 @@ func TestEnvironmentReference(t *testing.T) {
 // configuration file.
 var computedNames = map[string]string{
 	"flags.go": "f.envName(", "connect.go": "variable", "image.go": "imageConfigsEnvVar", "environment.go": "name", "value.go": "name",
-	"connect_context.go": "variable",
+	"connect_context.go": "variable", "dev.go": "imageConfigsEnvVar",
 }
 
 // readByLibrary maps standard library functions to the environment variables that they read.

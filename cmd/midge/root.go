@@ -11,7 +11,7 @@ import (
 )
 
 // commandNames are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
-var commandNames = []string{"check", "completion", "demo", "explain", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
+var commandNames = []string{"check", "completion", "demo", "dev", "explain", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
 	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 
 func isCommand(word string) bool {
@@ -61,7 +61,7 @@ func (p *program) rootCommand() *cobra.Command {
 		return remedy.With(err, "%s --help shows all flags", c.CommandPath())
 	})
 	root.AddCommand(
-		p.checkCommand(), p.demoCommand(), p.explainCommand(), p.healthcheckCommand(), p.auditCommand(),
+		p.checkCommand(), p.demoCommand(), p.devCommand(), p.explainCommand(), p.healthcheckCommand(), p.auditCommand(),
 		p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
 	)
 	root.InitDefaultCompletionCmd()

@@ -145,11 +145,7 @@ func (p *program) serve(values flagValues) int {
 		slack.Widen()
 	}
 	srv.ConfigureLogger()
-	exporter := otel.Enable(srv)
-	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exporterMetrics(exporter)))
-	if opts.UI {
-		addLivePage(srv, opts)
-	}
+	addCommandFeatures(srv, opts)
 
 	goroutines := new(group.Group)
 	stopped := make(chan struct{})
@@ -179,6 +175,16 @@ func (p *program) serve(values flagValues) int {
 	return 0
 }
 
+// addCommandFeatures adds the parts that are too heavy for package server: the export of spans, the Prometheus metrics and
+// the live page. Call it before srv starts.
+func addCommandFeatures(srv *server.Server, opts *conf.Options) {
+	exporter := otel.Enable(srv)
+	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exporterMetrics(exporter)))
+	if opts.UI {
+		addLivePage(srv, opts)
+	}
+}
+
 // readyLine is the JSON object that --ready-json prints.
 type readyLine struct {
 	Ready      bool   `json:"ready"`
@@ -191,6 +197,14 @@ type readyLine struct {
 	server.Ports
 }
 
+func newReadyLine(srv *server.Server, clientURL string, ports server.Ports) readyLine {
+	r := readyLine{Ready: true, Pid: os.Getpid(), ServerID: srv.ID(), ServerName: srv.Name(), Version: server.Version, Client: clientURL, Ports: ports}
+	if len(r.Monitoring) > 0 {
+		r.Monitor = r.Monitoring[0]
+	}
+	return r
+}
+
 // writeReady writes the server's addresses to w as one line of JSON. The parent process reads this line to learn that
 // the server is ready.
 func writeReady(w io.Writer, srv *server.Server) error {
@@ -198,12 +212,7 @@ func writeReady(w io.Writer, srv *server.Server) error {
 	if ports == nil {
 		return errors.New("ready line: the server is stopping")
 	}
-	r := readyLine{Ready: true, Pid: os.Getpid(), ServerID: srv.ID(), ServerName: srv.Name(), Version: server.Version,
-		Client: srv.ClientURL(), Ports: *ports}
-	if len(r.Monitoring) > 0 {
-		r.Monitor = r.Monitoring[0]
-	}
-	b, err := json.Marshal(r)
+	b, err := json.Marshal(newReadyLine(srv, srv.ClientURL(), *ports))
 	if err != nil {
 		return fmt.Errorf("ready line: %w", err)
 	}

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/forward"
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/server"
+)
+
+const (
+	defaultMonitorPort = 8222
+	defaultControlPort = 8220
+)
+
+// devAddresses holds the flags of midge dev that decide where the servers listen.
+type devAddresses struct {
+	servers                     int
+	host, advertise             string
+	port, httpPort, controlPort int
+}
+
+func (a *devAddresses) registerAddresses(f *pflag.FlagSet) {
+	f.IntVar(&a.servers, "servers", 1, "`number` of servers, which are named s1, s2 and so on")
+	f.StringVarP(&a.host, "addr", "a", "", "`host` to listen on (default 127.0.0.1; 0.0.0.0 in the container image)")
+	f.IntVarP(&a.port, "port", "p", conf.DefaultPort, "client `port` of s1; the other servers take the next ports; -1 for free ports")
+	f.IntVarP(&a.httpPort, "http_port", "m", 0, "monitoring `port` of s1, likewise; 0 for none (default 8222; free with -p)")
+	f.IntVar(&a.controlPort, "control-port", 0, "`port` of the control API; -1 for a free port (default 8220; free with -p)")
+	f.StringVar(&a.advertise, "advertise", "", "`host` at which clients are told to find the servers, with the same port numbers")
+}
+
+// completeAddresses fills in the defaults that depend on other flags, and checks the result.
+func (a *devAddresses) completeAddresses(f *pflag.FlagSet, inImage bool) error {
+	host, httpPort, controlPort := "127.0.0.1", defaultMonitorPort, defaultControlPort
+	if inImage {
+		host = "0.0.0.0"
+	} else if f.Changed("port") {
+		// A user who chooses the client port may be running several instances.
+		httpPort, controlPort = server.RANDOM_PORT, server.RANDOM_PORT
+	}
+	a.host, a.port, a.controlPort = cmp.Or(a.host, host), cmp.Or(a.port, conf.DefaultPort), cmp.Or(a.controlPort, controlPort)
+	if !f.Changed("http_port") {
+		a.httpPort = httpPort
+	}
+	lastPort := max(nthPort(a.port, a.servers-1), nthPort(a.httpPort, a.servers-1), a.controlPort)
+	switch {
+	case a.servers < 1 || a.servers > testbroker.MaxServers:
+		return fmt.Errorf("--servers must be from 1 to %d, not %d", testbroker.MaxServers, a.servers)
+	case min(a.port, a.httpPort, a.controlPort) < server.RANDOM_PORT || lastPort > math.MaxUint16:
+		return fmt.Errorf("each server's ports must be from 1 to %d, or -1 for free ports", math.MaxUint16)
+	case strings.ContainsAny(a.advertise, ":/ ") && net.ParseIP(a.advertise) == nil:
+		return fmt.Errorf("--advertise takes a host without a port, not %q", a.advertise)
+	case a.advertise != "" && a.port == server.RANDOM_PORT:
+		return fmt.Errorf("--advertise needs fixed ports, not -p %d", a.port)
+	}
+	return nil
+}
+
+// nthPort returns the port of the server with the given index, if the first server's port is first.
+func nthPort(first, index int) int {
+	if first <= 0 {
+		return first
+	}
+	return first + index
+}
+
+// usesForwarders reports whether the public ports belong to forwarders (see package forward) and not to the servers. They
+// do if a cluster listens on all addresses, as in a container, and does not know at which address clients reach it.
+func (a *devAddresses) usesForwarders() bool {
+	return a.servers > 1 && netx.IsWildcard(a.host) && a.advertise == ""
+}
+
+// setAddresses sets the listeners in the options of the server with the given index.
+func (a *devAddresses) setAddresses(index int, o *conf.Options) {
+	if !a.usesForwarders() {
+		o.Host, o.Port, o.HTTPPort = a.host, nthPort(a.port, index), nthPort(a.httpPort, index)
+		if a.advertise != "" {
+			o.ClientAdvertise = netx.JoinHostPort(a.advertise, o.Port)
+			if o.Websocket.Port > 0 {
+				o.Websocket.Advertise = netx.JoinHostPort(a.advertise, o.Websocket.Port)
+			}
+		}
+		return
+	}
+	// The client and monitoring listeners stay on free loopback ports. The others get no forwarders.
+	o.Cluster.NoAdvertise, o.LeafNode.NoAdvertise = true, true
+	if a.httpPort != 0 {
+		o.HTTPPort = server.RANDOM_PORT
+	}
+	for _, host := range []*string{&o.Websocket.Host, &o.MQTT.Host, &o.LeafNode.Host} {
+		*host = cmp.Or(*host, a.host)
+	}
+}
+
+func (a *devAddresses) listen(port int) (net.Listener, error) {
+	return netx.Listen(netx.JoinHostPort(a.host, max(port, 0)))
+}
+
+// publicHost returns the host for the URLs that midge dev prints.
+func (a *devAddresses) publicHost() string { return cmp.Or(a.advertise, dialHost(a.host)) }
+
+func (a *devAddresses) publicAddress(l net.Listener) string {
+	return netx.JoinHostPort(a.publicHost(), l.Addr().(*net.TCPAddr).Port)
+}
+
+// exposeServers starts the forwarders if they are needed, and returns the servers' public addresses.
+func (a *devAddresses) exposeServers(ctx context.Context, sys *testbroker.System, goroutines *group.Group) (list []devServer, err error) {
+	var clientURLs, monitorURLs []string
+	for _, n := range sys.Nodes() {
+		clientURLs = append(clientURLs, n.URL())
+		if urls := n.Ports().Monitoring; len(urls) > 0 {
+			monitorURLs = append(monitorURLs, urls[0])
+		}
+	}
+	// expose returns the public URL for urls[index].
+	expose := func(urls []string, index, firstPort int) ([]string, error) {
+		var targets []string
+		for _, u := range slices.Concat(urls[index:], urls[:index]) {
+			_, address, _ := strings.Cut(u, "://")
+			targets = append(targets, address)
+		}
+		prefix := strings.TrimSuffix(urls[index], targets[0])
+		if !a.usesForwarders() {
+			_, port, err := net.SplitHostPort(targets[0])
+			return []string{prefix + net.JoinHostPort(a.publicHost(), port)}, err
+		}
+		l, err := a.listen(nthPort(firstPort, index))
+		if err != nil {
+			return nil, err
+		}
+		goroutines.Go("forward", func() { forward.Serve(ctx, l, targets) })
+		return []string{prefix + a.publicAddress(l)}, nil
+	}
+	for i, n := range sys.Nodes() {
+		ports := n.Ports()
+		if ports.Nats, err = expose(clientURLs, i, a.port); err == nil && monitorURLs != nil {
+			ports.Monitoring, err = expose(monitorURLs, i, a.httpPort)
+		}
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, devServer{n.Name, newReadyLine(n.Server(), ports.Nats[0], ports)})
+	}
+	return list, nil
+}

@@ -1,0 +1,195 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/control"
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+)
+
+// devCall describes a subcommand of midge dev that makes one call of the control API.
+type devCall struct {
+	name, short, example string
+
+	route  string // method and path of the call
+	params []devParam
+	// routeWithoutArgs, if set, replaces route when the command has no arguments.
+	routeWithoutArgs string
+}
+
+// devParam is a parameter of a call. It is sent in the path if the route names it. Otherwise it is sent in the query of
+// a GET, or in the body of a POST. Each parameter has a flag, unless it is in the path.
+type devParam struct {
+	name     string // the name in the API
+	help     string
+	arg      string // if set, the parameter may be a positional argument with this placeholder; optional if in brackets
+	isNumber bool
+}
+
+func (p devParam) flagName() string { return strings.ReplaceAll(p.name, "_", "-") }
+
+func devServerCall(action, short string) devCall {
+	return devCall{name: action, short: short, example: "s2", route: "POST /servers/{name}/" + action, params: []devParam{{name: "name", arg: "SERVER"}}}
+}
+
+var (
+	devAccountParam = devParam{name: "account", help: "only in the account with this `name`"}
+	devClientParam  = devParam{name: "client", help: "only messages from connections with this `name`"}
+)
+
+var devCalls = []devCall{
+	{name: "fault", short: "Inject a fault into messages that clients publish", example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []devParam{
+		{name: "subject", arg: "SUBJECT", help: "`subject` of the messages, wildcards allowed"},
+		{name: "action", arg: "ACTION", help: "`action`: drop, duplicate, delay, drop_reply, no_responders, reject or disconnect"},
+		devAccountParam, devClientParam,
+		{name: "count", isNumber: true, help: "end the fault after this `number` of messages (default unlimited)"},
+		{name: "probability", isNumber: true, help: "`fraction` of the matching messages that are hit (default 1)"},
+		{name: "delay", help: "`duration` of the action delay"},
+		{name: "err_code", isNumber: true, help: "JetStream error `code` of the action reject"},
+	}},
+	{name: "faults", short: "List the faults with their hits", route: "GET /faults"},
+	{name: "clear", short: "Remove one fault, or all", example: "1", route: "DELETE /faults/{id}", routeWithoutArgs: "DELETE /faults",
+		params: []devParam{{name: "id", arg: "[ID]"}}},
+	{name: "servers", short: "List the servers with their states", route: "GET /servers"},
+	devServerCall("kill", "End a server without notice to clients or other servers; its store stays"),
+	devServerCall("stop", "Shut a server down in an orderly way"),
+	devServerCall("start", "Start a server again, with the same ports and store"),
+	devServerCall("lame-duck", "Shut a server down through lame duck mode"),
+	devServerCall("isolate", "Cut a server off from the other servers; its clients stay connected"),
+	devServerCall("heal", "Reconnect an isolated server"),
+	{name: "disconnect", short: "Close the connections that have a name", example: "worker", route: "POST /clients/disconnect", params: []devParam{
+		{name: "client", arg: "CLIENT", help: "`name` of the connections"}, devAccountParam,
+	}},
+	{name: "step-down", short: "Make a stream elect another leader", example: "ORDERS", route: "POST /streams/{name}/step-down",
+		params: []devParam{{name: "name", arg: "STREAM"}, devAccountParam}},
+	{name: "clock", short: "Advance the streams' clock", example: "61m", route: "POST /clock",
+		params: []devParam{{name: "advance", arg: "DURATION", help: "`duration` by which the clock advances"}}},
+	{name: "messages", short: "Show what clients have published, and what became of it", example: "'orders.>' --wait 2s --count 1", route: "GET /messages", params: []devParam{
+		{name: "subject", arg: "[SUBJECT]", help: "only messages on this `subject`, wildcards allowed"},
+		devAccountParam, devClientParam,
+		{name: "wait", help: "wait up to this `duration` for the messages"},
+		{name: "count", isNumber: true, help: "`number` of messages to wait for (default 1)"},
+	}},
+	{name: "reset", short: "Return streams, faults and recorded messages to their state after the start", route: "POST /reset"},
+	{name: "openapi", short: "Print the OpenAPI description of the control API", route: "GET /openapi.json"},
+}
+
+func (d devCall) isInPath(p devParam) bool { return strings.Contains(d.route, "{"+p.name+"}") }
+
+// devCallCommand returns the subcommand for a call. The command prints the JSON of the response.
+func (p *program) devCallCommand(d devCall) *cobra.Command {
+	c := &cobra.Command{Use: d.name, Short: d.short, Example: strings.TrimRight("  midge dev "+d.name+" "+d.example, " ")}
+	defaultURL := "http://127.0.0.1:" + strconv.Itoa(defaultControlPort)
+	base := c.Flags().String("control", cmp.Or(p.getenv("MIDGE_CONTROL"), defaultURL), "`url` of the control API ($MIDGE_CONTROL)")
+	for _, param := range d.params {
+		if param.arg != "" {
+			c.Use += " " + param.arg
+		}
+		if !d.isInPath(param) {
+			c.Flags().String(param.flagName(), "", param.help)
+		}
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		values, err := d.collectValues(c, args)
+		if err != nil {
+			return remedy.With(err, "for example: %s", strings.TrimSpace(c.Example))
+		}
+		req, err := d.newRequest(*base, values)
+		if err != nil {
+			return err
+		}
+		return sendControlRequest(req, p.stdout)
+	}
+	return c
+}
+
+// collectValues returns the parameters that the command line gives, by name.
+func (d devCall) collectValues(c *cobra.Command, args []string) (map[string]string, error) {
+	values := map[string]string{}
+	for _, param := range d.params {
+		switch {
+		case c.Flags().Changed(param.flagName()):
+			values[param.name] = c.Flag(param.flagName()).Value.String()
+		case param.arg != "" && len(args) > 0:
+			values[param.name], args = args[0], args[1:]
+		case param.arg != "" && !strings.HasPrefix(param.arg, "["):
+			return nil, fmt.Errorf("%s needs the argument %s", c.CommandPath(), param.arg)
+		}
+	}
+	if len(args) > 0 {
+		return nil, fmt.Errorf("unexpected argument %q", args[0])
+	}
+	return values, nil
+}
+
+func (d devCall) newRequest(base string, values map[string]string) (*http.Request, error) {
+	route := d.route
+	if len(values) == 0 {
+		route = cmp.Or(d.routeWithoutArgs, route)
+	}
+	method, path, _ := strings.Cut(route, " ")
+	query, fields := url.Values{}, map[string]any{}
+	for _, param := range d.params {
+		switch value, given := values[param.name]; {
+		case !given:
+		case d.isInPath(param):
+			path = strings.Replace(path, "{"+param.name+"}", url.PathEscape(value), 1)
+		case method == http.MethodGet:
+			query.Set(param.name, value)
+		case param.isNumber:
+			number, err := strconv.ParseFloat(value, 64)
+			if err != nil {
+				return nil, fmt.Errorf("--%s must be a number, not %q", param.flagName(), value)
+			}
+			fields[param.name] = number
+		default:
+			fields[param.name] = value
+		}
+	}
+	var body bytes.Buffer
+	if len(fields) > 0 {
+		if err := json.NewEncoder(&body).Encode(fields); err != nil {
+			return nil, err
+		}
+	}
+	if !strings.Contains(base, "://") {
+		base = "http://" + base
+	}
+	req, err := http.NewRequest(method, strings.TrimRight(base, "/")+path, &body)
+	if err != nil {
+		return nil, fmt.Errorf("--control: %w", err)
+	}
+	req.URL.RawQuery = query.Encode()
+	req.Header.Set("Content-Type", "application/json")
+	return req, nil
+}
+
+// sendControlRequest makes a call and copies the response to out. If the call is refused, it returns the reason.
+func sendControlRequest(req *http.Request, out io.Writer) error {
+	const advice = "pass the control URL that midge dev prints to --control, or set MIDGE_CONTROL"
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return remedy.With(err, advice)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusOK {
+		_, err := io.Copy(out, resp.Body)
+		return err
+	}
+	const maxErrorBytes = 1 << 20
+	var refusal control.ErrorResponse
+	if json.NewDecoder(io.LimitReader(resp.Body, maxErrorBytes)).Decode(&refusal) != nil || refusal.Error == "" {
+		return remedy.With(fmt.Errorf("%s responded with %s", req.URL.Host, resp.Status), advice)
+	}
+	return fmt.Errorf("%s", oneLine(refusal.Error))
+}

@@ -1,0 +1,22 @@
+//go:build !windows
+
+package main
+
+import (
+	"os"
+	"time"
+)
+
+// parentPollInterval is how often midge dev checks whether its parent process has ended. Linux could send a signal
+// instead, but does so as soon as the parent's thread ends, even if the process lives on.
+const parentPollInterval = 100 * time.Millisecond
+
+// waitForParentExit returns when the parent process, whose id is given, has ended. The system then gives this process
+// another parent.
+func waitForParentExit(parent int) {
+	for range time.Tick(parentPollInterval) {
+		if os.Getppid() != parent {
+			return
+		}
+	}
+}

@@ -1,0 +1,159 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	_ "embed" // for openapi.json
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testbroker"
+)
+
+//go:embed openapi.json
+var openAPI []byte
+
+// API implements the calls on a system of servers.
+type API struct{ System *testbroker.System }
+
+// Routes returns all calls.
+func Routes() []Route {
+	return []Route{
+		{Pattern: "POST /faults", HasBody: true, handle: (*API).addFault},
+		{Pattern: "GET /faults", handle: (*API).listFaults},
+		{Pattern: "DELETE /faults", handle: (*API).clearFaults},
+		{Pattern: "DELETE /faults/{id}", handle: (*API).removeFault},
+		{Pattern: "GET /servers", handle: (*API).listServers},
+		serverRoute("kill", (*testbroker.Node).Kill),
+		serverRoute("stop", (*testbroker.Node).Stop),
+		serverRoute("start", (*testbroker.Node).Start),
+		serverRoute("lame-duck", (*testbroker.Node).LameDuck),
+		serverRoute("isolate", (*testbroker.Node).Isolate),
+		serverRoute("heal", (*testbroker.Node).Heal),
+		{Pattern: "POST /clients/disconnect", HasBody: true, handle: (*API).disconnectClients},
+		{Pattern: "POST /streams/{name}/step-down", HasBody: true, handle: (*API).stepDown},
+		{Pattern: "POST /clock", HasBody: true, handle: (*API).advanceClock},
+		{Pattern: "GET /messages", Query: []string{"subject", "account", "client", "wait", "count"}, handle: (*API).listMessages},
+		{Pattern: "POST /reset", handle: (*API).reset},
+		{Pattern: "GET /openapi.json", handle: func(*API, *request) (any, error) { return json.RawMessage(openAPI), nil }},
+	}
+}
+
+// object is a JSON object in a response.
+type object map[string]any
+
+func (a *API) addFault(r *request) (any, error) {
+	var f sandbox.Fault
+	if err := r.decode(&f); err != nil {
+		return nil, err
+	}
+	return a.System.Sandbox.Faults.Add(f)
+}
+
+func (a *API) listFaults(*request) (any, error) { return a.System.Sandbox.Faults.List(), nil }
+
+func (a *API) clearFaults(*request) (any, error) {
+	a.System.Sandbox.Faults.Clear()
+	return object{}, nil
+}
+
+func (a *API) removeFault(r *request) (any, error) {
+	if id, err := strconv.Atoi(r.PathValue("id")); err != nil || !a.System.Sandbox.Faults.Remove(id) {
+		return nil, fmt.Errorf("there is no fault with the id %q", r.PathValue("id"))
+	}
+	return object{}, nil
+}
+
+func describeServer(n *testbroker.Node) object { return object{"name": n.Name, "state": n.State()} }
+
+func (a *API) listServers(*request) (any, error) {
+	var list []object
+	for _, n := range a.System.Nodes() {
+		list = append(list, describeServer(n))
+	}
+	return list, nil
+}
+
+// serverRoute returns the call that applies an operation to one server.
+func serverRoute(action string, operation func(*testbroker.Node, context.Context) error) Route {
+	return Route{Pattern: "POST /servers/{name}/" + action, handle: func(a *API, r *request) (any, error) {
+		n, err := a.System.Node(r.PathValue("name"))
+		if err != nil {
+			return nil, err
+		}
+		err = operation(n, r.Context())
+		return describeServer(n), err
+	}}
+}
+
+func (a *API) disconnectClients(r *request) (any, error) {
+	var body struct {
+		Client  string `json:"client"`
+		Account string `json:"account"`
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	if body.Client == "" {
+		return nil, errors.New("client is missing; it is the name of the connections to close")
+	}
+	return object{"disconnected": a.System.DisconnectClients(body.Account, body.Client)}, nil
+}
+
+func (a *API) stepDown(r *request) (any, error) {
+	var body struct {
+		Account string `json:"account"`
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	leader, err := a.System.StepDown(r.Context(), body.Account, r.PathValue("name"))
+	if err != nil {
+		return nil, err
+	}
+	return object{"leader": leader.Name}, nil
+}
+
+func (a *API) advanceClock(r *request) (any, error) {
+	var body struct {
+		Advance string `json:"advance"`
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	d, err := parseDuration("advance", body.Advance)
+	if err != nil {
+		return nil, err
+	}
+	clock := a.System.Sandbox.Clock
+	err = clock.Advance(r.Context(), d)
+	return object{"now": clock.Now().UTC(), "offset": clock.Offset().String()}, err
+}
+
+func (a *API) listMessages(r *request) (_ any, err error) {
+	q := sandbox.Query{Subject: r.query.Get("subject"), Account: r.query.Get("account"), Client: r.query.Get("client")}
+	if q.Wait, err = parseDuration("wait", cmp.Or(r.query.Get("wait"), "0")); err != nil {
+		return nil, err
+	}
+	if q.Count, err = strconv.Atoi(cmp.Or(r.query.Get("count"), "0")); err != nil {
+		return nil, fmt.Errorf("count must be a whole number, not %.64q", r.query.Get("count"))
+	}
+	return a.System.Sandbox.Record.Messages(r.Context(), q)
+}
+
+func (a *API) reset(r *request) (any, error) {
+	// Finish the reset even if the caller gives up, so that the next test does not find half of the streams.
+	return object{}, a.System.Reset(context.WithoutCancel(r.Context()))
+}
+
+func parseDuration(name, text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf(`%s must be a duration such as "2s", "61m" or "48h", not %.64q`, name, text)
+	}
+	return d, nil
+}
