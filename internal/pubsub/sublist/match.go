@@ -1,5 +1,7 @@
 package sublist
 
+import "bytes"
+
 // This file is on the hot path of message handling.
 
 // inlineLeaves is the number of matching leaves that a lookup can collect without allocating.
@@ -41,11 +43,15 @@ func (s *Sublist[T]) HasInterest(subj []byte) bool {
 }
 
 // HasSubscription reports whether the named queue group has a subscription to exactly subj. If queue is empty, it
-// looks for a subscription outside any queue group. Wildcard subscriptions that match subj are ignored.
+// looks for a subscription outside any queue group. subj may have wildcards. Subscriptions that merely match subj are
+// ignored.
 func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	l := s.literals[string(subj)]
+	if l == nil && bytes.ContainsAny(subj, "*>") {
+		l = s.patterns.find(string(subj))
+	}
 	return l != nil && l.has(queue)
 }
 

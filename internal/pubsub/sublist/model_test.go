@@ -175,7 +175,7 @@ func checkMatchAgainstModel(t *testing.T, s *Sublist[*int], c *Cache[*int], m *m
 		t.Fatalf("HasInterest(%q) = %v", subj, got)
 	}
 	for _, queue := range []string{"", "q0"} {
-		want := !subject.HasWildcard(subj) && slices.ContainsFunc(m.entries, func(e entry[*int]) bool { return e.key == Key{subj, queue} })
+		want := slices.ContainsFunc(m.entries, func(e entry[*int]) bool { return e.key == Key{subj, queue} })
 		if got := s.HasSubscription([]byte(subj), queue); got != want {
 			t.Fatalf("HasSubscription(%q, %q) = %v", subj, queue, got)
 		}

@@ -85,6 +85,37 @@ func (p *patternIndex[T]) remove(pattern, queue string, v T) bool {
 	return true
 }
 
+// find returns the subscriptions to exactly this pattern, or nil if there are none.
+func (p *patternIndex[T]) find(pattern string) *leaf[T] {
+	size, tokens, rest := splitPrefix(pattern)
+	n := p.root
+	if tokens > 0 {
+		n = p.byPrefix[pattern[:size]]
+	}
+	for {
+		token, next, more := strings.Cut(rest, ".")
+		switch rest = next; {
+		case token == ">" && !more:
+			return n.fullWildcard
+		case token == "*" && !more:
+			return n.star
+		case n.children == nil:
+			return nil
+		case token == "*" && n.children.star != nil:
+			n = *n.children.star
+			continue
+		}
+		c := n.children.find(token)
+		if c == nil {
+			return nil
+		}
+		if !more {
+			return c.leaf
+		}
+		n = c.node
+	}
+}
+
 // maxListChildren is the maximum number of children that a node keeps in a slice. With more children it switches to a map.
 const maxListChildren = 8
 

@@ -291,3 +291,18 @@ func FuzzIndex(f *testing.F) {
 		checkIndexEmpty(t, s)
 	})
 }
+
+func TestHasSubscriptionWithWildcards(t *testing.T) {
+	patterns := []string{">", "*", "a.>", "a.*", "a.*.c", "a.*.c.>", "*.*.c", "a.b.*", "a.b", "a.b*", "1.2.3.4.5.6.7.8.9.>"}
+	s := New[int]()
+	for inserted, pattern := range patterns {
+		if err := s.Insert(pattern, "", 1); err != nil {
+			t.Fatal(err)
+		}
+		for i, other := range patterns {
+			if got := s.HasSubscription([]byte(other), ""); got != (i <= inserted) || s.HasSubscription([]byte(other), "q") {
+				t.Errorf("after inserting %q: HasSubscription(%q) = %v", pattern, other, got)
+			}
+		}
+	}
+}
