@@ -17,6 +17,8 @@ type MQTTPeer interface {
 	Deliver(p *Publisher, sub *Subscription, subject, reply []byte, m *Msg) (refusal string)
 	// DescribeDelivery returns the MQTT details for the egress event of m.
 	DescribeDelivery(sub *Subscription, subject []byte, m *Msg) *trace.MQTT
+	// DescribeSubscription returns the topic filter and the QoS of one of the client's subscriptions.
+	DescribeSubscription(sub *Subscription) (topicFilter string, qos int)
 	// Disconnect returns the last packet to send before the connection closes for the given reason, or nil.
 	Disconnect(reason protocol.CloseReason) []byte
 	// Version returns the client's protocol level, or 0 before CONNECT.

@@ -23,6 +23,11 @@ type Sandbox interface {
 	// ChooseFault returns the fault to inject into m, or nil if there is none. id is 0 for a trace-only message, which
 	// must leave the faults unchanged.
 	ChooseFault(id uint64, c *Conn, m *Msg) *Fault
+	// ChooseMQTTFault is ChooseFault for a message of the MQTT client c, which need not be in the record yet. hasAck says
+	// whether the client expects an acknowledgement. Package mqtt applies the fault.
+	ChooseMQTTFault(c *Conn, subject string, hasAck bool) *Fault
+	// RecordFault notes in an entry that f has hit its message.
+	RecordFault(id uint64, f *Fault)
 	// LosesReply reports whether a message with the given subject is a reply that must not reach the client c.
 	LosesReply(c *Conn, subject []byte) bool
 }
@@ -38,6 +43,8 @@ type Handling struct {
 	// Accepted is set if a receiver that has no event got the message: a service of the server, such as the JetStream
 	// API, or a server to which the record cannot follow the message.
 	Accepted bool
+	// MQTT has the details of an MQTT publish, and is nil for other messages.
+	MQTT *trace.MQTT
 }
 
 // recordMarkPrefix, followed by the id of an entry, is the mark of a recorded message on a link.
@@ -46,7 +53,7 @@ const recordMarkPrefix = traceMarkPrefix + "R:"
 // recordedMsg is this server's state for a message that is in the sandbox's record.
 type recordedMsg struct {
 	id          uint64 // 0 if the message is not recorded
-	mayGetFault bool   // a client of this server published the message, and Sandbox.ChooseFault has not seen it yet
+	mayGetFault bool   // a NATS client of this server published the message, and Sandbox.ChooseFault has not seen it yet
 	forwarded   bool   // the message was sent to another server
 	leftSandbox bool   // the message was sent to a server that will not report
 }
@@ -61,13 +68,16 @@ func (b *Broker) SetSandbox(s Sandbox) {
 	}
 }
 
+// Sandbox returns the broker's sandbox, or nil for an ordinary server.
+func (b *Broker) Sandbox() Sandbox { return b.sandbox }
+
 // startRecord adds m to the sandbox's record, if c is a client and m is not trace-only.
 func (c *Conn) startRecord(m *Msg) {
 	if !c.Kind().IsClient() || m.hasTraceOnlyHeader() {
 		return
 	}
 	if id := c.broker.sandbox.RecordMsg(c, m); id != 0 {
-		c.recordWatched(m, &watchedMsg{record: recordedMsg{id: id, mayGetFault: true}})
+		c.recordWatched(m, &watchedMsg{record: recordedMsg{id: id, mayGetFault: c.mqtt == nil}})
 	}
 }
 

@@ -25,6 +25,7 @@ type delayedMsg struct {
 	account                         *Account
 	subject, reply, header, payload []byte
 	trace                           *trace.Recorder
+	publish                         func(*Publisher, *Msg)
 }
 
 func (d *delayedMsg) size() int {
@@ -40,11 +41,11 @@ type delayQueue struct {
 	changed chan struct{} // wakes the goroutine; nil while it is not running
 }
 
-// delayMsg publishes a copy of m on behalf of c after the delay. It returns false if the queue is full or the server is
-// shutting down.
-func (b *Broker) delayMsg(c *Conn, m *Msg, delay time.Duration) bool {
+// DelayMsg passes a copy of m, a recorded message of the client c, to publish after the delay. It returns false if the
+// queue is full or the server is shutting down.
+func (b *Broker) DelayMsg(c *Conn, m *Msg, delay time.Duration, publish func(*Publisher, *Msg)) bool {
 	d := &delayedMsg{
-		due: time.Now().Add(delay), from: c, account: m.Account, trace: m.Trace,
+		due: time.Now().Add(delay), from: c, account: m.Account, trace: m.Trace, publish: publish,
 		subject: bytes.Clone(m.Subject), reply: bytes.Clone(m.Reply), header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
 	}
 	q := &b.delayed
@@ -74,7 +75,7 @@ func (b *Broker) DiscardDelayed() {
 	q.wakeLocked()
 	q.mu.Unlock()
 	for _, d := range msgs {
-		d.resume(func(p *Publisher, m *Msg) { p.dropForFault(m, new(Fault)) })
+		d.resume(func(p *Publisher, m *Msg) { p.DropForFault(m, new(Fault)) })
 	}
 }
 
@@ -90,7 +91,7 @@ func (q *delayQueue) run(changed <-chan struct{}) {
 	for {
 		switch d, wait := q.popDue(); {
 		case d != nil:
-			d.resume((*Publisher).publishDelayed)
+			d.resume(d.publish)
 		case wait == 0:
 			return
 		default:

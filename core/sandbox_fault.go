@@ -8,10 +8,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Fault is the effect of an injected fault on one message. If only Name is set, the message is delivered as usual.
+// Fault is the effect of an injected fault on one message.
 type Fault struct {
 	// Name identifies the fault in traces.
 	Name string
+	// ID and Action identify the fault in the record.
+	ID     int
+	Action string
+	// LoseAck withholds the PUBACK or PUBREC from an MQTT client.
+	LoseAck bool
 	// Duplicate delivers the message twice.
 	Duplicate bool
 	// Delay, if positive, postpones the delivery.
@@ -45,25 +50,33 @@ func (p *Publisher) injectFault(m *Msg) (done, delivered bool) {
 	if f == nil {
 		return false, false
 	}
-	m.Trace.SetFault(f.Name)
+	p.RecordFault(m, f)
 	switch {
 	case f.Drop:
-		p.dropForFault(m, f)
+		p.DropForFault(m, f)
 		return true, !f.NoResponders
 	case m.Trace.Only():
 	case f.Duplicate:
 		p.Publish(m)
 	case f.Delay > 0:
-		if !p.broker.delayMsg(p.conn, m, f.Delay) {
-			p.dropForFault(m, f)
+		if !p.broker.DelayMsg(p.conn, m, f.Delay, (*Publisher).publishDelayed) {
+			p.DropForFault(m, f)
 		}
 		return true, true
 	}
 	return false, false
 }
 
-// dropForFault discards m, and then responds to the publisher or disconnects it if f says so.
-func (p *Publisher) dropForFault(m *Msg, f *Fault) {
+// RecordFault notes in the trace of m, and in the sandbox's record, that f has hit m.
+func (p *Publisher) RecordFault(m *Msg, f *Fault) {
+	m.Trace.SetFault(f.Name)
+	if s := m.watchState(); s != nil {
+		p.broker.sandbox.RecordFault(s.record.id, f)
+	}
+}
+
+// DropForFault discards m, and then responds to the publisher or disconnects it if f says so.
+func (p *Publisher) DropForFault(m *Msg, f *Fault) {
 	m.Trace.Fail(trace.NotDeliveredInjectedFault)
 	p.Drop(m, drops.InjectedFault, nil)
 	switch {

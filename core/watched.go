@@ -238,7 +238,9 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
 	s.Streams, s.Redact = summary.Streams, p.broker.tracePolicy.Load().Redact
 	if s.record.id != 0 {
-		p.broker.sandbox.Report(s.record.id, Handling{Events: r.ReceiverEvents(), Drops: s.Drops, WantStreams: s.WantStreams, Accepted: s.handled || s.record.leftSandbox})
+		p.broker.sandbox.Report(s.record.id, Handling{
+			Events: r.ReceiverEvents(), Drops: s.Drops, WantStreams: s.WantStreams, Accepted: s.handled || s.record.leftSandbox, MQTT: r.IngressMQTT(),
+		})
 	}
 	if s.isOnlyRecorded() {
 		r.Free()

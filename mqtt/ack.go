@@ -4,6 +4,7 @@ package mqtt
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -44,22 +45,27 @@ type ackQueue struct {
 
 // newAck appends an acknowledgement to the queue. It blocks the read loop while the queue is full.
 func (c *Conn) newAck(kind packet.Type, id uint16) *pendingAck {
-	ack := &pendingAck{account: c.account, conn: c, kind: kind, id: id}
-	ack.remaining.Store(1)
-	q := &c.acks
 	c.mu.Lock()
-	if q.length >= receiveMaximum {
+	if c.acks.length >= receiveMaximum {
 		c.mu.Unlock()
 		c.runBlocking(func() { c.awaitAcks(receiveMaximum / 2) })
 		c.mu.Lock()
 	}
+	defer c.mu.Unlock()
+	return c.newAckLocked(kind, id)
+}
+
+// newAckLocked appends an acknowledgement to the queue, even if the queue is full.
+func (c *Conn) newAckLocked(kind packet.Type, id uint16) *pendingAck {
+	ack := &pendingAck{account: c.account, conn: c, kind: kind, id: id}
+	ack.remaining.Store(1)
+	q := &c.acks
 	if q.length++; q.first == nil {
 		q.first = ack
 	} else {
 		q.last.next = ack
 	}
 	q.last = ack
-	c.mu.Unlock()
 	return ack
 }
 
@@ -94,7 +100,7 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 	if k.remaining.Add(-1) > 0 {
 		return
 	}
-	if e = k.err.Load(); k.unwanted != "" && !k.stored && !k.retained && e == nil {
+	if e = k.err.Load(); e == nil && k.hasNoInterest() {
 		var from *core.Conn
 		if k.conn != nil {
 			from = k.conn.conn
@@ -102,16 +108,39 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 		k.account.core.DropBetween(drops.NoInterest, k.unwanted, from, nil)
 	}
 	if k.trace != nil {
-		if k.traceDetail.Stored = k.stored; e != nil && e.Code != packet.NotAuthorized {
-			k.trace.Fail(e.Text)
-		}
-		p.FinishTrace(k.trace)
+		k.finishTrace(p, e)
 	}
 	if k.conn == nil {
 		k.account.respondToNATS(p, k.reply, e)
 	} else {
 		k.conn.sendFinishedAcks(p, k)
 	}
+}
+
+// hasNoInterest reports whether the message had no subscriber, and was neither stored for a session nor retained.
+func (k *pendingAck) hasNoInterest() bool { return k.unwanted != "" && !k.stored && !k.retained }
+
+// holdTrace makes the trace r wait for the responses of the streams. The ingress of r must have its MQTT details.
+func (k *pendingAck) holdTrace(r *trace.Recorder) {
+	r.Hold()
+	k.trace, k.traceDetail = r, r.IngressMQTT()
+}
+
+// finishTrace records the outcome in the trace and releases it. e is the publish's error, or nil.
+func (k *pendingAck) finishTrace(p *core.Publisher, e *packet.Error) {
+	d := k.traceDetail
+	d.Stored, d.Retained, d.End = k.stored, k.retained && e == nil, time.Now()
+	if e == nil && k.hasNoInterest() {
+		d.Drop = drops.NoInterest.String()
+	} else if e != nil && e.Code != packet.NotAuthorized { // a denial is in the trace already
+		if d.Drop = drops.StreamUnconfirmed.String(); e.Code == packet.QuotaExceeded {
+			d.Drop = drops.StreamLimits.String()
+		}
+		if k.conn != nil { // the publisher of a message on $MQTT.pub may still be adding events
+			k.trace.Fail(e.Text)
+		}
+	}
+	p.FinishTrace(k.trace)
 }
 
 // sendFinishedAcks marks k as finished, and sends the finished acknowledgements at the front of the queue.

@@ -49,8 +49,9 @@ type Conn struct {
 	requestedExpiry       uint32          // the Session Expiry Interval in CONNECT
 	will                  *packet.Publish // nil if there is none
 	aliases               map[uint32][]byte
-	hasNoLocal            bool     // the session has, or had, a No Local subscription
-	released              []uint16 // identifiers in the PUBRELs of a persistent session that have yet to be processed
+	hasNoLocal            bool                   // the session has, or had, a No Local subscription
+	released              []uint16               // identifiers in the PUBRELs of a persistent session that have yet to be processed
+	heldFaults            map[uint16]*core.Fault // injected faults that take effect at PUBREL, by packet identifier
 	subjectBuf, headerBuf []byte
 
 	// Safe to read from any goroutine.

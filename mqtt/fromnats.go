@@ -13,8 +13,10 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/topic"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // handleNATSPublish turns a message on $MQTT.pub.SUBJECT into a PUBLISH on SUBJECT.
@@ -45,6 +47,12 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	n.SetIntent(core.IntentUserSubject)
 	if n.Trace = m.Trace; n.Trace != nil {
 		n.Trace.Mapping(string(n.Subject))
+		detail := trace.MQTT{Topic: string(topic.Append(nil, n.Subject)), QoS: int(in.qos), Retain: in.retain}
+		if original := n.Trace.IngressMQTT(); original != nil { // a mapping has led a device's message here
+			detail.Version, detail.Topic = original.Version, original.Topic
+		}
+		n.Trace.SetIngressMQTT(&detail)
+		ack.holdTrace(n.Trace)
 	}
 	a.distribute(p, n, &in, ack)
 	p.Pop()

@@ -121,16 +121,26 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 		var ok bool
 		if ok, e = c.admit(m); ok {
 			c.correlateReply(m)
+			fault := c.chooseFault(m, in)
 			in.subject, in.header = m.Subject, m.Header()
-			c.account.distribute(p, m, in, ack)
-			if ack != nil && !m.IsTraceOnly() {
-				c.account.publishBirthCertificate(p, in, ack)
+			if fault != nil {
+				e = c.publishWithFault(m, in, ack, fault)
+			} else {
+				c.account.publishAdmitted(p, m, in, ack)
 			}
 		}
 	}
 	p.Pop()
 	if ack != nil {
 		ack.complete(p, e)
+	}
+}
+
+// publishAdmitted stores and delivers a client's message that has passed the mappings and permissions.
+func (a *account) publishAdmitted(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
+	a.distribute(p, m, in, ack)
+	if ack != nil && !m.IsTraceOnly() {
+		a.publishBirthCertificate(p, in, ack)
 	}
 }
 
@@ -154,8 +164,7 @@ func (c *Conn) startTrace(m *core.Msg, in *message, ack *pendingAck) *packet.Err
 		detail := &trace.MQTT{Version: int(c.version), Topic: string(topic.Append(nil, m.Subject)), QoS: int(in.qos), Retain: in.retain}
 		m.Trace.SetIngressMQTT(detail)
 		if ack != nil {
-			m.Trace.Hold()
-			ack.trace, ack.traceDetail = m.Trace, detail
+			ack.holdTrace(m.Trace)
 		}
 	}
 	return nil

@@ -70,6 +70,9 @@ func (c *Conn) holdMessage(in *message, ack *pendingAck) {
 		ack.complete(p, e)
 		return
 	}
+	if f := c.chooseFault(m, in); f != nil && !c.holdWithFault(m, in, ack, f) {
+		return
+	}
 	h := appendHeader([]byte(headerStart), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
 	if h = appendHeader(h, subjectHeader, m.Subject); !bytes.Equal(m.Subject, in.subject) {
 		h = appendHeader(h, unmappedHeader, in.subject)
@@ -116,6 +119,7 @@ type heldMessage struct {
 	message
 	stored *storedMsg  // nil if the stream has no message with the identifier
 	ack    *pendingAck // the outcome of storing its copies; nil if the message is not published
+	fault  *core.Fault // the injected fault that has hit the message, or nil
 }
 
 // releaseHeldMessages processes the PUBRELs in c.released. After a failure the client repeats them, so the order of the
@@ -135,6 +139,8 @@ func (c *Conn) releaseHeldMessages() {
 		return
 	}
 	for i := range held {
+		held[i].fault = c.heldFaults[ids[i]]
+		delete(c.heldFaults, ids[i])
 		c.storeReleased(&held[i])
 	}
 	c.conn.Publisher().EndBatch()
@@ -176,8 +182,10 @@ func (c *Conn) storeReleased(h *heldMessage) {
 		return
 	}
 	h.ack = c.newAck(0, 0)
-	a.storeCopies(p, &h.message, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
-	a.publishBirthCertificate(p, &h.message, h.ack)
+	if h.fault == nil { // otherwise publishWithFault stores the copies
+		a.storeCopies(p, &h.message, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
+		a.publishBirthCertificate(p, &h.message, h.ack)
+	}
 	h.ack.complete(p, nil)
 }
 
@@ -198,14 +206,17 @@ func (c *Conn) deliverReleased(h *heldMessage) {
 	if unmapped != nil {
 		m.Subject = unmapped
 	}
+	var e *packet.Error
 	if c.startTrace(m, &h.message, ack) == nil {
 		if m.Subject = h.subject; m.Trace != nil && unmapped != nil {
 			m.Trace.Mapping(string(m.Subject))
 		}
-		if c.correlateReply(m); p.PublishUncounted(m) {
+		if c.correlateReply(m); h.fault != nil {
+			e = c.publishWithFault(m, &h.message, ack, h.fault)
+		} else if p.PublishUncounted(m) {
 			ack.unwanted = string(m.Subject)
 		}
 	}
 	p.Pop()
-	ack.complete(p, nil)
+	ack.complete(p, e)
 }

@@ -230,9 +230,9 @@ func (r *record) deleteFilter(f filter) {
 }
 
 // setEntry sets an entry of a map that may be nil.
-func setEntry[V any](m *map[string]V, key string, value V) {
+func setEntry[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {
-		*m = make(map[string]V)
+		*m = make(map[K]V)
 	}
 	(*m)[key] = value
 }

@@ -16,19 +16,22 @@ import (
 // distribute stores the copies of a message and delivers it to the present subscribers. m and in describe the same
 // message. ack may be nil if the message needs no copy. Hot path.
 func (a *account) distribute(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
-	// Storing comes first, so that a concurrent SUBSCRIBE gets a retained message in one way or the other.
-	if ack == nil || m.IsTraceOnly() || !a.storeCopies(p, in, ack, "") {
+	if ack == nil || m.IsTraceOnly() {
 		p.Publish(m)
-	} else if p.PublishUncounted(m) {
+		return
+	}
+	// Storing comes first, so that a concurrent SUBSCRIBE gets a retained message in one way or the other.
+	a.storeCopies(p, in, ack, "")
+	if p.PublishUncounted(m) {
 		ack.unwanted = string(m.Subject)
 	}
 }
 
 // storeCopies sends a message to the streams of retained messages and of persistent sessions, as far as it belongs
-// there, and reports whether it sent anything. If msgID is not empty, the copy for sessions is stored only once.
-func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, msgID string) bool {
+// there. If msgID is not empty, the copy for sessions is stored only once.
+func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
 	if isInternal(m.subject) { // a mapping leads to $MQTT.pub, whose handler stores the message
-		return false
+		return
 	}
 	if !a.hasPersistence() {
 		if m.retain {
@@ -36,7 +39,7 @@ func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, ms
 				a.server.log.Warnf("MQTT in account %q: retained messages are delivered but not kept: that needs JetStream for the account", a.core.Name())
 			})
 		}
-		return false
+		return
 	}
 	if m.retain {
 		a.retain(p, m, ack)
@@ -54,7 +57,6 @@ func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, ms
 			ack.completeStore(p, err)
 		})
 	}
-	return m.retain || m.qos > 0
 }
 
 // retain replaces or removes the retained message of m's subject.

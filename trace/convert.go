@@ -75,5 +75,9 @@ func (e *event) toEvent(start time.Time) Event {
 // Memory returns the approximate number of bytes of memory that the recorder uses.
 func (r *Recorder) Memory() int {
 	const recorderBytes, eventBytes = 512, 256
-	return recorderBytes + len(r.headers.block) + len(r.ingress.Subject) + len(r.events)*eventBytes
+	n := recorderBytes + len(r.headers.block) + len(r.ingress.Subject) + len(r.events)*eventBytes
+	for i := range r.events {
+		n += r.events[i].mqtt.memory()
+	}
+	return n
 }

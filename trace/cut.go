@@ -23,7 +23,7 @@ const (
 // false. [T-59]
 func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, limit int) ([]byte, bool) {
 	limit = min(limit, maxMessageBytes)
-	cut := &Recorder{headers: r.headers, size: r.size, start: r.start, hops: r.hops, export: r.export}
+	cut := &Recorder{headers: r.headers, size: r.size, start: r.start, hops: r.hops, export: r.export, fault: r.fault}
 	var headers int
 	cut.headers.block, headers = truncateHeader(r.headers.block, limit/headerSpaceDivisor)
 	scratch := cut.Append(nil, s, seq, now)
@@ -36,7 +36,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(r.truncationRank(a), r.truncationRank(b)) })
 	kept, start := 0, r.start.Local()
 	for _, i := range order {
-		scratch = r.appendEvent(scratch[:0], &r.events[i], start)
+		scratch = r.appendEvent(scratch[:0], new(r.events[i].shortenMQTT()), start)
 		if space -= len(scratch) + len(","); space < 0 {
 			if r.truncationRank(i) == rankRequired {
 				return dst, false
@@ -47,7 +47,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	}
 	slices.Sort(order[:kept])
 	for _, i := range order[:kept] {
-		cut.events = append(cut.events, r.events[i])
+		cut.events = append(cut.events, r.events[i].shortenMQTT())
 	}
 
 	dst = cut.Append(dst, s, seq, now)

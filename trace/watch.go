@@ -65,13 +65,13 @@ func (r *Recorder) Requested() bool { return r != nil && r.watch != r }
 
 // Summary describes the outcome of a message on one server.
 type Summary struct {
-	// Receivers counts the subscriptions and streams that got the message, or would have if it is trace-only.
+	// Receivers counts the subscriptions, streams and MQTT stores that got the message, or would have if it is trace-only.
 	Receivers int
 	// Start, FirstDelivery and End are the times of the ingress, the first delivery and the last event.
 	Start, FirstDelivery, End time.Time
 	// Streams names the streams that have an event, whether or not they stored the message.
 	Streams []string
-	// StreamDrops holds the distinct values of Outcome.Drop.
+	// StreamDrops holds the distinct values of Outcome.Drop and MQTT.Drop.
 	StreamDrops []string
 }
 
@@ -98,5 +98,16 @@ func (r *Recorder) Summarize() Summary {
 		last = max(last, at)
 	}
 	s.End = r.start.Add(last)
+	if m := r.IngressMQTT(); m != nil {
+		if m.End.After(s.End) {
+			s.End = m.End
+		}
+		if s.Receivers += len(m.Stores()); s.Receivers > 0 && s.FirstDelivery.IsZero() {
+			s.FirstDelivery = s.End
+		}
+		if m.Drop != "" && !slices.Contains(s.StreamDrops, m.Drop) {
+			s.StreamDrops = append(s.StreamDrops, m.Drop)
+		}
+	}
 	return s
 }

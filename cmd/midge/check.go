@@ -25,8 +25,8 @@ func (p *program) checkCommand() *cobra.Command {
 		Short: "Explain the mistakes in a configuration file",
 		Long: `Explain the mistakes in a configuration file. Exit status 1 if a server would not
 start with the file, or would start with a warning. That includes a warning about an
-option that is not used, such as mqtt; a note about a tuning option without effect does
-not count.
+option that is not used, such as a resolver without an operator; a note about a tuning
+option without effect does not count.
 
 The check has three steps, and stops after a step that finds an error, so run it again
 after each correction. First it reports a syntax error. Next it reports all unknown

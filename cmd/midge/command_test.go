@@ -148,7 +148,7 @@ func TestDemo(t *testing.T) {
 	}
 	for _, want := range []string{
 		`Mapping subject:"orders.v2.new"`, `account:"BILLING"`, `stream:"INVOICES"`, `Client "audit"`, `queue:"packers"`,
-		"6 clients, ", "1 gateway, 1 leafnode, 1 stream",
+		`Client "label-printer"`, `mqtt:"3.1.1" topic:"orders/v2/new" qos:0`, "7 clients, ", "1 gateway, 1 leafnode, 1 stream",
 	} {
 		if !strings.Contains(p.out.String(), want) {
 			t.Errorf("no %s in\n%s", want, p.out.String())

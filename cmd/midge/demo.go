@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/server/otel"
 )
@@ -96,6 +97,7 @@ var (
 		{"EDGE", func(running map[string]*server.Server) string {
 			hub := strings.TrimPrefix(running["EAST-2"].PortsInfo(time.Minute).LeafNodes[0], "nats://")
 			return demoAccounts + fmt.Sprintf(`server_name: EDGE
+				mqtt { listen: "127.0.0.1:-1", persistence: false }
 				leafnodes { remotes: [ {url: "nats-leaf://shop:demo@%s", account: SHOP} ] }`, hub)
 		}},
 	}
@@ -128,6 +130,7 @@ type demoSystem struct {
 	servers    map[string]*server.Server
 	startOrder []*server.Server // the servers in the order they were started
 	clients    []*nats.Conn
+	goroutines group.Group // reads the messages of demoDevice
 }
 
 // demoFlags are the flags of midge demo.
@@ -147,7 +150,7 @@ func (p *program) demoCommand() *cobra.Command {
 		Long: `Start a small NATS system inside this process, on free ports of this machine, send
 one message through it, and show where it went: through a subject mapping, into a
 second account and its stream, over routes, a gateway and a leafnode, to wildcard
-subscribers and one member of a queue group.`,
+subscribers, one member of a queue group and an MQTT device.`,
 		Example: `  midge demo
   midge demo --html trace.html     # the same as a diagram
   midge demo --fault denied        # why does this message not arrive?
@@ -196,6 +199,9 @@ func (p *program) demo(d *demoFlags) error {
 	if err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
+	if err := s.connectDevice(); err != nil {
+		return fmt.Errorf("demo: MQTT device: %w", err)
+	}
 	var published time.Time
 	if d.opaque {
 		err = p.traceOpaqueDemo(f, s)
@@ -242,11 +248,11 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 		}
 		return p.trace(f, []string{fault.subject})
 	}
-	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", formatCount(len(s.startOrder), "server"), formatCount(len(s.clients), "receiver"))
+	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", formatCount(len(s.startOrder), "server"), formatCount(len(s.clients)+1, "receiver"))
 	for _, c := range demoClients {
 		fmt.Fprintf(p.stdout, "    %v\n", c)
 	}
-	fmt.Fprintln(p.stdout)
+	fmt.Fprintf(p.stdout, "    %v by MQTT\n\n", demoDevice)
 	return p.trace(f, demoMessage)
 }
 
@@ -401,6 +407,7 @@ func (s *demoSystem) stop() {
 	for i := len(s.startOrder) - 1; i >= 0; i-- {
 		s.startOrder[i].Shutdown()
 	}
+	s.goroutines.Wait()
 	if err := os.RemoveAll(s.dir); err != nil {
 		fmt.Fprintln(os.Stderr, "midge demo:", err)
 	}

@@ -28,7 +28,7 @@ type explainFlags struct {
 func (p *program) explainCommand() *cobra.Command {
 	f := &explainFlags{}
 	c := &cobra.Command{
-		Use:   "explain SUBJECT (--as USER | --account A)",
+		Use:   "explain (SUBJECT | --topic TOPIC) (--as USER | --account A)",
 		Short: "Show whether a message would be delivered, and which rule decides",
 		Long: `Show whether a message that a user publishes to SUBJECT would be delivered, and to
 whom, or which rule prevents it: a permission, a missing import, a mapping, a missing
@@ -36,12 +36,28 @@ subscription or a limit, with its place in the configuration.
 
 With -c it reads a configuration; nothing is started. Otherwise it asks a running
 midge, which also knows who subscribes; that needs a user of the system account.
-Nothing is published. Exit status 1 if the message would not be delivered.`,
+Nothing is published. Exit status 1 if the message would not be delivered.
+
+With --topic, the publisher is an MQTT client. The result also shows the topic's subject,
+whether the user may connect by MQTT, and whether the account keeps sessions.`,
 		Example: `  midge explain orders.new --as alice -c midge.conf
   midge explain orders.new --as alice --server nats://10.0.0.5:4222 --user sys --password secret
+  midge explain --topic home/kitchen/lamp --as device -c midge.conf
   midge explain orders.new --account SHOP -c midge.conf --json | jq .because`,
-		Args: requireOneArgument,
+		Args: func(c *cobra.Command, args []string) error {
+			if !c.Flags().Changed("topic") {
+				return requireOneArgument(c, args)
+			}
+			if len(args) > 0 {
+				return errSubjectAndTopic
+			}
+			return nil
+		},
 		RunE: func(c *cobra.Command, args []string) error {
+			args, err := prependTopicSubject(c, f.question.Topic, args)
+			if err != nil {
+				return err
+			}
 			f.question.Subject = args[0]
 			if f.question.User != "" && f.question.Account != "" {
 				return remedy.With(errors.New("--as and --account exclude each other"), "leave one of them out")
@@ -58,6 +74,7 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 	f.connect.register(c.Flags(), p.getenv)
 	c.Flags().StringVar(&f.question.User, "as", "", "`user` who publishes, by name or key")
 	c.Flags().StringVar(&f.question.Account, "account", "", "`account` that publishes, without permissions of a user")
+	c.Flags().StringVar(&f.question.Topic, "topic", "", "MQTT `topic` to publish on, instead of SUBJECT")
 	c.Flags().Int64Var(&f.question.Size, "size", 0, "`bytes` of the message, for limits")
 	c.Flags().StringVarP(&f.config, "config", "c", "", "configuration `file` to read, instead of asking a server")
 	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")

@@ -23,7 +23,8 @@ type traceFlags struct {
 	pages   pageFlags // --html and --svg
 	header  []string  // each in the form "key:value"
 	reply   string
-	deliver bool // deliver the message as well as tracing it
+	topic   string // the MQTT topic that takes the place of the subject
+	deliver bool   // deliver the message as well as tracing it
 	json    bool
 	mermaid bool
 	timeout time.Duration
@@ -34,7 +35,7 @@ type traceFlags struct {
 func (p *program) traceCommand() *cobra.Command {
 	f := &traceFlags{}
 	c := &cobra.Command{
-		Use:   "trace SUBJECT [PAYLOAD]",
+		Use:   "trace (SUBJECT | --topic TOPIC) [PAYLOAD]",
 		Short: "Show the path of a message through any NATS system",
 		Long: `Show which servers, accounts, streams and receivers a message on SUBJECT reaches,
 and how long each step takes.
@@ -42,29 +43,41 @@ and how long each step takes.
 Works with every NATS server from 2.11 on. The message is only traced: no client
 receives it and no stream stores it, unless --deliver is given. Other servers than
 midge execute requests to themselves, such as $JS.ACK, even then, so there such
-subjects are refused.`,
+subjects are refused.
+
+--topic converts an MQTT topic to its subject. The message is still that of a NATS
+client, so MQTT subscribers get it with QoS 0.`,
 		Example: `  midge trace orders.new
   midge trace orders.new '{"n":1}' --server nats://10.0.0.5:4222 --creds me.creds
   midge trace orders.new '{"n":1}' --deliver --header Nats-Msg-Id:42
   midge trace orders.new '{"n":1}' --deliver --follow 1m
   midge trace orders.new --html trace.html     # a page to look at, and to send to others
   midge trace orders.new --mermaid
+  midge trace --topic home/kitchen/lamp
   midge trace orders.new --json | jq '.messages[].server.name'`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) < 1 || len(args) > 2 {
+		Args: func(c *cobra.Command, args []string) error {
+			hasTopic := c.Flags().Changed("topic")
+			if hasTopic && len(args) > 1 {
+				return errSubjectAndTopic
+			}
+			if len(args) < 1 && !hasTopic || len(args) > 2 {
 				return remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
 					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'")
 			}
 			return nil
 		},
-		RunE: func(_ *cobra.Command, args []string) error {
-			_, err := p.trace(f, args)
+		RunE: func(c *cobra.Command, args []string) error {
+			args, err := prependTopicSubject(c, f.topic, args)
+			if err == nil {
+				_, err = p.trace(f, args)
+			}
 			return err
 		},
 	}
 	f.register(c.Flags(), p.getenv)
 	f.pages.register(c.Flags())
 	c.Flags().BoolVar(&f.deliver, "deliver", false, "deliver the message too, instead of only tracing it")
+	c.Flags().StringVar(&f.topic, "topic", "", "MQTT `topic` to publish on, instead of SUBJECT")
 	c.Flags().StringVar(&f.reply, "reply", "", "reply `subject` of the message")
 	c.Flags().BoolVar(&f.json, "json", false, "print the trace messages as the servers sent them")
 	c.Flags().BoolVar(&f.mermaid, "mermaid", false, "print a Mermaid diagram, to paste into a page or an issue")
@@ -183,6 +196,9 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, explainErr error) {
 	why, explainErr = f.fetchExplanation(r, s)
 	text := !f.json && !f.mermaid
+	if why == nil && text {
+		p.printTopicHint(f.topic, r.Subject, s.Collector.Root())
+	}
 	if why != nil && text {
 		fmt.Fprintln(p.stdout)
 		if _, err := why.WriteTo(p.stdout); err != nil {

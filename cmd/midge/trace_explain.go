@@ -27,6 +27,9 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	}
 	size := (&nats.Msg{Header: r.Header, Data: r.Payload}).Size()
 	ask := &explainFlags{forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.userName(), Size: int64(size)}}
+	if subject, err := explain.TopicSubject(f.topic); err == nil && subject == r.Subject { // r may be about the trace's inbox instead
+		ask.question.Topic = f.topic
+	}
 	fetch, account := ask.explainFromConfig, f.connect.jwtAccount
 	if s != nil {
 		account = cmp.Or(s.Collector.Root().Message.Ingress().Account, account)

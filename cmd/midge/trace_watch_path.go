@@ -72,6 +72,9 @@ func describeBranch(n *link.Node) string {
 		name += " [no trace]"
 	}
 	counts := make(map[string]int)
+	for _, store := range n.Message.Ingress().MQTT.Stores() {
+		counts[store]++
+	}
 	for i := range n.Message.Events {
 		e := &n.Message.Events[i]
 		if child := n.Child(e); child != nil && child.Via == e {

@@ -1,6 +1,10 @@
 package monitor
 
-import "github.com/midge-nats/midge/jetstream/api"
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace"
+)
 
 // Snapshot holds the monitoring pages as Go values, collected at one time, for conversion to other formats such as
 // Prometheus metrics.
@@ -16,6 +20,9 @@ type Snapshot struct {
 	Health   *HealthStatus
 
 	HealthStatus int // HTTP status code of /healthz
+
+	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener.
+	MQTTConns map[string]int
 }
 
 // SnapshotPages are the pages that a snapshot is made of.
@@ -43,5 +50,21 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 	s.Accstatz = m.Accstatz(nil, true)
 	s.Jsz = m.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true, Config: true})
 	s.Health, s.HealthStatus = m.Healthz(HealthzOptions{})
+	if s.Varz.MQTT.Port != 0 {
+		s.MQTTConns = m.countMQTTConns()
+	}
 	return s, nil
+}
+
+// countMQTTConns counts the authenticated MQTT connections by version. It does not use the list of /connz, which a
+// snapshot truncates.
+func (m *Monitor) countMQTTConns() map[string]int {
+	counts := map[string]int{"3.1": 0, "3.1.1": 0, "5": 0}
+	m.Broker.Conns(func(c *core.Conn) bool {
+		if peer := c.MQTT(); peer != nil && c.Grant() != nil {
+			counts[trace.MQTTVersionName(peer.Version())]++
+		}
+		return true
+	})
+	return counts
 }

@@ -157,7 +157,8 @@ func (f *Fault) validateAction() error {
 // compile translates a valid fault into its effect on a message.
 func (f *Fault) compile() core.Fault {
 	effect := core.Fault{
-		Name: describeFault(f.ID, f.Action), Delay: f.Delay, Duplicate: f.Action == Duplicate,
+		Name: describeFault(f.ID, f.Action), ID: f.ID, Action: string(f.Action),
+		LoseAck: f.Action == DropReply, Delay: f.Delay, Duplicate: f.Action == Duplicate,
 		NoResponders: f.Action == NoResponders, Disconnect: f.Action == Disconnect,
 		Drop: slices.Contains([]Action{Drop, NoResponders, Reject, Disconnect}, f.Action),
 	}

@@ -82,15 +82,23 @@ func (fs *Faults) reset() {
 	fs.list, fs.lastID = nil, 0
 }
 
+// candidate describes a message that a fault may hit.
+type candidate struct {
+	from       *core.Conn
+	subject    string // as published
+	wantsReply bool   // the publisher expects a response, or an MQTT acknowledgement
+	traceOnly  bool
+}
+
 // choose returns the fault that hits m, or nil if there is none. For a trace-only message, it returns the first fault
 // that could hit, and neither counts a hit nor draws a random number.
-func (fs *Faults) choose(c *core.Conn, m *core.Msg) *addedFault {
+func (fs *Faults) choose(m candidate) *addedFault {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, f := range fs.list {
 		switch {
-		case !f.matches(c, m):
-		case m.Trace.Only():
+		case !f.matches(m):
+		case m.traceOnly:
 			return f
 		case f.Probability == 0 || f.random.Float64() < f.Probability:
 			f.Hits++
@@ -100,11 +108,11 @@ func (fs *Faults) choose(c *core.Conn, m *core.Msg) *addedFault {
 	return nil
 }
 
-// matches reports whether the fault could hit m, which c has published.
-func (f *addedFault) matches(c *core.Conn, m *core.Msg) bool {
+// matches reports whether the fault could hit m.
+func (f *addedFault) matches(m candidate) bool {
 	return (f.Count == 0 || f.Hits < f.Count) &&
-		(f.Account == "" || f.Account == m.Account.Name()) &&
-		(f.Client == "" || f.Client == c.Name()) &&
-		(f.Action != DropReply || len(m.Reply) > 0) &&
-		subject.Matches(m.Trace.Subject(), f.Subject)
+		(f.Account == "" || f.Account == m.from.Account().Name()) &&
+		(f.Client == "" || f.Client == m.from.Name()) &&
+		(f.Action != DropReply || m.wantsReply) &&
+		subject.Matches(m.subject, f.Subject)
 }

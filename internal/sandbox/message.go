@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 	"unicode/utf8"
+
+	"github.com/midge-nats/midge/trace"
 )
 
 // The values of Message.Outcome.
@@ -41,6 +43,9 @@ type Message struct {
 	Outcome    string         `json:"outcome"`
 	Deliveries []Delivery     `json:"deliveries,omitempty"`
 	Streams    []StreamResult `json:"streams,omitempty"`
+	// MQTT is set for an MQTT publish whose outcome is known. It says whether the message was retained, or stored for a
+	// persistent session.
+	MQTT *trace.MQTT `json:"mqtt,omitempty"`
 	// Drops names the reasons for which the message or a copy of it was dropped, as in the drop ledger.
 	Drops []string `json:"drops,omitempty"`
 	// Fault and FaultID identify the injected fault that hit the message, if any.

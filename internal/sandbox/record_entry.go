@@ -58,6 +58,9 @@ func (e *entry) addReport(server string, h core.Handling) {
 	m := &e.msg
 	e.missingReports--
 	e.accepted = e.accepted || h.Accepted
+	if h.MQTT != nil {
+		m.MQTT, e.stored = h.MQTT, e.stored || len(h.MQTT.Stores()) > 0
+	}
 	for i := range h.Events {
 		ev := &h.Events[i]
 		if ev.Type == trace.EgressType {
@@ -117,6 +120,10 @@ func (e *entry) describe() Message {
 	m := e.msg
 	m.Data, m.Deliveries, m.Streams, m.Drops = bytes.Clone(m.Data), slices.Clone(m.Deliveries), slices.Clone(m.Streams), slices.Clone(m.Drops)
 	m.Headers, m.Outcome = parseHeaders(e.header), e.outcome()
+	if m.MQTT != nil {
+		m.MQTT = new(*m.MQTT)
+		m.MQTT.Drop, m.MQTT.End = "", time.Time{} // only for watches
+	}
 	var reasons []string
 	if m.Fault != "" {
 		reasons = append(reasons, describeFault(m.FaultID, m.Fault))

@@ -115,15 +115,30 @@ func (h brokerHooks) Report(id uint64, handling core.Handling) {
 
 // ChooseFault implements core.Sandbox.
 func (h brokerHooks) ChooseFault(id uint64, c *core.Conn, m *core.Msg) *core.Fault {
-	f := h.Faults.choose(c, m)
+	f := h.Faults.choose(candidate{from: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
 	if id != 0 && len(m.Reply) > 0 {
 		h.Faults.lostReplies.noteRequest(c, m, f != nil && f.Action == DropReply)
 	}
 	if f == nil {
 		return nil
 	}
-	h.Record.update(id, func(e *entry) { e.msg.Fault, e.msg.FaultID, e.sentAt = f.Action, f.ID, e.sentAt.Add(f.Delay) })
 	return &f.effect
+}
+
+// ChooseMQTTFault implements core.Sandbox.
+func (h brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool) *core.Fault {
+	if c.Name() == ControlClient {
+		return nil
+	}
+	if f := h.Faults.choose(candidate{from: c, subject: subject, wantsReply: hasAck}); f != nil {
+		return &f.effect
+	}
+	return nil
+}
+
+// RecordFault implements core.Sandbox.
+func (h brokerHooks) RecordFault(id uint64, f *core.Fault) {
+	h.Record.update(id, func(e *entry) { e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay) })
 }
 
 // LosesReply implements core.Sandbox.

@@ -101,7 +101,7 @@ func checkDemo(t *testing.T, b *browser) {
 		b.await(v.shows)
 		if v.name == "explain" {
 			b.fill("#where", "subject", "orders.new", "user", "shop", "password", "demo")
-			if got := b.explain(); !strings.HasPrefix(got, "Would be delivered to 6 clients and 1 stream.") {
+			if got := b.explain(); !strings.HasPrefix(got, "Would be delivered to 7 clients and 1 stream.") {
 				t.Errorf("a message of the shop: %s", got)
 			}
 		}

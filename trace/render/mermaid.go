@@ -30,7 +30,7 @@ func Mermaid(w io.Writer, root *link.Node) error {
 	c.WriteString("flowchart LR\n")
 	in := root.Message.Ingress()
 	publisher := c.writeShape("([%s])", connLabel(in.Name, "client", in.CID))
-	c.writeEdge(publisher, c.writeServer(root), "-->", in.Subject)
+	c.writeEdge(publisher, c.writeServer(root), "-->", in.Subject+mqttLabel(in.MQTT))
 	_, err := io.WriteString(w, c.String())
 	return err
 }
@@ -68,6 +68,9 @@ func (c *chart) writeServer(n *link.Node) string {
 	}
 	if ending, api := n.Ending(); ending == link.AtAPI {
 		c.writeEdge(me, c.writeShape("([%s])", api), "-->", "")
+	}
+	for _, store := range m.Ingress().MQTT.Stores() {
+		c.writeEdge(me, c.writeShape("[(%s)]", store), "-->", "")
 	}
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -124,7 +127,7 @@ func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
 		if e.Queue != "" {
 			text += " queue " + e.Queue
 		}
-		c.writeLink(me, to, arrow, text, e.Error)
+		c.writeLink(me, to, arrow, text+mqttLabel(e.MQTT), e.Error)
 		return
 	}
 	text := e.Kind.String()
@@ -152,6 +155,14 @@ func (c *chart) writeLink(from, to, arrow, text, failure string) {
 	default:
 		fmt.Fprintf(c, "    %s "+failedEdgeFormat+" %s\n", from, `"`+escapeLabel(failure)+`"`, to)
 	}
+}
+
+// mqttLabel returns the text that is added to the arrow from or to an MQTT client, or "" if m is nil.
+func mqttLabel(m *trace.MQTT) string {
+	if m == nil {
+		return ""
+	}
+	return fmt.Sprintf(" (MQTT topic %s, QoS %d)", m.Topic, m.QoS)
 }
 
 // connLabel returns the label of a connection: its name, or its kind and id if it has no name.

@@ -17,6 +17,7 @@ type treeTotals struct {
 	domains       int                // number of opaque domains with receivers inside
 	errorCount    int                // number of failed egresses and JetStream events
 	streams       []string           // streams that received the message, each as "<stream>" on "<server>"
+	mqttStores    []string           // names of the MQTT stores that took the message
 	missing       []string           // names of the servers whose trace message did not arrive
 	truncations   []string           // notes on events and headers omitted from truncated trace messages
 	links         []linkTiming
@@ -43,6 +44,7 @@ func computeTotals(root *link.Node) treeTotals {
 		if omitted := n.Message.OmittedHeaders; omitted > 0 {
 			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "header", "headers"))
 		}
+		t.mqttStores = append(t.mqttStores, n.Message.Ingress().MQTT.Stores()...)
 		for i := range n.Message.Events {
 			t.add(n, &n.Message.Events[i], name)
 		}
@@ -146,6 +148,7 @@ func (t *treeTotals) formatEgressCounts() string {
 	if n := len(t.streams); n > 0 {
 		list = append(list, plural(n, "stream", "streams"))
 	}
+	list = append(list, t.mqttStores...)
 	if t.domains > 0 {
 		list = append(list, "receivers in "+plural(t.domains, "opaque domain", "opaque domains"))
 	}

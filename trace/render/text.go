@@ -99,6 +99,9 @@ func (p *textWriter) writeNode(n *link.Node, depth int) {
 			}
 		}
 	}
+	for _, store := range n.Message.Ingress().MQTT.Stores() {
+		p.WriteString(strings.Repeat("    ", depth) + "--J " + store + "\n")
+	}
 	p.writeEnding(n, depth)
 }
 
@@ -114,6 +117,7 @@ func (p *textWriter) writeIngress(n *link.Node, depth int) {
 	}
 	p.writeField("server", link.ShortName(srv.Name))
 	p.writeField("version", srv.Version)
+	p.writeMQTT(in.MQTT)
 	p.writeField("fault", in.Fault)
 	p.WriteByte('\n')
 	if in.Error != "" {
@@ -212,10 +216,24 @@ func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
 	p.writeField("subject", e.Subscription)
 	p.writeField("queue", e.Queue)
 	p.writeField("account", e.Account)
+	p.writeMQTT(e.MQTT)
 	p.writeField(severity, e.Error)
 	p.WriteByte('\n')
 	if child != nil {
 		p.writeNode(child, depth+1)
+	}
+}
+
+// writeMQTT writes the fields of an MQTT client's ingress or egress. m may be nil.
+func (p *textWriter) writeMQTT(m *trace.MQTT) {
+	if m == nil {
+		return
+	}
+	p.writeField("mqtt", trace.MQTTVersionName(m.Version))
+	p.writeField("topic", m.Topic)
+	p.WriteString(" qos:" + strconv.Itoa(m.QoS))
+	if m.Retain {
+		p.WriteString(" retain:true")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 // Question describes the hypothetical message whose delivery is to be explained.
 type Question struct {
 	Subject string `json:"subject"`
+	Topic   string `json:"topic,omitempty"`   // if set, an MQTT client publishes the message, and Subject is derived from it
 	User    string `json:"user,omitempty"`    // publisher's name or nkey; that user's permissions apply
 	Account string `json:"account,omitempty"` // alternative to User; no publish permissions apply
 	Size    int64  `json:"size,omitempty"`    // bytes of header and payload
@@ -64,6 +65,8 @@ type Receiver struct {
 
 	User   string `json:"-"`                // user name, if the receiver is a client
 	Stream string `json:"stream,omitempty"` // stream name, if the receiver is a stream
+
+	MQTT *MQTTReceiver `json:"mqtt,omitempty"` // set if the receiver is an MQTT client
 }
 
 // Answer says whether and to whom the message is delivered, and why.
@@ -95,6 +98,11 @@ type Interest interface {
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
 type Model struct {
+	// FindMQTTSessions returns the persistent sessions in the account of q whose filters match any of the subjects. It
+	// may return nil if q has no topic. The field is nil if there is no running server.
+	FindMQTTSessions func(q Question, subjects []string) *MQTTSessions
+
+	options    *conf.Options
 	accounts   map[string]*conf.Account
 	users      map[string]*user
 	maxPayload int64
@@ -106,9 +114,11 @@ type Model struct {
 
 // user is a configured user.
 type user struct {
-	name, account string
-	permissions   *conf.Permissions
-	pos           conf.Pos
+	name, account   string
+	permissions     *conf.Permissions
+	pos             conf.Pos
+	connectionTypes []string
+	isNkey          bool
 }
 
 // New returns a Model for the configuration o. The running and interest arguments provide the accounts and
@@ -117,7 +127,7 @@ func New(o *conf.Options, running []*conf.Account, interest Interest) *Model {
 	w := &Model{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
 		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, msgTrace: o.MsgTrace, interest: interest,
-		jetStream: o.JetStream,
+		jetStream: o.JetStream, options: o,
 	}
 	w.accounts[conf.GlobalAccount] = &conf.Account{Name: conf.GlobalAccount, Mappings: o.Mappings}
 	for _, a := range o.Accounts {
@@ -137,19 +147,27 @@ func New(o *conf.Options, running []*conf.Account, interest Interest) *Model {
 		return a.Name
 	}
 	for _, u := range o.Users {
-		w.users[u.Username] = &user{u.Username, nameOf(u.Account), u.Permissions, u.Pos}
+		w.users[u.Username] = &user{u.Username, nameOf(u.Account), u.Permissions, u.Pos, u.AllowedConnectionTypes, false}
 	}
 	for _, u := range o.Nkeys {
-		w.users[u.Nkey] = &user{u.Nkey, nameOf(u.Account), u.Permissions, u.Pos}
+		w.users[u.Nkey] = &user{u.Nkey, nameOf(u.Account), u.Permissions, u.Pos, u.AllowedConnectionTypes, true}
 	}
-	if o.Username != "" {
-		w.users[o.Username] = &user{name: o.Username, account: conf.GlobalAccount}
+	for _, name := range []string{o.Username, o.MQTT.Username} {
+		if name != "" {
+			w.users[name] = &user{name: name, account: conf.GlobalAccount}
+		}
 	}
 	return w
 }
 
 // Ask explains what happens to the message that q describes. It returns an error if q is invalid.
 func (w *Model) Ask(q Question) (*Answer, error) {
+	if q.Topic != "" {
+		var err error
+		if q.Subject, err = TopicSubject(q.Topic); err != nil {
+			return nil, err
+		}
+	}
 	if !subject.ValidLiteral(q.Subject) {
 		return nil, fmt.Errorf("%q is not a subject to publish to", q.Subject)
 	}
@@ -159,8 +177,12 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	}
 	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}, fromConfig: w.interest == nil}}
 	acc := w.accounts[q.Account]
+	if !k.admitTopic() {
+		return k.result, nil
+	}
 	if k.withinLimits(acc) {
 		k.enterAccount(acc, q.Subject, nil)
+		k.addMQTTSessions(acc)
 		k.setVerdict(acc)
 		k.addJetStreamSteps()
 	}
@@ -168,6 +190,9 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	// The subject may be a typo, so suggest similar subjects.
 	case ByPermission, ByImport, ByInterest:
 		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
+	}
+	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && k.result.Rule == ByInterest {
+		k.result.Notes = append(k.result.Notes, Step{Text: hint})
 	}
 	k.result.Notes = append(k.result.Notes, w.traceViewNotes(acc, q.User)...)
 	return k.result, nil

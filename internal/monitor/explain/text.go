@@ -43,7 +43,11 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 		fmt.Fprintf(&b, "  %s\n", head)
 	}
 	for _, r := range a.Receivers {
-		fmt.Fprintf(&b, "    %s of account %s, %s", r.Who, r.Account, r.Subject)
+		subscription := r.Subject
+		if r.MQTT != nil {
+			subscription = fmt.Sprintf("filter %q with QoS %d", r.MQTT.Filter, r.MQTT.QoS)
+		}
+		fmt.Fprintf(&b, "    %s of account %s, %s", r.Who, r.Account, subscription)
 		if r.Queue != "" {
 			fmt.Fprintf(&b, " in queue group %s", r.Queue)
 		}

@@ -19,7 +19,8 @@ type deliveryWalk struct {
 	publishDenial     *Step // set if the user may not publish to the mapped subject
 	publishPermitted  bool  // publishing was permitted for at least one subject
 
-	stream string // name of the stream that listens on the subject, if any
+	stream      string   // name of the stream that listens on the subject, if any
+	ownSubjects []string // the permitted subjects of the message in the publisher's account, after mapping
 }
 
 // maxImportChain is the maximum length of a chain of service imports. The server has the same limit.
@@ -184,6 +185,9 @@ func (k *deliveryWalk) localDestinations(dests []conf.MapDest) (list []conf.MapD
 // deliverIn finds the receivers of the message in one account, and follows the account's service imports.
 func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*conf.Import) {
 	k.result.Subjects = append(k.result.Subjects, subj)
+	if len(importChain) == 0 {
+		k.ownSubjects = append(k.ownSubjects, subj)
+	}
 	for _, im := range acc.Imports {
 		if im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
 			k.followServiceImport(acc, im, subj, importChain)
@@ -257,7 +261,7 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 
 // addPotentialReceivers records as a receiver every user of the account who may subscribe to subj.
 func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
-	if account == conf.GlobalAccount && len(k.model.users) == 0 {
+	if account == conf.GlobalAccount && !k.model.hasNATSUsers() {
 		k.result.Receivers = append(k.result.Receivers, Receiver{Account: account, Subject: subj, Who: "any client"})
 	}
 	for _, u := range k.model.accountUsers(account) {
@@ -269,10 +273,10 @@ func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 
 // addRefusalRule adds detail for a receiver that may not receive the message. It appends the subscribe permission that
 // forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
-// r.Refused is empty.
+// no permission forbids the delivery.
 func (w *Model) addRefusalRule(r *Receiver, subj string) {
 	u := w.users[r.User]
-	if r.Refused == "" || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
+	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
 		return
 	}
 	p := u.permissions.Subscribe
@@ -288,6 +292,11 @@ func (w *Model) addRefusalRule(r *Receiver, subj string) {
 		r.Refused += ": only " + quoteSubjects(p.Allow)
 		r.At = firstValidPos(p.AllowPos, u.pos).String()
 	}
+}
+
+// hasNATSUsers reports whether any user is configured outside the mqtt block.
+func (w *Model) hasNATSUsers() bool {
+	return len(w.options.Users)+len(w.options.Nkeys) > 0 || w.options.Username != ""
 }
 
 // accountUsers returns the users of an account, sorted by name.
@@ -338,9 +347,9 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.discardingMapping
 	case len(a.Receivers) == 1:
 		r := &a.Receivers[0]
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
+		a.Verdict, a.Rule, a.Because = NotDelivered, refusalRule(a.Receivers), &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
 	case len(a.Receivers) > 0:
-		k.refuse(ByPermission, conf.Pos{}, "nobody who subscribes may receive it")
+		k.refuse(refusalRule(a.Receivers), conf.Pos{}, "nobody who subscribes may receive it")
 	case k.stream != "":
 		k.refuse(ByLeader, conf.Pos{}, "stream %q has its subject, but no leader", k.stream)
 	case len(missing) > 0:

@@ -83,6 +83,13 @@ func (s *sink) emitConnz(z *monitor.Connz) {
 	s.gauge("gnatsd_connz_stalls", stalls)
 }
 
+// emitMQTTConns emits the number of MQTT connections of each version.
+func (s *sink) emitMQTTConns(counts map[string]int) {
+	for version, n := range counts {
+		s.gauge("midge_mqtt_connections", float64(n), label{"version", version})
+	}
+}
+
 func (s *sink) emitSubsz(z *monitor.Subsz) {
 	s.gauge("gnatsd_subsz_num_subscriptions", float64(z.NumSubs))
 	s.gauge("gnatsd_subsz_num_cache", float64(z.NumCache))

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -9,6 +10,36 @@ import (
 	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
+// maxConcurrentExplains limits the EXPLAIN requests that may be reading MQTT sessions at the same time.
+const maxConcurrentExplains = 16
+
+// serveExplain handles an EXPLAIN request. Reading MQTT sessions waits for JetStream, so a server with MQTT responds from
+// another goroutine.
+func (s *System) serveExplain(r *request) (any, error) {
+	q, err := decodeOptions[explain.Question](r)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.monitor.Options().MQTT.Port == 0:
+		return s.Explain(q)
+	case s.numExplaining.Load() >= maxConcurrentExplains:
+		return nil, errors.New("too many explanations are in progress; try again in a moment")
+	}
+	s.numExplaining.Add(1)
+	s.broker.Go("explain", func() {
+		defer s.numExplaining.Add(-1)
+		var answer *explain.Answer
+		var err error
+		if failed := s.broker.NewPublisher(core.KindSystem).Guard("system request", r.subject, func() { answer, err = s.Explain(q) }); failed != nil {
+			err = failed
+		}
+		s.jobs.Push(func(p *core.Publisher) {
+			s.sendResponse(p, r, false, func(*request) (any, error) { return answer, err })
+		})
+	})
+	return nil, errNoResponse
+}
+
 // Explain reports whether and to whom this server would deliver the message that q describes.
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	o := s.monitor.Options()
@@ -16,7 +47,9 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	for acc := range s.broker.Accounts() {
 		running = append(running, toConfAccount(acc))
 	}
-	return explain.New(o, running, brokerInterest{s.broker}).Ask(q)
+	model := explain.New(o, running, brokerInterest{s.broker})
+	model.FindMQTTSessions = s.server.FindMQTTSessions
+	return model.Ask(q)
 }
 
 // toConfAccount converts the trace view, limits, mappings, service exports and service imports of a running account to
@@ -91,6 +124,13 @@ func describeReceiver(sub *core.Subscription, subject string) explain.Receiver {
 	r.Who = fmt.Sprintf("%s %d", c.Kind(), c.ID())
 	if name := c.Name(); name != "" {
 		r.Who += fmt.Sprintf(" %q", name)
+	}
+	if peer := c.MQTT(); peer != nil {
+		r.Who, r.MQTT = fmt.Sprintf("MQTT client %.256q", c.Name()), &explain.MQTTReceiver{ClientID: c.Name()}
+		r.MQTT.Filter, r.MQTT.QoS = peer.DescribeSubscription(sub)
+		if !sub.IsImported() { // an import may change the subject
+			r.Refused = explain.MQTTRefusal(sub.Subject(), subject)
+		}
 	}
 	g := c.Grant()
 	if g == nil || !c.Kind().IsClient() {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
@@ -222,7 +221,7 @@ func (s *System) pageHandlers() map[string]handler {
 		"EXPVARZ":   withOptions(func(struct{}) (any, error) { return expvars(), nil }),
 		"PROFILEZ":  s.profilez,
 		"ACCOUNTZ":  withOptions(func(o struct{ Account string }) (any, error) { return m.Accountz(o.Account) }),
-		"EXPLAIN":   withOptions(func(q explain.Question) (any, error) { return s.Explain(q) }),
+		"EXPLAIN":   s.serveExplain,
 		"HEALTHZ": withOptions(func(o monitor.HealthzOptions) (any, error) {
 			h, code := m.Healthz(o)
 			h.StatusCode = code

@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 )
@@ -28,6 +29,8 @@ type Server interface {
 	// announcement that it does. c is nil if that server serves no streams, has left the system, or cannot be reached
 	// by this server's API requests.
 	ServerSeen(name, domain string, c *api.Claim)
+	// FindMQTTSessions is explain.Model.FindMQTTSessions. It may block.
+	FindMQTTSessions(q explain.Question, subjects []string) *explain.MQTTSessions
 }
 
 // System publishes a server's system events and serves its system requests.
@@ -50,6 +53,7 @@ type System struct {
 	remoteConns       remoteConnTracker // accounts' connection counts on other servers
 	subscriberCounts  pendingCounts     // subscriber count requests that wait for other servers' responses
 	numSurveys        atomic.Uint64     // number of calls to NewSurvey; gives each Survey its own inbox
+	numExplaining     atomic.Int32      // EXPLAIN requests that are in progress on other goroutines
 	leases            watchLeases       // the watches that clients have started
 
 	mu   sync.Mutex // guards the field below

@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
@@ -78,6 +79,9 @@ func (b *bench) Claim() *api.Claim { return b.claim.Load() }
 func (b *bench) ServerSeen(name, domain string, c *api.Claim) {
 	b.serverSeenCalls <- serverSeenCall{name, domain, c}
 }
+
+// FindMQTTSessions implements system.Server.
+func (*bench) FindMQTTSessions(explain.Question, []string) *explain.MQTTSessions { return nil }
 
 // serverSeenCall holds the arguments of one call to ServerSeen.
 type serverSeenCall struct {

@@ -93,6 +93,7 @@ func (k *Maker) addReceiver(a *attributes, e *trace.Event) string {
 		a.addString(accountKey, e.Account)
 		a.addString(clientIDKey, strconv.FormatUint(e.CID, 10))
 		a.addString(groupKey, e.Queue)
+		k.addMQTT(a, e.MQTT)
 	} else {
 		name = "forward"
 		a.addString(linkKey, e.Kind.String())

@@ -35,6 +35,8 @@ var faultRules = []faultRule{
 	{trace.EgressType, []string{trace.NotDeliveredNoSupport, trace.NotDeliveredWouldExecute}, fault{kind: "no_trace_support"}},
 	{trace.EgressType, []string{"Message delivered but remote does not", trace.DeliveredUntraced}, fault{}},
 	{trace.EgressType, []string{trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine}, fault{kind: "limit_exceeded"}},
+	{trace.EgressType, []string{trace.NotDeliveredMQTTTopic}, fault{kind: "mqtt_topic"}},
+	{trace.EgressType, []string{trace.NotDeliveredMQTTPacketSize}, fault{kind: "mqtt_packet_size"}},
 	{trace.JetStreamType, []string{"duplicate"}, fault{isDuplicate: true}},
 	{trace.JetStreamType, []string{"mismatch", "expected"}, fault{kind: "expectation_failed", isFailure: true}},
 	{trace.JetStreamType, []string{"exceed", "maximum", "insufficient"}, fault{kind: "limit_exceeded", isFailure: true}},

@@ -141,6 +141,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	a.addString(accountKey, in.Account)
 	a.addString(ingressKey, in.Kind.String())
 	k.addSender(&a, in)
+	k.addMQTT(&a, in.MQTT)
 	counted := countEgresses(m)
 	a.addInt(deliveriesKey, counted.deliveries)
 	a.addInt(forwardsKey, counted.forwards)
@@ -234,10 +235,11 @@ func isTraceOnly(m *trace.Message) bool {
 // to.
 type egressCounts struct {
 	deliveries, forwards int64
-	hasInterest          bool // some subscriber, stream or service import matched the message
+	hasInterest          bool // some subscriber, stream, MQTT store or service import matched the message
 }
 
 func countEgresses(m *trace.Message) (c egressCounts) {
+	c.hasInterest = len(m.Ingress().MQTT.Stores()) > 0
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch e.Type {

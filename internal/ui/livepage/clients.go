@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/trace"
 )
 
 // ClientView is one client connection.
@@ -17,7 +18,7 @@ type ClientView struct {
 	Account       string  `json:"account"`
 	User          string  `json:"user"`
 	IP            string  `json:"ip"`
-	Library       string  `json:"library"` // language and version
+	Library       string  `json:"library"` // language and version, or the version of MQTT
 	Subscriptions int     `json:"subscriptions"`
 	In            float64 `json:"in"`      // messages per second from the client, or -1 if unknown
 	Out           float64 `json:"out"`     // messages per second to the client, or -1 if unknown
@@ -57,10 +58,13 @@ func clientsOf(all []*server) []ClientView {
 
 func (c *conn) view(s *server) ClientView {
 	v := ClientView{
-		Server: serverName(s.Name), ID: c.ID, Name: tracepage.Clean(cmp.Or(c.Name, fmt.Sprintf("client %d", c.ID))),
+		Server: serverName(s.Name), ID: c.ID, Name: tracepage.Clean(cmp.Or(c.MQTTClient, c.Name, fmt.Sprintf("client %d", c.ID))),
 		Account: tracepage.Clean(cmp.Or(c.AccountName, c.Account)), IP: tracepage.Clean(c.IP),
 		Library: tracepage.Clean(strings.TrimSpace(c.Lang + " " + c.Version)), Subscriptions: c.Subscriptions,
 		In: unknown, Out: unknown, RTT: milliseconds(c.RTT), Pending: c.Pending, Behind: c.Pending > toleratedPendingBytes,
+	}
+	if c.MQTTClient != "" {
+		v.Library = strings.TrimSpace("MQTT " + trace.MQTTVersionName(c.MQTTVersion))
 	}
 	// Show the user only if the server is midge, because other servers may report a client's secret token as its user
 	// name. A response to DROPZ identifies the server as midge.

@@ -119,6 +119,8 @@ type conn struct {
 	Account       string `json:"account"`
 	AccountName   string `json:"name_tag"` // in operator mode, where Account is a public key
 	User          string `json:"authorized_user"`
+	MQTTClient    string `json:"mqtt_client"`
+	MQTTVersion   int    `json:"mqtt_version"` // only midge reports it
 	Lang          string `json:"lang"`
 	Version       string `json:"version"`
 	Subscriptions int    `json:"subscriptions"`

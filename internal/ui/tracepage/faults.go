@@ -30,6 +30,8 @@ var faults = map[string]deliveryFailure{
 	trace.NotDeliveredWouldExecute:          {"", "would execute", "it might execute the request, which was only to be traced"},
 	trace.NotDeliveredTooLarge:              {"", "too large", "the message is larger than its max_payload"},
 	trace.NotDeliveredControlLine:           {"", "too long", "subject, reply and queue groups do not fit into its control line"},
+	trace.NotDeliveredMQTTTopic:             {"", "invalid topic", "the subject cannot be converted to a valid MQTT topic"},
+	trace.NotDeliveredMQTTPacketSize:        {"", "too large", "the message exceeds the Maximum Packet Size that this MQTT client has set"},
 	"maximum messages exceeded":             {"", "full", "it has as many messages as its max_msgs allows"},
 	"maximum bytes exceeded":                {"", "full", "the message does not fit into its max_bytes"},
 	"maximum messages per subject exceeded": {"", "full", "it has as many messages of this subject as its max_msgs_per_subject allows"},

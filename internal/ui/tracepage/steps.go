@@ -52,6 +52,7 @@ type step struct {
 	Bars    []bar
 
 	endsUnseen         bool // the trace ends here without showing whether anybody got the message
+	isMQTTStore        bool // the stream is one of the MQTT stores, which Label names
 	noInterest         bool // a stream did not store the message because no consumer wants it
 	storeResultPending bool // the trace was sent before the stream had decided whether to store the message
 }
@@ -124,6 +125,7 @@ func (w *waterfall) addEvents(i int) {
 		s.Bars = []bar{w.bar(s.iconClass(), from, at)}
 		w.steps = append(w.steps, s)
 	}
+	w.addMQTTStores(i)
 	w.addEnding(i)
 }
 
@@ -184,6 +186,7 @@ func (w *waterfall) addArrival(i int) {
 	case v.node.Missing:
 		s.Phrase = append(s.Phrase, phrasePart{Text: "(no trace came from it)"})
 	default:
+		s.Phrase = append(s.Phrase, mqttPhrase(v.node.Message.Ingress().MQTT)...)
 		if s.Fault = deliveryFailureOf(v.node.Message.Ingress()); s.Fault != nil {
 			s.Phrase = append(s.Phrase, phrasePart{Text: "refused the message"})
 		}
@@ -293,4 +296,5 @@ func (w *waterfall) describeDelivery(s *step, e *trace.Event) {
 		s.Icon = "queue"
 	}
 	s.Phrase = makePhrase(verb, name, "in queue group", e.Queue, "in account", e.Account, "by subscription", e.Subscription)
+	s.Phrase = append(s.Phrase, mqttPhrase(e.MQTT)...)
 }

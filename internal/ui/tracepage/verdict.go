@@ -32,12 +32,12 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 			lost++
 		case s.Icon == "client" || s.Icon == "queue":
 			clients++
+		case s.isMQTTStore || s.Icon == "api":
+			others = append(others, "the "+s.Label)
 		case s.Icon == "stream" && !s.noInterest && !s.storeResultPending:
 			streams++
 		case s.Icon == "inside":
 			others = append(others, "receivers inside "+Clean(w.visits[s.Visit].server()))
-		case s.Icon == "api":
-			others = append(others, "the "+s.Label)
 		}
 	}
 	if clients+streams+len(others) == 0 {

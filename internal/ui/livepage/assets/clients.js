@@ -29,7 +29,7 @@ export const clients = {
   history: () => "system",
   render(context) {
     const { system, query } = context, all = system.clients;
-    const shown = all.filter(c => contains(query.get("q"), c.name, c.user, c.ip) && allows(query.get("account"), c.account) && allows(query.get("server"), c.server));
+    const shown = all.filter(c => contains(query.get("q"), c.name, c.user, c.ip, c.library) && allows(query.get("account"), c.account) && allows(query.get("server"), c.server));
     const connected = system.servers.reduce((n, s) => n + (s.silent ? 0 : s.clients), 0);
     return [
       heading("Clients", "Those that read too slowly come first.", filters(search("q", "Name, user or address"),

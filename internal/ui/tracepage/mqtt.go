@@ -1,0 +1,29 @@
+package tracepage
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// mqttPhrase describes how an MQTT client sent or received the message. It returns nil if m is nil.
+func mqttPhrase(m *trace.MQTT) []phrasePart {
+	if m == nil {
+		return nil
+	}
+	protocol, flags := strings.TrimSpace("MQTT "+trace.MQTTVersionName(m.Version)), fmt.Sprintf("with QoS %d", m.QoS)
+	if m.Retain {
+		flags += " and RETAIN"
+	}
+	return append(makePhrase("over "+protocol), makePhrase("on topic", m.Topic, flags)...)
+}
+
+// addMQTTStores adds a step for each MQTT store that took the message at the ith server. The trace has no time for these
+// steps.
+func (w *waterfall) addMQTTStores(i int) {
+	v := &w.visits[i]
+	for _, store := range v.node.Message.Ingress().MQTT.Stores() {
+		w.steps = append(w.steps, step{Visit: i, Depth: v.depth + 1, Icon: "stream", Label: store, Phrase: makePhrase("written to the " + store), isMQTTStore: true})
+	}
+}

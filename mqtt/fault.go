@@ -1,0 +1,104 @@
+package mqtt
+
+// This file applies the injected faults of a test server to a client's publishes. Core cannot do that alone, because a
+// fault also affects the stored copies and the acknowledgement. See docs/reference/fault-injection.md.
+
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+)
+
+// chooseFault returns the fault that hits m, or nil. in.subject must be the subject before any mapping.
+func (c *Conn) chooseFault(m *core.Msg, in *message) *core.Fault {
+	sandbox := c.server.deps.Broker.Sandbox()
+	// Core shows faults in trace-only messages. A will is exempt, so that the fault "disconnect" triggers it.
+	if sandbox == nil || m.IsTraceOnly() || c.isClosing() {
+		return nil
+	}
+	return sandbox.ChooseMQTTFault(c.conn, string(in.subject), in.qos > 0)
+}
+
+// publishWithFault is publishAdmitted for a message that f has hit. It returns the error with which the caller completes
+// ack. ack may be nil.
+func (c *Conn) publishWithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) *packet.Error {
+	p := c.conn.Publisher()
+	p.RecordFault(m, f)
+	if ack == nil {
+		ack = c.newAck(0, 0)
+		defer ack.complete(p, nil)
+	}
+	switch {
+	case f.Drop, f.Delay > 0:
+		if ack.trace != nil { // ack will not learn the outcome
+			p.FinishTrace(ack.trace)
+			ack.trace = nil
+		}
+		if !f.Drop && c.delayPublish(m, in, ack, f) {
+			return nil
+		}
+		return c.discardPublish(m, ack, f)
+	case f.LoseAck:
+		ack.kind = 0
+	case f.Duplicate:
+		silent := &pendingAck{account: c.account}
+		silent.remaining.Store(1)
+		c.account.publishAdmitted(p, m, in, silent)
+		silent.complete(p, nil)
+	}
+	c.account.publishAdmitted(p, m, in, ack)
+	return nil
+}
+
+// discardPublish drops m because of f, and returns the error that its acknowledgement reports, if any.
+func (c *Conn) discardPublish(m *core.Msg, ack *pendingAck, f *core.Fault) *packet.Error {
+	c.conn.Publisher().DropForFault(m, &core.Fault{Disconnect: f.Disconnect})
+	switch {
+	case f.NoResponders: // MQTT acknowledges a message that has no subscriber
+		return nil
+	case f.Response != nil:
+		_, err := parseResponse(f.Response)
+		return toPacketError(err)
+	case ack.kind == packet.PUBREC: // a retransmission must count as a new message
+		c.mu.Lock()
+		delete(c.acks.unreleased, ack.id)
+		c.mu.Unlock()
+	}
+	ack.kind = 0
+	return nil
+}
+
+// delayPublish stores, delivers and acknowledges m after the delay of f. It returns false if the server cannot keep m. The
+// acknowledgement joins the queue only then, so that it holds up neither later publishes nor the end of the connection.
+func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
+	kind, id, qos, retain := ack.kind, ack.id, in.qos, in.retain
+	kept := c.server.deps.Broker.DelayMsg(c.conn, m, f.Delay, func(p *core.Publisher, m *core.Msg) {
+		c.mu.Lock()
+		late := c.newAckLocked(kind, id)
+		c.mu.Unlock()
+		late.holdTrace(m.Trace)
+		c.account.publishAdmitted(p, m, &message{subject: m.Subject, header: m.Header(), payload: m.Payload(), qos: qos, retain: retain}, late)
+		late.complete(p, nil)
+	})
+	if kept {
+		ack.kind = 0
+	}
+	return kept
+}
+
+// holdWithFault applies f to a persistent session's message of QoS 2, and reports whether the message is still to be held
+// until its PUBREL. If not, it completes ack.
+func (c *Conn) holdWithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
+	if !f.Drop {
+		if setEntry(&c.heldFaults, ack.id, f); f.LoseAck {
+			ack.kind = 0
+		}
+		return true
+	}
+	m.Subject = in.subject
+	e := c.startTrace(m, in, nil)
+	if e == nil {
+		e = c.publishWithFault(m, in, ack, f)
+	}
+	ack.complete(c.conn.Publisher(), e)
+	return false
+}

@@ -1,0 +1,26 @@
+package server
+
+import (
+	"fmt"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+)
+
+// FindMQTTSessions implements system.Server.
+func (m systemAdapter) FindMQTTSessions(q explain.Question, subjects []string) *explain.MQTTSessions {
+	acc := m.broker.LookupAccount(q.Account)
+	// A question about a subject does not wait for JetStream in an account that has no sessions.
+	if m.mqtt == nil || acc == nil || q.Topic == "" && !m.mqtt.HasSessionStream(acc) {
+		return nil
+	}
+	persistence, filters, err := m.mqtt.Inspect(acc, subjects)
+	sessions := &explain.MQTTSessions{Persistence: persistence, Err: err}
+	for _, f := range filters {
+		sessions.Offline = append(sessions.Offline, explain.Receiver{
+			Account: q.Account, Subject: f.Subject, Queue: f.Queue, Who: fmt.Sprintf("offline MQTT session %.256q", f.ClientID),
+			Refused: explain.MQTTRefusal(f.Subject, f.Matched),
+			MQTT:    &explain.MQTTReceiver{ClientID: f.ClientID, Filter: f.Filter, QoS: f.QoS, Offline: true},
+		})
+	}
+	return sessions
+}
