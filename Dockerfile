@@ -13,6 +13,7 @@ ENV PATH=/
 # arguments, it runs as with -m 8222.
 ENV MIDGE_IMAGE_CONFIGS=/nats-server.conf:/etc/nats/nats-server.conf
 USER 65534:65534
+# midge dev also uses 8220 for its control API, and 4223 and up for further servers.
 EXPOSE 4222 6222 8222
 # While it copies the streams of a nats-server, which may take long, it is starting.
 HEALTHCHECK --interval=10s --timeout=10s --start-period=15m CMD ["/midge", "healthcheck"]

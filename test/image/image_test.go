@@ -229,3 +229,28 @@ func TestOfficialCommands(t *testing.T) {
 		})
 	}
 }
+
+// On a read-only file system, a server without a store_dir serves memory streams.
+func TestReadOnlyFileSystem(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil, "--read-only", "--", "-js")
+	js := streams(t, c.connect(t))
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "F"}); err == nil {
+		t.Error("a file stream was created")
+	}
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "M", Storage: jetstream.MemoryStorage}); err != nil {
+		t.Error(err)
+	}
+	c.becomesHealthy(t)
+}
+
+// With --advertise, midge dev tells clients the host's name for all servers. The image's health check covers midge dev.
+func TestDevAdvertises(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil, "--", "dev", "--servers", "3", "--advertise", "localhost")
+	nc := c.connect(t, nats.NoReconnect())
+	harness.Until(t, "the client knows the third server", func() bool {
+		return strings.Contains(strings.Join(nc.DiscoveredServers(), " "), "localhost:4224")
+	})
+	c.becomesHealthy(t)
+}

@@ -7,6 +7,8 @@
 package image
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/testcontainers/testcontainers-go"
 	natsmodule "github.com/testcontainers/testcontainers-go/modules/nats"
+	"github.com/testcontainers/testcontainers-go/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -79,5 +82,64 @@ func TestModule(t *testing.T) {
 				t.Fatalf("%+v, %v", ack, err)
 			}
 		})
+	}
+}
+
+// midge dev runs a cluster in one container. With randomly mapped ports, a client survives the loss of its server.
+func TestDevCluster(t *testing.T) {
+	image, ctx := os.Getenv("MIDGE_TEST_IMAGE"), t.Context()
+	if image == "" {
+		t.Skip("SKIPPED: MIDGE_TEST_IMAGE names no image, it is not tested with testcontainers-go")
+	}
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := testcontainers.Run(ctx, image, testcontainers.WithCmd("dev", "--servers", "3"),
+		testcontainers.WithExposedPorts("4222/tcp", "8220/tcp"), testcontainers.WithWaitStrategy(wait.ForLog("Server is ready")))
+	testcontainers.CleanupContainer(t, c)
+	check(err)
+	url, err := c.PortEndpoint(ctx, "4222/tcp", "nats")
+	check(err)
+	control, err := c.PortEndpoint(ctx, "8220/tcp", "http")
+	check(err)
+	post := func(path string) {
+		t.Helper()
+		resp, err := http.Post(control+path, "application/json", nil)
+		check(err)
+		defer resp.Body.Close()
+		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s", path, body)
+		}
+	}
+
+	reconnected := make(chan struct{}, 1)
+	nc, err := nats.Connect(url, nats.ReconnectWait(50*time.Millisecond), nats.ReconnectHandler(func(*nats.Conn) { reconnected <- struct{}{} }))
+	check(err)
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	check(err)
+	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}, Replicas: 3})
+	check(err)
+	_, err = js.Publish(ctx, "orders", []byte("hat"))
+	check(err)
+
+	post("/servers/" + nc.ConnectedServerName() + "/kill")
+	select {
+	case <-reconnected:
+	case <-time.After(20 * time.Second):
+		t.Fatal("no other server within 20 s")
+	}
+	if told := nc.DiscoveredServers(); len(told) > 0 {
+		t.Errorf("the client was told addresses inside the container: %v", told)
+	}
+	post("/streams/ORDERS/step-down") // returns when the stream has a leader
+	if ack, err := js.Publish(ctx, "orders", []byte("coat"), jetstream.WithRetryAttempts(40)); err != nil || ack.Sequence != 2 {
+		t.Fatalf("%+v, %v", ack, err)
+	}
+	if status, _, err := c.Exec(ctx, []string{"midge", "dev", "start", "s1"}); err != nil || status != 0 {
+		t.Errorf("a subcommand in the container: status %d, %v", status, err)
 	}
 }
