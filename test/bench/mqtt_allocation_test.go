@@ -1,0 +1,38 @@
+//go:build !race
+
+package bench_test
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// From socket to socket, a message of QoS 0 allocates nothing, with and without properties. [Q-67]
+func TestQoS0DoesNotAllocate(t *testing.T) {
+	srv := harness.StartEmbedded(t, `mqtt { listen: "127.0.0.1:-1", persistence: false }`)
+	for version, props := range map[byte]string{4: "", 5: "\x0b\x26\x00\x01k\x00\x01v\x03\x00\x01t"} {
+		c := harness.ConnectMQTT(t, srv, harness.MQTTOptions{Version: version, ID: "c"})
+		if err := c.Exchange(harness.MQTTPacket{Type: harness.MQTTSubscribe, ID: 1, Topic: "a/+"}, harness.MQTTSuback); err != nil {
+			t.Fatal(err)
+		}
+		body := "\x00\x05a/b.c" + props + strings.Repeat("x", 64)
+		sent := bytes.Repeat(append([]byte{0x30, byte(len(body))}, body...), 4)
+		got := make([]byte, len(sent))
+		n := testing.AllocsPerRun(1000, func() {
+			_, err := c.Write(sent)
+			if err == nil {
+				_, err = io.ReadFull(c, got)
+			}
+			if err != nil || !bytes.Equal(got, sent) {
+				t.Fatalf("got %q, %v", got, err)
+			}
+		})
+		if n > 0 {
+			t.Errorf("MQTT level %d: %v allocations for four messages", version, n)
+		}
+	}
+}
