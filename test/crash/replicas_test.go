@@ -22,6 +22,7 @@ type trio struct {
 	servers       [3]harness.Server
 	configs       [3]string
 	dirs          [3]string
+	mqttAddrs     [3]string
 	routes        [3]*harness.Cable      // to each server
 	js            jetstream.JetStream    // of a client that reconnects to any server
 	pinnedClients [3]jetstream.JetStream // of clients that stay with their server
@@ -42,12 +43,13 @@ func startTrio(t *testing.T, syncInterval string) *trio {
 		cables[i] = x.routes[i].Addr()
 	}
 	for i := range x.servers {
-		x.dirs[i] = t.TempDir()
+		x.dirs[i], x.mqttAddrs[i] = t.TempDir(), harness.FreeAddr(t)
 		x.configs[i] = fmt.Sprintf(`
 			server_name: N%d
 			listen: %q
+			mqtt { listen: %q, ack_wait: "2s", js_api_timeout: "2s" }
 			jetstream { store_dir: %q, sync_interval: %q }
-			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.dirs[i], syncInterval) +
+			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.mqttAddrs[i], x.dirs[i], syncInterval) +
 			harness.Cluster{Listen: routes[i], Advertise: cables[i], Routes: cables[:]}.String()
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
