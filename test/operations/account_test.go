@@ -47,6 +47,7 @@ func (w *world) startOperator() {
 	op.key, op.id = w.newKey(nkeys.CreateOperator)
 	w.sign(w.hub.system)
 	w.sign(w.accounts[0])
+	w.signDevices()
 	claims := jwt.NewOperatorClaims(op.id)
 	claims.SystemAccount = w.hub.system.id
 	op.token = must[string](w.t)(claims.Encode(op.key))

@@ -40,6 +40,7 @@ func (w *world) judge() {
 	for _, s := range w.streams {
 		w.judgeContents(s)
 	}
+	w.judgeDevices()
 	for _, srv := range w.servers {
 		if text := srv.findPanic(); text != "" {
 			w.fail("%s has panicked: %s", srv.name, text)
@@ -85,7 +86,7 @@ func (w *world) checkSettled() error {
 			return fmt.Errorf("%v is at %d, its origin at %d", s, infos[s].State.LastSeq, seqs[len(seqs)-1])
 		}
 	}
-	return nil
+	return w.checkDeviceStreams()
 }
 
 // checkTokens expects that a full resolver has fetched the account JWTs that were pushed while its server was away.
@@ -93,7 +94,7 @@ func (w *world) checkTokens(srv *server) error {
 	if w.setup.accounts != fullResolver || srv.domain != w.hub {
 		return nil
 	}
-	for _, acc := range w.accountsOf(w.hub) {
+	for _, acc := range w.accountsToConfigure(w.hub) {
 		if token, err := os.ReadFile(filepath.Join(srv.dir, "jwt", acc.id+".jwt")); err != nil || string(token) != acc.token {
 			return errors.Join(fmt.Errorf("it lacks the latest JWT of %s", acc.name), err)
 		}
@@ -165,12 +166,16 @@ func (w *world) checkReplicas(s *stream, info *streamInfo) error {
 // checkServer expects that a server has exactly its replicas, each with the leader's state and the model's settings.
 func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*streamInfo) error {
 	has := map[string]*api.StreamDetail{}
+	var bytes uint64
 	for _, acc := range page.Details {
+		if acc.ID == w.devices.account.id {
+			bytes += acc.Storage
+			continue
+		}
 		for _, detail := range acc.Streams {
 			has[detail.Name] = detail
 		}
 	}
-	var bytes uint64
 	for _, s := range filter(w.streams, func(s *stream) bool { return s.mayBeOn(srv) }) {
 		got, want := has[s.name], infos[s].State
 		if got == nil || got.State == nil || got.Config == nil {
@@ -235,7 +240,7 @@ func (w *world) checkFiles(srv *server) error {
 		if quarantined && strings.Contains(string(must[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
 			continue
 		}
-		if !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (quarantined || s.mayBeOn(srv)) }) {
+		if id != w.devices.account.id && !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (quarantined || s.mayBeOn(srv)) }) {
 			return fmt.Errorf("files are left in %s", strings.TrimPrefix(path, root))
 		}
 	}

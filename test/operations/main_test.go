@@ -117,6 +117,9 @@ func (w *world) draw(rounds int, do func(step)) {
 				w.numOperationsInTrouble++
 			}
 			do(w.drawOperation())
+			if w.devices.rng.IntN(3) == 0 {
+				do(step{"a device publishes", func() { w.publishReading(w.hub.servers) }})
+			}
 		}
 		do(step{fmt.Sprint("judge round ", round+1), w.judge})
 	}

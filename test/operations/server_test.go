@@ -24,7 +24,7 @@ type server struct {
 
 	dir                   string
 	tls                   string // a block of the configuration, or empty
-	routeAddr             string
+	routeAddr, mqttAddr   string
 	gatewayPort, leafPort int
 	reloads               int
 

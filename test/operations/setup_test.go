@@ -99,7 +99,7 @@ func (w *world) start() {
 		w.startOperator()
 	}
 	for _, srv := range w.servers {
-		srv.dir = filepath.Join(w.dir, srv.slot)
+		srv.dir, srv.mqttAddr = filepath.Join(w.dir, srv.slot), harness.FreeAddr(w.t)
 		srv.routeAddr, srv.gatewayPort, srv.leafPort = harness.FreeAddr(w.t), harness.FreePort(w.t), harness.FreePort(w.t)
 		if w.setup.tls {
 			cert, key := w.authority.Issue(w.t, srv.slot, "")
@@ -110,12 +110,14 @@ func (w *world) start() {
 		w.startServer(srv)
 	}
 	w.pushAccount(w.accounts[0])
+	w.pushAccount(w.devices.account)
 	if w.edge != nil {
 		w.await(time.Now().Add(settleTime), "the hub starts", func() error { return w.checkHealth(w.hub) })
 		for _, srv := range w.edge.servers {
 			w.startServer(srv)
 		}
 	}
+	w.startDevices()
 	w.judge()
 }
 
@@ -124,6 +126,7 @@ func (w *world) config(srv *server) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "server_name: %s\nserver_tags: [%s]\nlog_file: %q\nmax_payload: %d\n%s\n",
 		srv.name, strings.Join(srv.tags, ","), srv.logFile(), 1<<20+srv.reloads, srv.tls)
+	fmt.Fprintf(&b, "mqtt {\n listen: %q\n %s\n}\n", srv.mqttAddr, srv.tls)
 	fmt.Fprintf(&b, "jetstream {\n store_dir: %q\n max_file: 1GB\n max_mem: 1GB\n", srv.storeDir())
 	if w.edge != nil {
 		fmt.Fprintf(&b, " domain: %s\n", srv.domain.name)
@@ -180,7 +183,7 @@ func (w *world) remote(srv *server, acc *account) string {
 
 func (w *world) accountsConfig(d *domain) string {
 	text := "system_account: SYS\naccounts {\n SYS { users: [{user: SYS, password: secret}] }\n"
-	for _, acc := range w.accountsOf(d) {
+	for _, acc := range w.accountsToConfigure(d) {
 		limits := "enabled"
 		if acc.maxStreams > 0 {
 			limits = fmt.Sprintf("{max_file: %d, max_mem: %[1]d, max_streams: %d}", acc.maxBytes, acc.maxStreams)
@@ -195,7 +198,7 @@ func (w *world) resolverConfig(srv *server) string {
 	resolver, preload := fmt.Sprintf(`{type: full, dir: %q, allow_delete: true, interval: "1s"}`, dir), []*account{w.hub.system}
 	switch {
 	case w.setup.accounts == memoryResolver:
-		resolver, preload = "MEMORY", append(preload, w.accountsOf(w.hub)...)
+		resolver, preload = "MEMORY", append(preload, w.accountsToConfigure(w.hub)...)
 	case w.setup.accounts == urlResolver:
 		return fmt.Sprintf("operator: %s\nresolver: URL(\"%s/\")\n", w.operator.token, w.operator.url)
 	case w.setup.accounts == cacheResolver && slices.Index(w.servers, srv) >= 2:

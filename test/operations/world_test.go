@@ -24,6 +24,7 @@ type world struct {
 	hub, edge *domain // edge is nil without a leaf cluster
 	servers   []*server
 	accounts  []*account
+	devices   devices
 	names     int // how many streams, accounts and the like were named
 
 	authority       *harness.Authority // nil without TLS
@@ -45,6 +46,9 @@ type world struct {
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), stopLoad: func() {}}
 	w.drawSetup()
+	w.devices = devices{
+		account: &account{name: "DEVICES", id: "DEVICES", domain: w.hub}, rng: rand.New(rand.NewPCG(seed, 1)), password: "secret", waiting: map[string]bool{},
+	}
 	return w
 }
 
