@@ -152,8 +152,10 @@ func (a *Account) SetLimits(l AccountLimits) {
 	a.limits = l
 	a.connMu.Unlock()
 	a.CloseExcessConns(0)
-	if changed && a.broker.limitsChanged != nil {
-		a.broker.limitsChanged(a)
+	if changed {
+		for _, notify := range a.broker.limitsChanged {
+			notify(a)
+		}
 	}
 }
 

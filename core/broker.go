@@ -20,7 +20,7 @@ type Broker struct {
 	events                Events
 	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfo
 	latencies             Latencies
-	limitsChanged         func(acc *Account)
+	limitsChanged         []func(acc *Account)
 	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
 	reportInbox           string // last token of the subject on which other servers report about traces
 	// hiddenTraceWatch shows the operator the whole of traces that an account's destination gets in a hidden view. [D-11]
@@ -88,9 +88,11 @@ func (b *Broker) SetGateways(g Gateways) { b.gateways = g }
 // account that forwards the request. Call SetRequesterInfo before the first connection is created.
 func (b *Broker) SetRequesterInfo(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
 
-// OnLimitsChanged sets a function that is called whenever the limits of an account change. Call OnLimitsChanged
+// OnLimitsChanged adds a function that is called whenever the limits of an account change. Call OnLimitsChanged
 // before the first connection is created.
-func (b *Broker) OnLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn }
+func (b *Broker) OnLimitsChanged(fn func(acc *Account)) {
+	b.limitsChanged = append(b.limitsChanged, fn)
+}
 
 // SetLatencies sets the receiver of service latency measurements. The name argument identifies this server in the reply
 // subjects of measured requests, and must consist of letters and digits. Call SetLatencies before the first connection

@@ -55,8 +55,11 @@ func (c *Conn) SetPeerLimits(maxPayload int64, maxControlLine int) {
 		maxControlLine = min(cmp.Or(int(c.maxControlLine.Load()), protocol.DefaultControlLine), protocol.DefaultControlLine)
 	}
 	c.peerLimits.lineBytes.Store(int64(protocol.LinkControlLine(maxControlLine)))
-	c.peerLimits.payloadBytes.Store(max(maxPayload, 0))
+	c.SetPeerMaxPayload(maxPayload)
 }
+
+// SetPeerMaxPayload is like SetPeerLimits, but changes only the payload limit.
+func (c *Conn) SetPeerMaxPayload(bytes int64) { c.peerLimits.payloadBytes.Store(max(bytes, 0)) }
 
 // PeerMaxPayload returns the max_payload that SetPeerLimits set.
 func (c *Conn) PeerMaxPayload() int64 { return c.peerLimits.payloadBytes.Load() }

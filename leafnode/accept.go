@@ -192,8 +192,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	c.conn.SetPeerSupportsIntents(connect.Intents)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
-	info := c.infoAfterConnect(grant)
-	c.conn.Send(info.Marshal())
+	c.sendConnectInfo(c.infoAfterConnect(grant))
+	c.Parser.MaxPayload = c.conn.MaxPayload() // for messages that were read together with the CONNECT
 	if isOlderVersion(connect.Version, own.MinVersion) {
 		return link.RefusalError(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
 	}
@@ -204,7 +204,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 // is bound to, and the spoke's permissions.
 func (c *Conn) infoAfterConnect(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
-	info.ClientID, info.ConnectInfo, info.RemoteAccount = c.conn.ID(), true, g.Account.Name()
+	info.ConnectInfo, info.RemoteAccount = true, g.Account.Name()
 	info.IsSystem = c.manager.deps.SystemAccount() == g.Account
 	if p := g.Permissions; p != nil {
 		r := p.Rules()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,7 @@ type Conn struct {
 	compressionMode string     // compression mode, as negotiated
 	compressedConn  *link.Conn // nil without compression
 	dialer          *dialer    // the dialer that made the connection, if any; its goroutine runs the read loop
+	initialSettings *Settings  // the settings when the connection was made
 
 	// Set on registration and immutable from then on.
 	account       *core.Account
@@ -57,6 +59,10 @@ type Conn struct {
 
 	handshakeTimer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
 
+	// infoMu ensures that the last INFO sent to a spoke has the payload limit that is in force. It guards connectInfoSent.
+	infoMu          sync.Mutex
+	connectInfoSent bool // the spoke's CONNECT has been answered
+
 	// sentInterest counts the subscriptions behind each interest that was announced to the other server. Guarded by the
 	// account's interest lock.
 	sentInterest link.InterestCounts
@@ -67,7 +73,7 @@ func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 	if r != nil && !r.IsHub {
 		kind = core.KindLeafSpoke
 	}
-	c := &Conn{manager: m, remote: r}
+	c := &Conn{manager: m, remote: r, initialSettings: s}
 	c.conn = m.deps.Broker.NewConn(nc, kind, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Leaf, c)
 	c.Parser.HeaderAllowance = addedHeaderBytes

@@ -27,13 +27,14 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 		Intents: true, TraceControl: true,
 	}
 	connect.Name, connect.Version, connect.Headers, connect.Protocol = own.ServerName, own.Version, true, trace.Level
-	connect.MaxPayload, connect.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	if err := c.addCredentials(&connect, info, u); err != nil {
 		return err
 	}
 	if err := c.conn.Bind(&core.Grant{Account: c.account}); err != nil {
 		return err
 	}
+	c.conn.SetInputLimits(c.payloadLimit(), c.initialSettings.MaxControlLine)
+	connect.MaxPayload, connect.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
 	c.conn.SetLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
@@ -59,7 +60,7 @@ func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine in
 	case version != "" && isOlderVersion(version, "2.10.0"):
 		maxPayload = 0
 	case maxPayload <= 0:
-		maxPayload = c.conn.MaxPayload()
+		maxPayload = c.initialSettings.MaxPayload
 	}
 	c.conn.SetPeerLimits(maxPayload, maxControlLine)
 }
@@ -92,7 +93,7 @@ func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info
 }
 
 // handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its
-// addresses change. A later INFO replaces the spoke's permissions only if it has some.
+// addresses or the payload limit change. A later INFO replaces the spoke's permissions only if it has some.
 // A spoke sends an INFO only to negotiate compression. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
 	if c.remote == nil {
@@ -101,6 +102,10 @@ func (c *Conn) handleInfo(arg []byte) error {
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
 		return err
+	}
+	// A hub that had no payload limit in the handshake enforces none; see setPeerLimits. [L-38]
+	if info.MaxPayload > 0 && c.conn.PeerMaxPayload() > 0 {
+		c.conn.SetPeerMaxPayload(info.MaxPayload)
 	}
 	if c.registered && (len(info.LeafURLs) > 0 || len(info.WSConnectURLs) > 0) {
 		c.dialer.addDiscoveredURLs(info) // [L-32]

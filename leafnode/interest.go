@@ -221,7 +221,7 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 		return nil
 	}
 	c.recordAPIInterest(p.Subject)
-	if l := c.account.Limits().Subscriptions; l >= 0 && c.conn.SubscriptionCount() >= l {
+	if c.exceedsSubscriptionLimit(c.conn.SubscriptionCount() + 1) {
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil
 	}

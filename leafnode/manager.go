@@ -170,8 +170,7 @@ func (m *Manager) ClusterChanged() {
 	}
 	for _, c := range m.Peers() {
 		if c.remote == nil {
-			info.ClientID = c.conn.ID()
-			c.conn.Send(info.Marshal())
+			c.sendInfoUpdate(info)
 		}
 	}
 }

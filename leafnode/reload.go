@@ -43,6 +43,7 @@ func (c *Conn) Regrant(g *core.Grant) {
 		return
 	}
 	c.conn.Rebind(g)
+	c.updateLimits()
 }
 
 // startDialerLocked starts a dialer that keeps the remote r connected.

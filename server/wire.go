@@ -57,6 +57,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 		return err
 	}
 	s.broker.AddSubscriptionObserver(s.leafnodes)
+	s.broker.OnLimitsChanged(s.leafnodes.LimitsChanged)
 	s.applyTracePolicy()
 	events := observers{s.monitor}
 	if !opts.NoSystemAccount {

@@ -79,3 +79,36 @@ func TestClaimsReachLeafnodes(t *testing.T) {
 	request(t, sys, "$SYS.REQ.CLAIMS.DELETE", encode(t, list, r.operator))
 	expectLeafnodeClose(t, deleted, "Account Authentication Expired")
 }
+
+// The limits in the JWTs of the user and the account apply to a leafnode, also after an update. [A-26] [L-38]
+func TestLimitsReachLeafnodes(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))+`leafnodes { listen: "127.0.0.1:-1" }`)
+	expectPayloadLimit := func(w *harness.Wire, limit int) {
+		t.Helper()
+		w.Send(t, fmt.Sprintf("LMSG x %d|%0*d|", limit, limit, 0))
+		w.ExpectAlive(t)
+		w.Send(t, fmt.Sprintf("LMSG x %d|", limit+1))
+		expectLeafnodeClose(t, w, "Maximum Payload Violation")
+	}
+	limited, _ := leafnode(t, srv, r.app, func(c *jwt.UserClaims) { c.Limits.Payload, c.Subs = 50, 2 })
+	for i, want := range []bool{false, false, true} {
+		limited.Send(t, fmt.Sprintf("LS+ s%d|", i))
+		if lines := limited.ExpectAlive(t); slices.Contains(lines, "-ERR 'maximum subscriptions exceeded'") != want {
+			t.Errorf("subscription %d with a limit of 2: got %q", i+1, lines)
+		}
+	}
+	expectPayloadLimit(limited, 50)
+
+	publisher, _ := leafnode(t, srv, r.app, nil)
+	subscriber, _ := leafnode(t, srv, r.app, nil)
+	subscriber.Send(t, "LS+ a|LS+ b|LS+ c|")
+	subscriber.ExpectAlive(t)
+	asSystem, _ := user(t, r.system, nil)
+	push(t, harness.Connect(t, srv, asSystem), r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Limits.Payload, c.Limits.Subs = 100, 2 }))
+	expectLeafnodeClose(t, subscriber, "maximum subscriptions exceeded")
+	expectPayloadLimit(publisher, 100)
+	later, _ := leafnode(t, srv, r.app, nil)
+	expectPayloadLimit(later, 100)
+}

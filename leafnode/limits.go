@@ -1,0 +1,69 @@
+package leafnode
+
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// This file applies the limits of the server, the account and the user to a leafnode connection. [A-26] [L-38]
+
+// sendConnectInfo sets the payload limit of an accepted connection, and sends info, the response to its CONNECT.
+func (c *Conn) sendConnectInfo(info *protocol.Info) {
+	c.infoMu.Lock()
+	defer c.infoMu.Unlock()
+	c.connectInfoSent = true
+	c.sendInfoLocked(info)
+}
+
+// sendInfoUpdate updates the payload limit of an accepted connection, and sends info. During the handshake it does
+// nothing, because the spoke would mistake info for the response to its CONNECT.
+func (c *Conn) sendInfoUpdate(info *protocol.Info) {
+	c.infoMu.Lock()
+	defer c.infoMu.Unlock()
+	if c.connectInfoSent {
+		c.sendInfoLocked(info)
+	}
+}
+
+func (c *Conn) sendInfoLocked(info *protocol.Info) {
+	info.ClientID, info.MaxPayload = c.conn.ID(), c.payloadLimit()
+	c.conn.SetInputLimits(info.MaxPayload, c.initialSettings.MaxControlLine)
+	c.conn.Send(info.Marshal())
+}
+
+// payloadLimit returns the lowest of the server's, the account's and the user's payload limits, in bytes.
+func (c *Conn) payloadLimit() int64 {
+	_, limit := c.conn.Grant().RestrictLimits(0, c.initialSettings.MaxPayload)
+	return limit
+}
+
+// exceedsSubscriptionLimit reports whether n subscriptions are more than the account or the user may have on one
+// connection. The server's max_subscriptions applies only to clients.
+func (c *Conn) exceedsSubscriptionLimit(n int) bool {
+	g := c.conn.Grant()
+	account, user := g.Account.Limits().Subscriptions, g.Limits.Subscriptions
+	return account >= 0 && n > account || user > 0 && n > user
+}
+
+// LimitsChanged applies the new limits of acc to its leafnode connections.
+func (m *Manager) LimitsChanged(acc *core.Account) {
+	m.mu.Lock()
+	peers := m.peers[acc]
+	m.mu.Unlock()
+	for _, c := range peers {
+		c.updateLimits()
+	}
+}
+
+// updateLimits applies the current limits of the account and the user.
+func (c *Conn) updateLimits() {
+	switch {
+	case c.exceedsSubscriptionLimit(c.conn.SubscriptionCount()):
+		c.conn.Fail(protocol.ErrMaxSubscriptionsClose)
+	case c.payloadLimit() == c.conn.MaxPayload():
+	case c.remote != nil:
+		c.conn.Close(protocol.ClientClosed) // reconnect, because the hub learns the limit only from CONNECT
+	default:
+		c.sendInfoUpdate(c.manager.info())
+	}
+}
