@@ -291,6 +291,15 @@ func (a *Account) SubscriptionCount() int { return a.subs.Len() }
 // Index returns the account's subscriptions as a sublist, which looks them up by subject.
 func (a *Account) Index() *sublist.Sublist[*Subscription] { return a.subs }
 
+// GatewaySubscriptions returns the other clusters' subscriptions that match subject, or all of them if subject is nil.
+// Those of the nearest cluster come first.
+func (a *Account) GatewaySubscriptions(subject []byte) []GatewaySubscription {
+	if g := a.broker.gateways; g != nil {
+		return g.Subscriptions(a, subject)
+	}
+	return nil
+}
+
 // HasInterest reports whether subject has a subscriber, in this cluster or in another one. A gateway reply subject is
 // always assumed to have a subscriber in the cluster that it names.
 func (a *Account) HasInterest(subject []byte) bool {

@@ -41,7 +41,8 @@ func (g *fakeGateways) ForwardReply(*Publisher, *Msg) bool { return false }
 func (g *fakeGateways) HasInterest(*Account, []byte) bool { return false }
 
 // HasSubscription always returns false.
-func (g *fakeGateways) HasSubscription(*Account, []byte, string) bool { return false }
+func (g *fakeGateways) Subscriptions(*Account, []byte) []GatewaySubscription { return nil }
+func (g *fakeGateways) HasSubscription(*Account, []byte, string) bool        { return false }
 
 // AddTargets records the subject of m and adds no targets.
 func (g *fakeGateways) AddTargets(_ *Publisher, m *Msg, _ []string) {

@@ -40,7 +40,13 @@ type Gateways interface {
 	// HasSubscription reports whether another cluster has a subscription to exactly this subject in the given queue
 	// group. If queue is empty, it looks for a plain subscription.
 	HasSubscription(acc *Account, subject []byte, queue string) bool
+	// Subscriptions returns the other clusters' subscriptions that match subject, nearest cluster first. If subject is
+	// nil, it returns all their subscriptions in acc.
+	Subscriptions(acc *Account, subject []byte) []GatewaySubscription
 }
+
+// GatewaySubscription is a subscription that another cluster has announced.
+type GatewaySubscription struct{ Cluster, Subject, Queue string }
 
 // Authenticator turns a CONNECT into a Grant.
 type Authenticator interface {

@@ -211,6 +211,39 @@ func (m *Manager) HasSubscription(acc *core.Account, subject []byte, queue strin
 	return slices.ContainsFunc(m.Outbound(), func(c *Conn) bool { return c.interest.has(acc.Name(), subject, queue) })
 }
 
+// Subscriptions implements core.Gateways.
+func (m *Manager) Subscriptions(acc *core.Account, subject []byte) (list []core.GatewaySubscription) {
+	for _, c := range m.Outbound() {
+		for _, e := range c.interest.matchingEntries(acc.Name(), subject) {
+			list = append(list, core.GatewaySubscription{Cluster: c.DialedCluster(), Subject: e.subject, Queue: e.queue})
+		}
+	}
+	return list
+}
+
+// matchingEntries returns the subscriptions for which a message on subject is forwarded to the remote cluster. If subject
+// is nil, it returns all subscriptions in the account.
+func (w *remoteInterest) matchingEntries(account string, subject []byte) (list []*interestEntry) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	i := w.accounts[account]
+	if i == nil {
+		return nil
+	}
+	if subject == nil {
+		return slices.Collect(maps.Values(i.entries))
+	}
+	r := i.subs.Match(subject)
+	plain, groups := i.effectiveMatch(r)
+	if plain {
+		list = append(list, r.Plain...)
+	}
+	for _, g := range groups {
+		list = append(list, g.Members...)
+	}
+	return list
+}
+
 // AccountSummary summarizes a remote cluster's interest in one account, for monitoring.
 type AccountSummary struct {
 	Name   string

@@ -42,6 +42,7 @@ type connectFlags struct {
 	// Set by connect.
 	loaded     *natsContext // nil if no context is used
 	jwtAccount string       // the account's public key, if the user has a JWT
+	jwtUser    string       // the user's public key, if the user has a JWT
 	publicKey  string       // the user's public key, if the user has a seed
 }
 

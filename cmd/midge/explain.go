@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
@@ -121,6 +123,8 @@ func (f *explainFlags) explainFromConfig() (*explain.Answer, error) {
 	return explain.New(o, nil, nil).Ask(f.question)
 }
 
+var errNotSystemUser = errors.New("--explain: the URL names no user of a midge server's system account")
+
 // explainFromServer connects to a server and requests the explanation from it.
 func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	nc, err := f.connect.connect("midge explain", f.timeout)
@@ -131,7 +135,7 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	// A request that nobody receives would show up as a drop in the very account that is being traced. midge explain
 	// sends its request regardless, because an account may import the service.
 	if f.forTrace && !nc.IsSystemAccount() {
-		return nil, remedy.With(errors.New("--explain: the URL names no user of a midge server's system account"),
+		return nil, remedy.With(errNotSystemUser,
 			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration")
 	}
 	request, err := json.Marshal(f.question)
@@ -147,13 +151,44 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	case err != nil:
 		return nil, fmt.Errorf("ask the server: %w", err)
 	}
+	answer, err := parseExplanation(m.Data)
+	if err != nil && nc.Opts.UserJWT != nil && nkeys.IsValidPublicKey(cmp.Or(f.question.User, f.question.Account)) {
+		if other := f.explainFromAnyServer(nc, request); other != nil {
+			return other, nil
+		}
+	}
+	return answer, err
+}
+
+// explainFromAnyServer sends the request to all servers, and returns the first explanation, or nil if none arrives in
+// time. In operator mode, only the servers to which a user is connected know that user and its account.
+func (f *explainFlags) explainFromAnyServer(nc *nats.Conn, request []byte) *explain.Answer {
+	sub, err := nc.SubscribeSync(nc.NewInbox())
+	if err != nil || nc.PublishRequest("$SYS.REQ.SERVER.PING.EXPLAIN", sub.Subject, request) != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
+	defer cancel()
+	for {
+		m, err := sub.NextMsgWithContext(ctx)
+		if err != nil {
+			return nil
+		}
+		if answer, err := parseExplanation(m.Data); err == nil {
+			return answer
+		}
+	}
+}
+
+// parseExplanation parses a server's response to an EXPLAIN request.
+func parseExplanation(data []byte) (*explain.Answer, error) {
 	var response struct {
 		Data  *explain.Answer `json:"data"`
 		Error *struct {
 			Description string `json:"description"`
 		} `json:"error"`
 	}
-	if err := json.Unmarshal(m.Data, &response); err != nil {
+	if err := json.Unmarshal(data, &response); err != nil {
 		return nil, fmt.Errorf("response from the server: %w", err)
 	}
 	switch {

@@ -127,17 +127,18 @@ func (t pageTracer) connect(q livepage.TraceRequest, refusals chan<- error) (*na
 	return nc, err
 }
 
-// explain returns the rules that apply when the client with the given connection id publishes to subject. If its user
-// is not in the configuration, it returns the rules for the user's account.
+// explain returns the rules that apply when the client with the given connection id publishes to subject. If the client
+// has no user name or key, it returns the rules for the client's account.
 func (t pageTracer) explain(id uint64, subject string) (*explain.Answer, error) {
 	z, err := t.server.Connz(&server.ConnzOptions{CID: id, Username: true})
 	if err != nil || len(z.Conns) != 1 {
 		return nil, errors.New("the tracing connection is closed")
 	}
 	c := z.Conns[0]
-	why, err := t.server.Explain(explain.Question{Subject: subject, User: c.AuthorizedUser})
-	if c.AuthorizedUser == "" || err != nil {
-		why, err = t.server.Explain(explain.Question{Subject: subject, Account: cmp.Or(c.Account, conf.GlobalAccount)})
+	account := cmp.Or(c.Account, conf.GlobalAccount)
+	why, err := t.server.Explain(explain.Question{Subject: subject, User: c.AuthorizedUser, Account: account})
+	if err != nil {
+		why, err = t.server.Explain(explain.Question{Subject: subject, Account: account})
 	}
 	return why, err
 }

@@ -30,6 +30,8 @@ type traceFlags struct {
 	timeout time.Duration
 	follow  time.Duration // how long to keep showing what happens to the message in streams
 	explain string        // value of --explain: the configuration file or server URL to get the rules from
+
+	explainCreds string // credentials file for the server that is asked for the rules
 }
 
 func (p *program) traceCommand() *cobra.Command {
@@ -84,6 +86,8 @@ client, so MQTT subscribers get it with QoS 0.`,
 	c.Flags().DurationVar(&f.follow, "follow", 0, "how long to show what happens to the message in streams")
 	c.Flags().StringVar(&f.explain, "explain", "", "also show which rules decide: `where` is a configuration file, or the url of a midge server\n"+
 		"with a user of its system account, such as nats://admin:secret@10.0.0.5:4222")
+	c.Flags().StringVar(&f.explainCreds, "explain-creds", "", "credentials `file` of a user of the system account, for --explain in operator mode;\n"+
+		"without --explain, the server in --server is asked")
 	c.Flags().BoolP("timestamp", "T", false, "accepted as by nats trace; times are always shown")
 	c.MarkFlagsMutuallyExclusive("json", "mermaid")
 	c.MarkFlagsMutuallyExclusive("follow", "mermaid")

@@ -19,10 +19,10 @@ import (
 )
 
 // fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
-// the configuration file or server that --explain names, and returns nil if that flag is not set. s is nil if the
-// message could not be traced.
+// the configuration file or server that --explain names, and returns nil if neither that flag nor --explain-creds is
+// set. s is nil if the message could not be traced.
 func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
-	if f.explain == "" {
+	if f.explain == "" && f.explainCreds == "" {
 		return nil, nil
 	}
 	size := (&nats.Msg{Header: r.Header, Data: r.Payload}).Size()
@@ -34,22 +34,24 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	if s != nil {
 		account = cmp.Or(s.Collector.Root().Message.Ingress().Account, account)
 	}
-	if strings.Contains(f.explain, "://") {
-		fetch, ask.connect = ask.explainFromServer, f.connect.forURL(f.explain)
+	if f.explain == "" || strings.Contains(f.explain, "://") {
+		fetch, ask.connect = ask.explainFromServer, f.connect.forURL(cmp.Or(f.explain, withoutPassword(f.connect.server)))
+		ask.connect.creds = f.explainCreds
 	} else {
 		ask.config = f.explain
 		if o, _, err := conf.Load(f.explain); err == nil && f.connect.token == "" && f.connect.tlsCert == "" { // fetch reports the error
 			ask.question.User = cmp.Or(ask.question.User, o.NoAuthUser)
 		}
 	}
-	if ask.question.User == "" {
+	if ask.question.User == "" || f.connect.jwtUser != "" {
 		ask.question.Account = cmp.Or(account, conf.GlobalAccount)
 	}
 	why, err := fetch()
 	switch {
-	case err != nil && f.connect.jwtAccount != "":
-		return nil, replaceAdvice(err, "in operator mode the rules are in JWTs. Ask the server, with the credentials of a user of the system account:\n"+
-			"  midge explain SUBJECT --account "+f.connect.jwtAccount+" --creds FILE")
+	case err != nil && f.connect.jwtUser != "" && (f.explainCreds == "" || ask.config != ""):
+		return nil, replaceAdvice(err, "replace --explain with --explain-creds FILE, the credentials of a user of the system account")
+	case f.explainCreds != "" && (errors.Is(err, nats.ErrAuthorization) || errors.Is(err, errNotSystemUser)):
+		return nil, fmt.Errorf("--explain-creds: the server does not accept %q as a user of its system account", f.explainCreds)
 	case errors.Is(err, nats.ErrAuthorization):
 		return nil, replaceAdvice(err, "put a user of the system account into the URL: --explain nats://USER:PASSWORD@HOST:PORT")
 	case errors.Is(err, nats.ErrNoServers):
@@ -107,11 +109,11 @@ func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure e
 	return failure
 }
 
-// userName returns the name or nkey under which the user would be listed in a configuration file. It returns "" for a
-// user who connects with a JWT, a token or no credentials.
+// userName returns the name or public key by which a server knows the user. It returns "" for a user who connects with
+// a token or no credentials.
 func (c *connectFlags) userName() string {
-	if c.jwtAccount != "" {
-		return ""
+	if c.jwtUser != "" {
+		return c.jwtUser
 	}
 	// Credentials in the URL override the flags. A name without a password is a token, not a user name.
 	if u := firstURL(c.server).User; u != nil {

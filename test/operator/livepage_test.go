@@ -32,7 +32,7 @@ func TestLivePageTakesCredentials(t *testing.T) {
 	}
 	for subject, want := range map[string]string{
 		"orders.new":    "Would be delivered to 1 client.",
-		"orders.secret": "Not delivered (permission): its sender may not publish to",
+		"orders.secret": "Not delivered (permission): user " + shop.public + " may not publish to",
 	} {
 		pasted := strings.ReplaceAll(string(file), "\n", " \r\n") // as copied from a terminal
 		response, err := http.PostForm(srv.MonitorURL()+"/ui/where", url.Values{"subject": {subject}, "credentials": {pasted}})

@@ -94,6 +94,17 @@ type Interest interface {
 	Patterns(account string) []string
 	// Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
 	Stream(account, subject string) string
+	// ConnectedUser returns the connected user with the given name or public key, or nil if there is none. If account is
+	// not empty, the user must belong to that account.
+	ConnectedUser(account, name string) *ConnectedUser
+}
+
+// ConnectedUser describes what a user may publish. A server knows the users of JWTs and of an auth callout only while
+// they are connected.
+type ConnectedUser struct {
+	Account     string
+	Permissions *conf.Permissions // nil allows everything
+	MaxPayload  int64             // bytes; zero or negative means unlimited
 }
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
@@ -108,17 +119,19 @@ type Model struct {
 	maxPayload int64
 	cluster    string
 	jetStream  bool // JetStream is enabled
+	usesJWTs   bool // the server is in operator mode
 	msgTrace   conf.MsgTraceOpts
 	interest   Interest // nil if there is no running server
 }
 
-// user is a configured user.
+// user is a configured or connected user.
 type user struct {
 	name, account   string
 	permissions     *conf.Permissions
 	pos             conf.Pos
 	connectionTypes []string
 	isNkey          bool
+	maxPayload      int64 // bytes; zero or negative means unlimited
 }
 
 // New returns a Model for the configuration o. The running and interest arguments provide the accounts and
@@ -127,7 +140,7 @@ func New(o *conf.Options, running []*conf.Account, interest Interest) *Model {
 	w := &Model{
 		accounts: make(map[string]*conf.Account), users: make(map[string]*user),
 		maxPayload: int64(o.MaxPayload), cluster: o.Cluster.Name, msgTrace: o.MsgTrace, interest: interest,
-		jetStream: o.JetStream, options: o,
+		jetStream: o.JetStream, options: o, usesJWTs: len(o.Operators) > 0 || len(o.TrustedOperators) > 0 || len(o.TrustedKeys) > 0,
 	}
 	w.accounts[conf.GlobalAccount] = &conf.Account{Name: conf.GlobalAccount, Mappings: o.Mappings}
 	for _, a := range o.Accounts {
@@ -147,10 +160,10 @@ func New(o *conf.Options, running []*conf.Account, interest Interest) *Model {
 		return a.Name
 	}
 	for _, u := range o.Users {
-		w.users[u.Username] = &user{u.Username, nameOf(u.Account), u.Permissions, u.Pos, u.AllowedConnectionTypes, false}
+		w.users[u.Username] = &user{name: u.Username, account: nameOf(u.Account), permissions: u.Permissions, pos: u.Pos, connectionTypes: u.AllowedConnectionTypes}
 	}
 	for _, u := range o.Nkeys {
-		w.users[u.Nkey] = &user{u.Nkey, nameOf(u.Account), u.Permissions, u.Pos, u.AllowedConnectionTypes, true}
+		w.users[u.Nkey] = &user{name: u.Nkey, account: nameOf(u.Account), permissions: u.Permissions, pos: u.Pos, connectionTypes: u.AllowedConnectionTypes, isNkey: true}
 	}
 	for _, name := range []string{o.Username, o.MQTT.Username} {
 		if name != "" {
@@ -201,10 +214,10 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 // findPublisher returns the user that q names and sets q.Account to that user's account. It returns a nil user if q
 // names only an account.
 func (w *Model) findPublisher(q *Question) (*user, error) {
+	var u *user
 	if q.User != "" {
-		u := w.users[q.User]
-		if u == nil {
-			return nil, fmt.Errorf("no user %q is configured%s", q.User, suggestName(q.User, slices.Sorted(maps.Keys(w.users))))
+		if u = w.findUser(q.Account, q.User); u == nil {
+			return nil, w.errUnknownUser(q.User)
 		}
 		q.Account = u.account
 	}
@@ -212,7 +225,42 @@ func (w *Model) findPublisher(q *Question) (*user, error) {
 		return nil, errors.New("name the user or the account that publishes the message")
 	}
 	if w.accounts[q.Account] == nil {
-		return nil, fmt.Errorf("there is no account %q%s", q.Account, suggestName(q.Account, slices.Sorted(maps.Keys(w.accounts))))
+		return nil, w.errUnknownAccount(q.Account)
 	}
-	return w.users[q.User], nil
+	return u, nil
+}
+
+// findUser returns the configured user with the given name, or else a connected one, or nil. If account is not empty, a
+// connected user must belong to that account.
+func (w *Model) findUser(account, name string) *user {
+	if u := w.users[name]; u != nil || w.interest == nil {
+		return u
+	}
+	if c := w.interest.ConnectedUser(account, name); c != nil {
+		return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload}
+	}
+	return nil
+}
+
+// errNeedsServer is the error for a question about a configuration file whose accounts and users are defined by JWTs.
+var errNeedsServer = errors.New("in operator mode, accounts and users are defined by JWTs: ask a running server instead of its configuration file")
+
+func (w *Model) errUnknownUser(name string) error {
+	switch {
+	case !w.usesJWTs:
+		return fmt.Errorf("no user %q is configured%s", name, suggestName(name, slices.Sorted(maps.Keys(w.users))))
+	case w.interest == nil:
+		return errNeedsServer
+	}
+	return fmt.Errorf("no user with the public key %q is connected; in operator mode, a server knows only its connected users", name)
+}
+
+func (w *Model) errUnknownAccount(name string) error {
+	switch {
+	case !w.usesJWTs:
+		return fmt.Errorf("there is no account %q%s", name, suggestName(name, slices.Sorted(maps.Keys(w.accounts))))
+	case w.interest == nil:
+		return errNeedsServer
+	}
+	return fmt.Errorf("no account with the public key %q is loaded; in operator mode, a server loads an account when one of its users connects", name)
 }

@@ -94,6 +94,8 @@ func (f fakeInterest) Receivers(account, subject string) (list []explain.Receive
 	return list
 }
 
+func (fakeInterest) ConnectedUser(_, _ string) *explain.ConnectedUser { return nil }
+
 func (f fakeInterest) Patterns(account string) (list []string) {
 	for k := range f {
 		if name, subject, _ := strings.Cut(k, " "); name == account {

@@ -27,6 +27,7 @@ func (w *Model) traceViewNotes(acc *conf.Account, userName string) []Step {
 	notes := []Step{{Text: fmt.Sprintf("the trace view of %s is %s: %s", owner, view, viewEffects[view]), At: at.String()}}
 	for _, entry := range []string{acc.Name, acc.Name + "/" + userName} {
 		if slices.Contains(w.msgTrace.Insiders, entry) {
+			notes[0].Text += ", except to insiders"
 			text := fmt.Sprintf("%s is an insider, and gets the full view by asking for it, as midge trace does", entry)
 			return append(notes, Step{Text: text, At: w.msgTrace.InsidersPos.String()})
 		}

@@ -36,9 +36,13 @@ func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
 	k.result.Because = &Step{fmt.Sprintf(format, v...), at.String()}
 }
 
-// withinLimits reports whether the message fits within the max_payload of both the account and the server.
+// withinLimits reports whether the message fits within the max_payload of the user, the account and the server.
 func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
 	size := k.result.Size
+	if u := k.user; u != nil && u.maxPayload > 0 && size > u.maxPayload {
+		k.refuse(ByLimit, u.pos, "%d bytes are more than user %s may send: the payload limit is %d", size, u.name, u.maxPayload)
+		return false
+	}
 	if l := acc.Limits; l != nil && l.MaxPayload >= 0 && size > l.MaxPayload {
 		k.refuse(ByLimit, acc.Pos, "%d bytes are more than account %s may send: max_payload is %d", size, acc.Name, l.MaxPayload)
 		return false

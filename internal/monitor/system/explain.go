@@ -97,6 +97,9 @@ func (b brokerInterest) Receivers(account, subject string) (list []explain.Recei
 				return []explain.Receiver{{Account: account, Subject: sub.Subject(), Who: explain.JetStreamAPI}}
 			}
 		}
+		if remote := acc.GatewaySubscriptions([]byte(subject)); len(remote) > 0 && explain.IsJetStreamRequest(subject) {
+			return []explain.Receiver{{Account: account, Subject: remote[0].Subject, Who: explain.JetStreamAPI}}
+		}
 		return nil
 	}
 	for _, sub := range r.Plain {
@@ -107,6 +110,22 @@ func (b brokerInterest) Receivers(account, subject string) (list []explain.Recei
 	for _, g := range r.Queues {
 		for _, sub := range g.Members {
 			list = append(list, describeReceiver(sub, subject))
+		}
+	}
+	return appendGatewayReceivers(list, acc, subject)
+}
+
+// appendGatewayReceivers appends the other clusters that would get a message to list, the receivers in this cluster. A
+// queue group gets the message only in the nearest cluster where a member may receive it. [G-23]
+func appendGatewayReceivers(list []explain.Receiver, acc *core.Account, subject string) []explain.Receiver {
+	served := make(map[string]bool) // by queue group
+	for _, r := range list {
+		served[r.Queue] = served[r.Queue] || r.Refused == ""
+	}
+	for _, s := range acc.GatewaySubscriptions([]byte(subject)) {
+		if s.Queue == "" || !served[s.Queue] {
+			served[s.Queue] = true
+			list = append(list, explain.Receiver{Account: acc.Name(), Subject: s.Subject, Queue: s.Queue, Who: fmt.Sprintf("Gateway %q", s.Cluster)})
 		}
 	}
 	return list
@@ -168,5 +187,34 @@ func (b brokerInterest) Patterns(account string) (list []string) {
 			list = append(list, sub.Subject())
 		}
 	}
+	for _, sub := range acc.GatewaySubscriptions(nil) {
+		if len(list) < maxPatterns {
+			list = append(list, sub.Subject)
+		}
+	}
 	return list
+}
+
+// ConnectedUser implements explain.Interest. One key can have several JWTs, so it uses the user's newest connection.
+func (b brokerInterest) ConnectedUser(account, name string) *explain.ConnectedUser {
+	var newest *core.Grant
+	var newestID uint64
+	b.broker.Conns(func(c *core.Conn) bool {
+		if g := c.Grant(); g != nil && g.User == name && (account == "" || account == g.Account.Name()) && c.ID() >= newestID {
+			newest, newestID = g, c.ID()
+		}
+		return true
+	})
+	if newest == nil {
+		return nil
+	}
+	u := &explain.ConnectedUser{Account: newest.Account.Name(), MaxPayload: newest.Limits.PayloadBytes}
+	if newest.Permissions != nil {
+		r := newest.Permissions.Rules()
+		u.Permissions = &conf.Permissions{Publish: &conf.SubjectPermission{Allow: r.PublishAllow, Deny: r.PublishDeny}}
+		if r.Responses != nil {
+			u.Permissions.Response = &conf.ResponsePermission{MaxMsgs: r.Responses.Max, Expires: r.Responses.Expires}
+		}
+	}
+	return u
 }

@@ -92,6 +92,8 @@ func HTML(w io.Writer, r *Report) error {
 	p.Later, p.MoreLater = streamEventRows(r.StreamEvents)
 	if r.Explanation != nil {
 		p.Rules = appliedRules(r.Explanation)
+	}
+	if r.Explanation != nil && p.Verdict.Class == "bad" { // the trace may show a receiver that the explanation lacks
 		for _, subject := range r.Explanation.Nearest {
 			p.Nearest = append(p.Nearest, Clean(subject))
 		}

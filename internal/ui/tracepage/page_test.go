@@ -176,6 +176,15 @@ func TestPageHasTheExplanation(t *testing.T) {
 	}
 }
 
+// A delivered message has no typo in its subject, even if the explanation knows of no receiver.
+func TestDeliveredMessageHasNoSimilarSubjects(t *testing.T) {
+	r := report(t, message("S1", "", 0, ingressEvent(trace.Client), trace.Event{Type: trace.EgressType, Kind: trace.Client}))
+	r.Explanation = &explain.Answer{Nearest: []string{"order.*"}}
+	if _, text := renderPage(t, r); !strings.Contains(text, "to 1 client") || strings.Contains(text, "Similar subjects") {
+		t.Error(text)
+	}
+}
+
 // checkXML parses a picture, and returns how many elements of each class it has.
 func checkXML(t *testing.T, picture []byte) map[string]int {
 	t.Helper()

@@ -1,0 +1,77 @@
+package operator_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// writeCredentials creates a user of acc, and returns its credentials file and its public key.
+func writeCredentials(t *testing.T, acc key, with func(*jwt.UserClaims)) (file, public string) {
+	u := newKey(t, nkeys.CreateUser)
+	claims := jwt.NewUserClaims(u.public)
+	with(claims)
+	seed, err := u.Seed()
+	check(t, err)
+	text, err := jwt.FormatUserConfig(encode(t, claims, acc), seed)
+	check(t, err)
+	file = filepath.Join(t.TempDir(), "user.creds")
+	check(t, os.WriteFile(file, text, 0o600))
+	return file, u.public
+}
+
+// The commands and the live page explain the permissions, limits and trace view of a user with a JWT. [D-14]
+func TestExplainUserWithJWT(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	admin, _ := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
+	alice, aliceKey := writeCredentials(t, r.app, func(c *jwt.UserClaims) { c.Pub.Deny.Add("secret.>"); c.Limits.Payload = 900 })
+	config := r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)) +
+		fmt.Sprintf("trace { view: none, insiders: [%q] }\n", r.app.public+"/"+aliceKey)
+	file := filepath.Join(t.TempDir(), "midge.conf")
+	check(t, os.WriteFile(file, []byte(config), 0o600))
+	srv := harness.StartBinary(t, config+`ui: true, cluster { name: C, listen: "127.0.0.1:-1" }`)
+	other := harness.StartEmbedded(t, config+fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`, srv.ClusterAddr()))
+	harness.AwaitDelivery(t, harness.Connect(t, other, nats.UserCredentials(admin)), harness.Connect(t, srv, nats.UserCredentials(admin)), "probe")
+
+	const denied = `denied by "secret.>"`
+	trace := func(flag, value string) *harness.Command {
+		return harness.StartCommand(t, "trace", "secret.a", "-s", srv.URL(), "--creds", alice, "--timeout", "1m", flag, value)
+	}
+	trace("--explain-creds", admin).Await(t, denied)
+	trace("--explain-creds", alice).Await(t, "as a user of its system account")
+	trace("--explain", file).Await(t, "defined by JWTs", "--explain-creds FILE")
+
+	harness.Connect(t, srv, nats.UserCredentials(alice))
+	explain := func(at harness.Server, args ...string) *harness.Command {
+		return harness.StartCommand(t, append([]string{"explain", "secret.a", "-s", at.URL(), "--creds", admin, "--timeout", "1m"}, args...)...)
+	}
+	explain(other, "--as", aliceKey).Await(t, denied)
+	explain(srv, "--as", aliceKey, "--size", "901").Await(t, "the payload limit is 900")
+	explain(srv, "--as", "alice").Await(t, `no user with the public key "alice" is connected`)
+	explain(srv, "--account", "APP").Await(t, `no account with the public key "APP" is loaded`)
+
+	text, err := os.ReadFile(alice)
+	check(t, err)
+	response, err := http.PostForm(srv.MonitorURL()+"/ui/where", url.Values{"subject": {"orders"}, "credentials": {string(text)}})
+	check(t, err)
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	check(t, err)
+	for _, want := range []string{"except to insiders", "is an insider"} {
+		if !strings.Contains(string(page), want) {
+			t.Errorf("the page does not say %q:\n%s", want, page)
+		}
+	}
+}
