@@ -220,6 +220,11 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 		if err := t.receiveUntil(limited, wait, func() bool { return t.findCompleteMessage() != nil }); err != nil {
 			return nil, err
 		}
+		// The connected server knows the inbox from the start. If its own trace is missing, that trace is late or hidden,
+		// and another probe would not help. [D-10]
+		if err := t.await(limited, func() bool { return p.Collector.Root() != nil || t.findCompleteMessage() != nil }); err != nil {
+			return nil, err
+		}
 		for _, s := range t.sent {
 			if err := t.checkNoEffects(s); err != nil {
 				return nil, err

@@ -61,6 +61,20 @@ func TestTraceDeliversAtMostOnce(t *testing.T) {
 	}
 }
 
+// If the connected server sends no trace, as with the view none, the probe is not repeated. [D-10]
+func TestSilentServerGetsOneProbe(t *testing.T) {
+	for deliver, want := range map[bool]uint64{false: 1, true: 2} {
+		inBubble(t, Request{Subject: "foo", Deliver: deliver}, func(t *testing.T, tr *Tracer, _ *nats.Subscription) {
+			tr.traces = nil // no trace arrives
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if _, err := tr.Trace(ctx); err == nil || tr.Conn().Stats().OutMsgs != want {
+				t.Errorf("deliver %v: %d messages were sent, want %d; error %v", deliver, tr.Conn().Stats().OutMsgs, want, err)
+			}
+		})
+	}
+}
+
 func TestRepeatTracesEachMessage(t *testing.T) {
 	inBubble(t, Request{Subject: "foo"}, func(t *testing.T, tr *Tracer, sub *nats.Subscription) {
 		list, err := tr.TraceRepeatedly(3, time.Second, time.Minute)
