@@ -28,7 +28,7 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if op == protocol.OpHPub && p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
 	}
-	if acc.MayBeWatched(m.Subject) {
+	if acc.MayBeWatched(m.Subject) && acc.MaySecondTokenBeWatched(m.Subject) {
 		c.conn.MatchWatches(m)
 	}
 	// The condition is that of Msg.WantsTrace, which is too large to be inlined.

@@ -48,8 +48,8 @@ func TestRememberedMissHidesNoMatch(t *testing.T) {
 	b := newPipeServer(t, defaults())
 	x, y := startWatch(b.broker, watch.Spec{Subject: "*.x.>"}), startWatch(b.broker, watch.Spec{Subject: "*.y.>"})
 	input := quietConnect
-	for _, token := range "zzxxzyyzxy" {
-		input += "PUB a." + string(token) + ".b reply 0\r\n\r\n"
+	for token := range strings.FieldsSeq("xz xz x x z y y xz x y") {
+		input += "PUB a." + token + ".b reply 0\r\n\r\n"
 	}
 	b.clients.Serve(&repeatingConn{first: input})
 	for _, s := range []watch.Stats{x.Stats(), y.Stats()} {
@@ -67,6 +67,8 @@ func BenchmarkUnwatchedPublish(b *testing.B) {
 	batches := map[string]string{
 		"plain":       strings.Repeat(msg("PUB perf.a reply 128"), 200),
 		"headers":     strings.Repeat(msg("HPUB perf.a reply 18 146\r\nNATS/1.0\r\nA: b\r\n"), 200),
+		"long":        strings.Repeat(msg("PUB performances.a reply 128")+msg("PUB performances.c reply 128"), 100),
+		"similar":     strings.Repeat(msg("PUB perf.xa reply 128")+msg("PUB perf.xc reply 128"), 100),
 		"alternating": strings.Repeat(msg("PUB perf.a reply 128")+msg("PUB perf.c reply 128"), 100),
 	}
 	for kind, batch := range batches {
@@ -76,7 +78,7 @@ func BenchmarkUnwatchedPublish(b *testing.B) {
 				if pattern != "" {
 					startWatch(s.broker, watch.Spec{Subject: pattern})
 				}
-				input := []io.Reader{strings.NewReader(quietConnect + "SUB perf.a 1\r\nSUB perf.c 2\r\n")}
+				input := []io.Reader{strings.NewReader(quietConnect + "SUB *.* 1\r\n")}
 				for range b.N/200 + 1 {
 					input = append(input, strings.NewReader(batch))
 				}

@@ -146,6 +146,19 @@ func TestForgedDomainMarks(t *testing.T) {
 	}
 }
 
+// A message whose report is missing may have been slow, so a watch for slow messages keeps it. [D-23]
+func TestSlowerKeepsUnreportedMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: "*", Rate: 1, Slower: watch.ReportTimeout / 2}, Dest: "out"})
+		b.client.receive("far", "")
+		var r watch.Result
+		if b.takePublished(&r); r.Missing != 1 {
+			t.Errorf("%d reports are missing, want 1", r.Missing)
+		}
+	})
+}
+
 // What a filter discards does not count against the rate, even if only another server knows the outcome. [D-23]
 func TestWatchFiltersBeforeItCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -162,7 +175,7 @@ func TestWatchFiltersBeforeItCounts(t *testing.T) {
 		var lost, missing watch.Result
 		b.takePublished(&lost)
 		b.takePublished(&missing)
-		if !slices.Equal(lost.Drops, []string{"no_interest"}) || missing.Missing != 1 || missing.Duration != watch.ReportTimeout {
+		if !slices.Equal(lost.Drops, []string{"no_interest"}) || missing.Missing != 1 || missing.Duration != 0 {
 			t.Errorf("results %+v and %+v", lost, missing)
 		}
 		if got := w.Stats(); got != (watch.Stats{Reported: 2, Filtered: 5, Skipped: 1}) {
@@ -202,8 +215,25 @@ func TestWatchMayMatch(t *testing.T) {
 	} {
 		b := newBench(t).broker
 		w := b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LATER", Subject: pattern}})
-		if !b.Account("LATER").MayBeWatched([]byte(subj)) || !w.mayMatch([]byte(subj)) || !w.hasInfix([]byte(subj)) {
+		if !b.Account("LATER").MayBeWatched([]byte(subj)) {
+			t.Errorf("%s alone rules out %s", pattern, subj)
+		}
+		b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LATER", Subject: "*.z.z"}}) // enables the check of the second token
+		if acc, s := b.Account("LATER"), []byte(subj); !acc.MayBeWatched(s) || !acc.MaySecondTokenBeWatched(s) || !w.mayMatch(s) || !w.hasInfix(s) {
 			t.Errorf("%s rules out %s", pattern, subj)
+		}
+	}
+}
+
+// A pattern with wildcards at both ends rules out subjects by their second token, also beside other watches. [D-25]
+func TestWatchRulesOutBySecondToken(t *testing.T) {
+	b := newBench(t).broker
+	for _, pattern := range []string{"*.eu.>", "orders.>"} {
+		b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: pattern}})
+	}
+	for subj, want := range map[string]bool{"stock.eu.1": true, "orders.us.1": true, "stock.us.1": false} {
+		if got := b.Account("A").MaySecondTokenBeWatched([]byte(subj)); got != want {
+			t.Errorf("%s: got %v, want %v", subj, got, want)
 		}
 	}
 }

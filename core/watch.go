@@ -96,13 +96,22 @@ type watchSet struct {
 	// innerIndex is the position of the last character of the watches' shortest literal prefix, such as the "u" of
 	// "orders.eu.>". Related subjects begin alike, and tend to differ there.
 	innerIndex uint
+	// second is like first, but for the first byte of a subject's second token. It is used only if checkSecond is set,
+	// which means that a pattern such as "*.eu.>" begins with a wildcard and continues with a literal token.
+	second      [256]uint32
+	checkSecond bool
 }
 
 func newWatchSet(list []*Watch) *watchSet {
 	shortest := slices.MinFunc(list, func(a, b *Watch) int { return len(a.prefix) - len(b.prefix) }).prefix
 	s := &watchSet{list: list, innerIndex: uint(max(len(strings.TrimSuffix(shortest, "."))-1, 0))}
 	for i, w := range list {
+		hasSecond := w.prefix == "" && w.infix != ""
+		s.checkSecond = s.checkSecond || hasSecond
 		for b := range s.first {
+			if !hasSecond || int(w.infix[0]) == b {
+				s.second[b] |= 1 << (i % 32)
+			}
 			if w.prefix == "" || int(w.prefix[0]) == b {
 				s.first[b] |= 1 << (i % 32)
 			}
@@ -135,6 +144,19 @@ func (b *Broker) SetSystemMembers(isMember func(serverID string) bool) {
 func (a *Account) MayBeWatched(subj []byte) bool {
 	s := a.watches.Load()
 	return s != nil && s.innerIndex < uint(len(subj)) && s.first[subj[0]]&s.inner[subj[s.innerIndex]]&s.last[subj[len(subj)-1]] != 0
+}
+
+// MaySecondTokenBeWatched is an optional check after MayBeWatched, which rules out nothing for a pattern such as
+// "*.eu.>". The two are separate functions because together they would be too large to be inlined. [D-25]
+func (a *Account) MaySecondTokenBeWatched(subj []byte) bool {
+	if s := a.watches.Load(); s != nil && s.checkSecond {
+		for i := 2; i < len(subj); i++ {
+			if subj[i-1] == subject.Separator {
+				return s.first[subj[0]]&s.second[subj[i]] != 0
+			}
+		}
+	}
+	return true
 }
 
 // mayMatch rules out most subjects at a fraction of the cost of matches. [D-25]
@@ -193,7 +215,8 @@ func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stats.Pending--
-	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower; {
+	// A message whose duration is unknown may have been slow, so Spec.Slower keeps it.
+	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower && r.HasDuration(); {
 	case discard && !partial:
 		w.stats.Filtered++
 	case discard || w.hasFilter() && !w.consumeRateLocked(r):

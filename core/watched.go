@@ -97,6 +97,9 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 	}
 	if len(s.watches) == 0 {
 		s.result = watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name()}
+		if name := m.Account.DisplayName(); name != m.Account.name {
+			s.result.AccountName = name
+		}
 		if g := c.Grant(); g != nil {
 			s.result.User = cmp.Or(g.UserName, g.User)
 		}
@@ -322,9 +325,7 @@ func sumReports(result *watch.Result, reports []*tracereport.Report, missing int
 		// and at most waited, each of which was measured on a single clock.
 		result.Duration = max(result.Duration, r.Elapsed, min(r.End.Sub(result.Time), waited))
 	}
-	if result.Missing = missing; missing > 0 {
-		result.Duration = waited
-	} else if missedStream(reports) {
+	if result.Missing = missing; missing == 0 && missedStream(reports) {
 		result.Drops = appendDistinct(result.Drops, drops.StreamNoLeader.String())
 	}
 	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)

@@ -154,7 +154,7 @@ func (c *Conn) pushMsg(in *message) *core.Msg {
 
 // startTrace starts the trace and the watches of m, if it has any. It returns an error if m must be dropped.
 func (c *Conn) startTrace(m *core.Msg, in *message, ack *pendingAck) *packet.Error {
-	if m.Account.MayBeWatched(m.Subject) {
+	if m.Account.MayBeWatched(m.Subject) && m.Account.MaySecondTokenBeWatched(m.Subject) {
 		c.conn.MatchWatches(m)
 	}
 	if c.version == packet.V5 && m.WantsTrace() && !c.conn.StartTrace(m, core.TraceRules{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace}) {

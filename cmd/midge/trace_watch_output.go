@@ -108,7 +108,7 @@ func (o *watchOutput) print(r *watch.Result, root *link.Node, path string) error
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %s  %s  %7s  %s\n", r.Time.Local().Format("15:04:05.000"), padColumn(displayText(r.Subject), &o.subjectWidth),
-		padColumn(describePublisher(r, root), &o.publisherWidth), formatElapsed(r.Duration), path)
+		padColumn(describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path)
 	if o.flags.tree && root != nil {
 		var tree strings.Builder
 		if err := render.Tree(&tree, root, render.Options{Timestamps: true}); err != nil {
@@ -215,6 +215,14 @@ func displayName(s string) string {
 		return fmt.Sprintf("%.*q", maxDisplayTextRunes, s)
 	}
 	return displayText(link.ShortName(s))
+}
+
+// formatIfKnown is like formatElapsed, but returns "-" if the duration is not known.
+func formatIfKnown(d time.Duration, known bool) string {
+	if !known {
+		return "-"
+	}
+	return formatElapsed(d)
 }
 
 // formatElapsed formats d with at most three significant digits.

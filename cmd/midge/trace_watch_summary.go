@@ -33,11 +33,12 @@ type pathSummary struct {
 	text           string
 	failed         bool
 	count          uint64
+	numTimed       uint64 // messages whose duration is known; only they count in total and longest
 	total, longest time.Duration
 	example        *watch.Result // the slowest, or nil
 }
 
-func (s *pathSummary) mean() time.Duration { return s.total / time.Duration(s.count) }
+func (s *pathSummary) mean() time.Duration { return s.total / time.Duration(max(s.numTimed, 1)) }
 
 // add counts a result whose JSON has the given size.
 func (s *watchSummary) add(path string, r *watch.Result, size int) {
@@ -66,8 +67,11 @@ func (s *watchSummary) add(path string, r *watch.Result, size int) {
 		p.example = r
 	}
 	p.count++
-	p.total += r.Duration
-	p.longest = max(p.longest, r.Duration)
+	if r.HasDuration() {
+		p.numTimed++
+		p.total += r.Duration
+		p.longest = max(p.longest, r.Duration)
+	}
 }
 
 // sortedPaths returns the paths of failed messages and then the others, each with the most frequent first.
@@ -111,7 +115,7 @@ func (s *watchSummary) formatTable() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, row, "MESSAGES", "MEAN", "MAX", "PATH")
 	for _, p := range s.sortedPaths() {
-		fmt.Fprintf(&b, row, p.count, formatElapsed(p.mean()), formatElapsed(p.longest), p.text)
+		fmt.Fprintf(&b, row, p.count, formatIfKnown(p.mean(), p.numTimed > 0), formatIfKnown(p.longest, p.numTimed > 0), p.text)
 	}
 	if notes := s.explainDrops(); len(notes) > 0 {
 		b.WriteString("\n" + strings.Join(notes, "\n") + "\n")

@@ -43,6 +43,18 @@ func TestWatchOutcomes(t *testing.T) {
 	}
 }
 
+// The time spent waiting for a report or a commit is not shown as the message's duration. [D-23]
+func TestWatchShowsNoTimeoutAsDuration(t *testing.T) {
+	for _, cause := range []string{`"missing":1`, `"drops":["stream_unconfirmed"]`} {
+		var b strings.Builder
+		o := &watchOutput{p: &program{stdout: &b}, flags: new(watchFlags)}
+		err := o.add([]byte(`{"subject":"a","failed":true,"duration":3000000000,` + cause + "}"))
+		if got := b.String() + o.summary.formatTable(); err != nil || strings.Contains(got, "3s") || strings.Count(got, " - ") != 3 {
+			t.Errorf("%v, output:\n%s", err, got)
+		}
+	}
+}
+
 // A server whose lease has expired in between counts from zero again.
 func TestWatchTotalsSpanLeases(t *testing.T) {
 	var l watchLease

@@ -2,14 +2,11 @@ package operator_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -19,13 +16,7 @@ func TestWatchInOperatorMode(t *testing.T) {
 	r, ca := newRealm(t), harness.NewAuthority(t)
 	cert, certKey := ca.Issue(t, "server", "")
 	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()))+fmt.Sprintf("tls { cert_file: %q, key_file: %q }", cert, certKey))
-	admin := newKey(t, nkeys.CreateUser)
-	seed, err := admin.Seed()
-	check(t, err)
-	text, err := jwt.FormatUserConfig(encode(t, jwt.NewUserClaims(admin.public), r.system), seed)
-	check(t, err)
-	creds := filepath.Join(t.TempDir(), "admin.creds")
-	check(t, os.WriteFile(creds, text, 0o600))
+	creds, admin := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
 	watch := func(account string) *harness.Command {
 		return harness.StartCommand(t, "trace", "watch", ">", "--account", account, "--client-user", "alice",
 			"--server", srv.URL(), "--creds", creds, "--tlscacert", ca.File)
@@ -34,10 +25,14 @@ func TestWatchInOperatorMode(t *testing.T) {
 	w := watch(r.app.public)
 	w.Await(t, "No server has loaded this account yet", "Watching ")
 	push(t, harness.Connect(t, srv, nats.UserCredentials(creds), nats.Secure(ca.Client())), r.account(t, r.app, "APP", nil))
+	results := harness.Subscribe(t, harness.Connect(t, srv, nats.UserCredentials(creds), nats.Secure(ca.Client())), "$SYS.TRACE.>")
 	alice, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Name = "alice" })
 	harness.Publish(t, harness.Connect(t, srv, alice, nats.Secure(ca.Client())), "orders.new", "")
 	w.Await(t, "orders.new", "(alice)", "no_interest")
-	if !strings.Contains(srv.Log(), fmt.Sprintf("started for user %q", admin.public)) {
+	if m := harness.Next(t, results); !strings.Contains(string(m.Data), `"account_name":"APP"`) {
+		t.Errorf("the result lacks the account's name: %s", m.Data)
+	}
+	if !strings.Contains(srv.Log(), fmt.Sprintf("started for user %q", admin)) {
 		t.Error("the log does not name the user's public key")
 	}
 	watch("APP").Await(t, "--account "+r.app.public)

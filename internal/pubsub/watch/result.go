@@ -18,13 +18,16 @@ type Result struct {
 	Account string    `json:"account"`
 	Subject string    `json:"subject"`
 
+	// AccountName is the name in the account's JWT. It is set only in operator mode, where Account is a public key.
+	AccountName string `json:"account_name,omitempty"`
+
 	// Client and User are the connection name and the user of the publisher, which may be a leafnode.
 	Client string `json:"client,omitempty"`
 	User   string `json:"user,omitempty"`
 
 	// Receivers counts the subscriptions and streams that got the message, and the servers at which the trace ends.
 	Receivers int `json:"receivers"`
-	// Duration is the time from the ingress to the last event.
+	// Duration is the time from the ingress to the last event that was reported. See HasDuration.
 	Duration time.Duration `json:"duration"`
 	// Drops names the reasons for which the message was dropped, as in the drop ledger, each once.
 	Drops []string `json:"drops,omitempty"`
@@ -44,6 +47,12 @@ func (r *Result) IsUnconfirmed() bool {
 	unconfirmed := drops.StreamUnconfirmed.String()
 	isCertainLoss := func(reason string) bool { return reason != unconfirmed && drops.IsLoss(reason) }
 	return (r.Missing > 0 || slices.Contains(r.Drops, unconfirmed)) && !slices.ContainsFunc(r.Drops, isCertainLoss)
+}
+
+// HasDuration reports whether Duration covers the message's whole path. It does not if a server's report is missing, or
+// if a stream gave up waiting for its commit.
+func (r *Result) HasDuration() bool {
+	return r.Missing == 0 && !slices.Contains(r.Drops, drops.StreamUnconfirmed.String())
 }
 
 // AddTrace adds a server's trace message, unless it is empty or not valid JSON.

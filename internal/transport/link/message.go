@@ -36,7 +36,7 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	if marked {
 		c.ContinueWatch(m)
 	}
-	if acc != nil && acc.MayBeWatched(m.Subject) {
+	if acc != nil && acc.MayBeWatched(m.Subject) && acc.MaySecondTokenBeWatched(m.Subject) {
 		c.MatchWatches(m)
 	}
 	process := m.HdrLen == 0 || !m.WantsTrace() || r.StartTrace(m, p)

@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
 // Finding is something that needs an operator's attention.
@@ -90,6 +94,10 @@ func (f *findings) addDrops(all []DropView, since time.Time) {
 	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
 	}) {
+		if d.Reason == drops.NoInterest.String() && slices.ContainsFunc(d.Last, isWatchRequest) {
+			// The rate includes the watch requests, so only the other examples count.
+			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isWatchRequest), 0
+		}
 		if slices.Contains(intendedDrops, d.Reason) || d.Rate <= 0 && d.latest().Before(since) {
 			continue
 		}
@@ -99,6 +107,13 @@ func (f *findings) addDrops(all []DropView, since time.Time) {
 		}
 		f.add(false, "drops", title, d.Account+": "+cmp.Or(d.Text, d.Reason))
 	}
+}
+
+// isWatchRequest reports whether the dropped message asked a server for a watch. An older server has no responder for
+// that request, which is how midge trace watch learns that it must try another server.
+func isWatchRequest(x DropExampleView) bool {
+	prefix, suffix, _ := strings.Cut(watch.RequestSubject("*"), "*")
+	return strings.HasPrefix(x.Subject, prefix) && strings.HasSuffix(x.Subject, suffix)
 }
 
 // growthSinceLastDecrease returns by how much a series has risen since it last fell.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 )
 
 // A replicated stream is listed once, with the figures of its own and its consumers' leaders. The findings follow it from
@@ -40,4 +41,15 @@ func TestStreamsAndFindings(t *testing.T) {
 		v = p.poll(jsz("b", `{"name": "a"}`, 120))
 	}
 	expect("Server a does not respond", "Stream S has no leader")
+}
+
+// A watch request to an older server needs no attention, and does not hide other requests without responders.
+func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
+	now := time.Now()
+	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Time: now, Subject: "orders"}}
+	var f findings
+	f.addDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:1]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
+	if len(f) != 1 || f[0].Title != "Drops on orders" {
+		t.Errorf("findings %+v, want only that for orders", f)
+	}
 }

@@ -2,6 +2,7 @@ package livepage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -52,13 +53,16 @@ func decodeSample(body []byte) *tracedMessage {
 	if root == nil {
 		return nil
 	}
-	m := &tracedMessage{sample: root, account: r.Account, traceparent: traceparentOf(root.Message)}
+	m := &tracedMessage{sample: root, account: cmp.Or(r.AccountName, r.Account), traceparent: traceparentOf(root.Message)}
 	for _, p := range parts {
 		removeHeaders(p)
 		m.bytes += p.Memory()
 	}
 	m.view = m.summarize()
 	m.view.Source, m.view.Duration = "watch", float64(r.Duration)/float64(time.Millisecond)
+	if !r.HasDuration() {
+		m.view.Duration = 0
+	}
 	if r.Failed && !m.view.Lost { // some drops leave no event in a trace
 		for _, reason := range r.Drops {
 			m.view.Errors = append(m.view.Errors, tracepage.Clean(reason))

@@ -51,3 +51,11 @@ func FuzzTraces(f *testing.F) {
 		}
 	})
 }
+
+// A sample shows its account by name, and no duration if a server has not reported. [D-26]
+func TestSampleAccountNameAndUnknownDuration(t *testing.T) {
+	m := decodeSample(append([]byte(`{"account_name":"APP","missing":1,"duration":5000,`), sampleResult(true)[1:]...))
+	if m.view.Account != "APP" || m.view.Duration != 0 {
+		t.Errorf("got %+v", m.view)
+	}
+}

@@ -40,7 +40,7 @@ type TraceView struct {
 	Servers  []string  `json:"servers"`  // the servers that it passed through
 	Source   string    `json:"source"`   // "watch" for a standing watch, "account" for an account's trace destination
 	Client   string    `json:"client"`   // the publisher's name, if it has one
-	Duration float64   `json:"duration"` // milliseconds from the ingress to the last event
+	Duration float64   `json:"duration"` // milliseconds from the ingress to the last event; 0 if unknown
 }
 
 // traceStore assembles the traces sent by individual servers into traced messages, and keeps the most recent of these

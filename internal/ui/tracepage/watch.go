@@ -35,7 +35,7 @@ type WatchReport struct {
 type WatchPath struct {
 	Text      string
 	Count     uint64
-	Mean, Max time.Duration
+	Mean, Max time.Duration // 0 if unknown
 	Failed    bool
 	Example   *Report // one of the messages, or nil
 }
