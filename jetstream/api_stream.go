@@ -434,7 +434,11 @@ func (acc *account) removeStream(s *stream.Stream) error {
 	if rep := acc.replica(s); rep == nil || rep.Leadership().Leads {
 		s.StopSources()
 		s.StopServing()
-		if err := s.Call(s.DeleteConsumers); errors.Is(err, stream.ErrStreamGone) {
+		deleteConsumers := func() error { return s.Call(s.DeleteConsumers) }
+		if rep != nil {
+			deleteConsumers = s.DeleteReplicatedConsumers
+		}
+		if err := deleteConsumers(); errors.Is(err, stream.ErrStreamGone) {
 			// Only ErrStreamGone is returned. Other errors come from the disk and do not matter, because the files are
 			// removed anyway.
 			return err

@@ -178,6 +178,26 @@ func TestReset(t *testing.T) {
 	}
 }
 
+// A waiting pull request learns that a reset has deleted its consumer, even if the followers remove their replicas before
+// the leader does. Which server is first varies, hence the repetitions.
+func TestResetEndsWaitingPulls(t *testing.T) {
+	t.Parallel()
+	sys := start(t, Config{Servers: 3, Assets: orders})
+	for range 20 {
+		leader, err := sys.StreamLeader(t.Context(), "", "ORDERS")
+		check(t, err)
+		nc, _ := connect(t, leader)
+		sub, _ := nc.SubscribeSync(nats.NewInbox())
+		nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS.c", sub.Subject, nil)
+		check(t, errors.Join(nc.FlushTimeout(patience), sys.Reset(t.Context())))
+		m, err := sub.NextMsg(patience)
+		if check(t, err); m.Header.Get("Status") != "409" {
+			t.Fatalf("the pull request got %v", m.Header)
+		}
+		nc.Close()
+	}
+}
+
 // Clients are told about lame duck mode, and the server then stops.
 func TestLameDuck(t *testing.T) {
 	t.Parallel()

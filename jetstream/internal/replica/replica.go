@@ -156,7 +156,7 @@ func (rep *Replica) AwaitLeadership(timeout time.Duration) bool {
 	deadline := time.Now().Add(timeout)
 	for !rep.Leadership().Leads && time.Now().Before(deadline) {
 		rep.ServeIfReady()
-		<-time.After(raft.TickInterval / 20)
+		<-time.After(raft.TickInterval / 50)
 	}
 	return rep.Leadership().Leads
 }
