@@ -57,12 +57,13 @@ type Deps struct {
 // Server is the state that all MQTT clients of a server share.
 type Server struct {
 	// Immutable after construction.
-	deps     Deps
-	log      core.Logger
-	origin   string        // hash of the server's name, as stored in streams
-	instance string        // random subject token that identifies this run of the server
-	replyKey []byte        // signs the reply subjects of requests with Correlation Data
-	stopped  chan struct{} // closed at the end of Stop
+	deps      Deps
+	log       core.Logger
+	origin    string        // hash of the server's name, as stored in streams
+	instance  string        // random subject token that identifies this run of the server
+	replyKey  []byte        // signs the reply subjects of requests with Correlation Data
+	stopped   chan struct{} // closed at the end of Stop, or by Abort
+	abortOnce sync.Once
 
 	settings   atomic.Pointer[Settings]
 	publishers sync.Pool      // of *core.Publisher, for the server's own messages
@@ -123,8 +124,11 @@ func (s *Server) Stop() {
 		close(finished)
 	})
 	s.await(finished, stopTimeout)
-	close(s.stopped)
+	s.Abort()
 }
+
+// Abort ends all waits for JetStream. Calling it before Stop keeps Stop from waiting for the sessions to be stored.
+func (s *Server) Abort() { s.abortOnce.Do(func() { close(s.stopped) }) }
 
 func (s *Server) isStopping() bool {
 	s.mu.Lock()

@@ -33,6 +33,9 @@ func (s *Server) kill() {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		e.Node().DisableHandover()
 	}
+	if s.mqtt != nil {
+		s.mqtt.Abort()
+	}
 	s.Shutdown()
 }
 
