@@ -116,7 +116,7 @@ func (c *Conn) describeForDrop() *drops.Party {
 // countRefusedDelivery counts a message that was not delivered to a connection. The why argument is a
 // trace.NotDelivered reason.
 func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
-	if why == NoMatch || isMQTTHousekeeping(m.Subject) && to.mqtt != nil {
+	if why == NoMatch || protocol.IsMQTTHousekeeping(m.Subject) && to.mqtt != nil {
 		return
 	}
 	r := drops.ReasonFromTrace(why)
@@ -152,13 +152,8 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 // isForwardedServerEvent reports whether a message is an event, a watch result or MQTT housekeeping that another server
 // has published. Such messages keep arriving for a moment after their last subscriber has left.
 func isForwardedServerEvent(from Kind, acc *Account, subj []byte) bool {
-	return from.IsLink() && (isMQTTHousekeeping(subj) || acc.IsSystem() &&
+	return from.IsLink() && (protocol.IsMQTTHousekeeping(subj) || acc.IsSystem() &&
 		(subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT.")))
-}
-
-// isMQTTHousekeeping reports whether a subject is one on which servers exchange their own messages about MQTT.
-func isMQTTHousekeeping(subj []byte) bool {
-	return subject.HasPrefix(subj, protocol.MQTTPrefix) && !subject.HasPrefix(subj, protocol.MQTTPublishPrefix) && !subject.HasPrefix(subj, "$MQTT.reply.")
 }
 
 // countUnsentAsDropped counts a drop for each message that was still queued when the connection closed. If a block was

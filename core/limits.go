@@ -44,6 +44,7 @@ func (a *Account) Broker() *Broker { return a.broker }
 type linkLimits struct {
 	lineBytes    atomic.Int64 // maximum length of a control line's arguments
 	payloadBytes atomic.Int64 // maximum size of header block plus payload; 0 means unlimited
+	knowsMQTT    atomic.Bool  // MQTT housekeeping may exceed payloadBytes
 }
 
 // SetPeerLimits records the limits of the server at the other end of the link. maxPayload is 0 if that server's
@@ -70,6 +71,13 @@ func (c *Conn) acceptsPayload(size int) bool {
 	return most == 0 || int64(size) <= most
 }
 
+// SetPeerKnowsMQTT sets whether the other server of a leafnode link applies [protocol.MaxMQTTHousekeepingBytes].
+func (c *Conn) SetPeerKnowsMQTT(on bool) { c.peerLimits.knowsMQTT.Store(on) }
+
+func (c *Conn) acceptsMQTTHousekeeping(subj []byte, size int) bool {
+	return c.peerLimits.knowsMQTT.Load() && protocol.IsMQTTHousekeeping(subj) && int64(size) <= protocol.MaxMQTTHousekeepingBytes(c.PeerMaxPayload())
+}
+
 // peerMaxControlLine returns how many bytes of arguments the other server of a link accepts in a control line.
 func (c *Conn) peerMaxControlLine() int { return int(c.peerLimits.lineBytes.Load()) }
 
@@ -77,7 +85,7 @@ func (c *Conn) peerMaxControlLine() int { return int(c.peerLimits.lineBytes.Load
 // trace.NotDelivered reason, or "" if it can.
 func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
 	switch {
-	case !c.acceptsPayload(size):
+	case !c.acceptsPayload(size) && !c.acceptsMQTTHousekeeping(l.Subject, size):
 		return trace.NotDeliveredTooLarge
 	case !l.WellFormed() || l.ArgBytes() > c.peerMaxControlLine():
 		return trace.NotDeliveredControlLine

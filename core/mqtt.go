@@ -15,6 +15,8 @@ type MQTTPeer interface {
 	// trace.NotDelivered reason. For a trace-only message it only returns what the result would be. Like a MsgHandler, it
 	// must not block, and must copy what it keeps.
 	Deliver(p *Publisher, sub *Subscription, subject, reply []byte, m *Msg) (refusal string)
+	// GetsStoredCopy reports whether sub belongs to a persistent session whose consumer delivers a copy of m.
+	GetsStoredCopy(p *Publisher, sub *Subscription, m *Msg) bool
 	// DescribeDelivery returns the MQTT details for the egress event of m.
 	DescribeDelivery(sub *Subscription, subject []byte, m *Msg) *trace.MQTT
 	// DescribeSubscription returns the topic filter and the QoS of one of the client's subscriptions.
@@ -64,6 +66,20 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 		o.mu.Unlock()
 	}
 	return refusal
+}
+
+// isLeftToSession reports whether a refused delivery is not a loss yet, because the subscriber's session has a stored copy.
+// If that copy is refused too, the session counts the drop.
+func (p *Publisher) isLeftToSession(sub *Subscription, m *Msg, refusal string) bool {
+	peer := sub.conn.mqtt
+	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.GetsStoredCopy(p, sub, m)
+}
+
+// needsImportMark reports whether m, which has come through an import, is an MQTT message of QoS 1 or 2 that can be sent
+// over the link c with protocol.MQTTImportedHeader.
+func needsImportMark(c *Conn, m *Msg) bool {
+	qos := protocol.HeaderValue(m.Header(), "Nmqtt-Pub")
+	return len(qos) == 1 && qos[0] != '0' && len(m.DeliverSubject) == 0 && c.acceptsPayload(m.Size()+len(protocol.MQTTImportedHeader+": 1\r\n"))
 }
 
 // QueuePacket queues a control packet for an MQTT client. It is written at the end of p's batch.

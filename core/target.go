@@ -16,6 +16,7 @@ import (
 type linkTarget struct {
 	conn           *Conn
 	renamingImport *StreamImport // the import that changes the subject; nil if none does
+	imported       bool          // the link gets the message through a stream import
 	untraced       bool          // the link gets the message only through imports that forbid tracing
 	reply          []byte        // replaces the message's reply subject, unless nil
 	queues         [][]byte
@@ -62,6 +63,7 @@ func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue st
 		im = nil
 	}
 	t := p.findOrAddLinkTarget(first, m, sub.conn, im, untraced)
+	t.imported = t.imported || sub.viaImport != nil
 	if queue != "" {
 		t.addQueue(queue)
 	}
@@ -182,6 +184,12 @@ func (p *Publisher) truncateLinkTargets(first int) {
 // account by a different name, sendToTarget writes that name into the Nats-Request-Info header as the requester's
 // account. [L-30] [T-31]
 func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
+	if m.HdrLen > 0 && (t.imported || m.crossedAccount) && needsImportMark(t.conn, m) {
+		if m = p.pushWithHeader(m, protocol.MQTTImportedHeader, "1"); m == nil {
+			return trace.NotDeliveredClientClosed
+		}
+		defer p.Pop()
+	}
 	if t.conn.remoteAccount == "" || m.HdrLen == 0 {
 		return p.sendToLink(t, m)
 	}

@@ -190,6 +190,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.SetLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
 	c.conn.SetPeerSupportsIntents(connect.Intents)
+	c.conn.SetPeerKnowsMQTT(connect.KnowsMQTT)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
 	c.sendConnectInfo(c.infoAfterConnect(grant))

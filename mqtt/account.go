@@ -27,6 +27,9 @@ type account struct {
 	warnRetainOnce  sync.Once
 	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
 	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds
+	// streamDomain is the domain that the streams name in their acknowledgements. It differs from domain if a server without
+	// one reaches the streams through a leafnode. It is nil until it is known.
+	streamDomain atomic.Pointer[string]
 	// lastRetain is closed when the stream has responded to the latest retained message of this server.
 	lastRetain atomic.Pointer[chan struct{}]
 
@@ -54,7 +57,9 @@ func (s *Server) account(acc *core.Account) *account {
 			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), callSlots: make(chan struct{}, maxConcurrentCalls),
 			conns: make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
 		}
-		a.streams = newStreams(a)
+		if a.streams = newStreams(a); a.domain != "" {
+			a.streamDomain.Store(&a.domain)
+		}
 		s.accounts[acc] = a
 	}
 	s.mu.Unlock()

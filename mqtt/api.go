@@ -90,12 +90,13 @@ func toPacketError(err error) *packet.Error {
 // response has the members of JetStream's responses that MQTT reads.
 type response struct {
 	Error      *apiError       `json:"error"`
+	Domain     string          `json:"domain"`
 	Seq        uint64          `json:"seq"`
 	Message    *storedMsg      `json:"message"`
 	Config     json.RawMessage `json:"config"`
 	AckPending int             `json:"num_ack_pending"`
 	PushBound  bool            `json:"push_bound"`
-	Consumers  []string        `json:"consumers"`
+	Consumers  json.RawMessage `json:"consumers"` // names or a number, depending on the endpoint
 	State      struct {
 		LastSeq uint64 `json:"last_seq"`
 	} `json:"state"`
@@ -167,6 +168,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 			template.stream.ready.Store(false)
 		case isNoJetStream(err):
 			a.noJetStreamAt.Store(time.Now().UnixNano())
+			return resp, err
+		case err == nil, hasCode(err, codeNoMessage, codeStreamNotFound):
+			a.noJetStreamAt.Store(0)
 			return resp, err
 		case !isTemporary(err):
 			return resp, err

@@ -49,7 +49,7 @@ type Conn struct {
 	requestedExpiry       uint32          // the Session Expiry Interval in CONNECT
 	will                  *packet.Publish // nil if there is none
 	aliases               map[uint32][]byte
-	hasNoLocal            bool                   // the session has, or had, a No Local subscription
+	noLocalKeys           map[string]struct{}    // the keys of the subscriptions with No Local
 	released              []uint16               // identifiers in the PUBRELs of a persistent session that have yet to be processed
 	heldFaults            map[uint16]*core.Fault // injected faults that take effect at PUBREL, by packet identifier
 	subjectBuf, headerBuf []byte
@@ -62,11 +62,13 @@ type Conn struct {
 	blockedUntil atomic.Int64                 // when the read loop last stopped waiting for JetStream, in Unix nanoseconds
 
 	// Guarded by account.mu.
-	rivals     []string    // tokens of other servers' connections with this client ID, announced after this one
-	ownsRecord bool        // the connection has written the record of its session
-	resumed    bool        // a later connection has resumed the session
-	takenOver  bool        // a later connection has the same client ID
-	willTimer  *time.Timer // publishes a delayed will
+	rivals     []string      // tokens of other servers' connections with this client ID, announced after this one
+	announced  bool          // the other servers have been told of this connection
+	contests   []takeoverMsg // wait for that announcement, which they must not overtake
+	ownsRecord bool          // the connection has written the record of its session
+	resumed    bool          // a later connection has resumed the session
+	takenOver  bool          // a later connection has the same client ID
+	willTimer  *time.Timer   // publishes a delayed will
 
 	mu        sync.Mutex // guards the fields below
 	closed    bool

@@ -116,7 +116,10 @@ func (c *Conn) authenticate(req *packet.Connect) *packet.Error {
 // startSession takes over the client ID, and creates or resumes its session. It reports whether a session was resumed.
 func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error) {
 	a := c.account
-	c.token = c.server.newToken(c.conn.ID())
+	// A CONNECT that is certain to be refused must not close the connection that has its client ID.
+	if e := c.checkWithoutPersistence(will); e != nil && !a.hasPersistence() && (!a.mayHavePersistence() || a.sessions.ensureExists() != nil) {
+		return false, e
+	}
 	a.takeOver(c)
 	var err error
 	switch {
@@ -133,12 +136,21 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 		return false, errIDCollision
 	case err != nil && !isNoJetStream(err):
 		return false, packet.NewError(packet.ServerUnavailable, "the session is not available: "+err.Error())
-	case c.session == nil && c.requestedExpiry != 0 && c.version != packet.V5:
-		return false, packet.NewError(packet.ServerUnavailable, "a persistent session needs JetStream: enable it for the account, or connect with Clean Session")
-	case will != nil && will.Retain && !c.canRetain && c.version == packet.V5:
-		return false, errRetainUnavailable
+	case c.session == nil && (!c.canRetain || c.requestedExpiry != 0):
+		return false, c.checkWithoutPersistence(will)
 	}
 	return present, nil
+}
+
+// checkWithoutPersistence returns the error, if any, that the CONNECT gets in an account without persistence.
+func (c *Conn) checkWithoutPersistence(will *packet.Publish) *packet.Error {
+	switch {
+	case c.requestedExpiry != 0 && c.version != packet.V5:
+		return packet.NewError(packet.ServerUnavailable, "a persistent session needs JetStream: enable it for the account, or connect with Clean Session")
+	case will != nil && will.Retain && c.version == packet.V5:
+		return errRetainUnavailable
+	}
+	return nil
 }
 
 // awaitPrevious waits until the connection that c took over has published its will and stored its session.

@@ -181,15 +181,13 @@ func (c *Conn) receiveStored(p *core.Publisher, s *subscription, consumer string
 	case c.closed || seq == 0 || s.consumer != consumer:
 	case !known:
 		d = &delivery{sub: s, source: src, consumerSeq: consumerSeq, dup: deliveries > 1 && !w.knowsOpen}
+		d.quietUntil = time.Now().Add(c.server.settings.Load().AckWait / 2) // leaves time for the way here and back
 		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
 			c.fillStoredLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 		}
 		c.enqueueLocked(p, d)
 	case d == nil:
-		delete(w.bySource, src)
 		w.acks = append(w.acks, c.account.messages.ackSubject(src, consumerSeq))
-	default:
-		d.resumed = false // this was the expected redelivery
 	}
 }
 

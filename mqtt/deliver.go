@@ -25,6 +25,7 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	if d.sub = c.subs[to.SID()]; d.sub == nil || isInternal(m.Subject) {
 		return core.NoMatch
 	}
+	d.isForeign = d.sub.NoLocal && isImported(to, m)
 	if refusal = c.adaptLocked(&d); refusal != "" {
 		return refusal
 	}
@@ -37,7 +38,7 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	}
 	switch {
 	case d.qos > 0 && d.sub.consumer != "" && hasStoredCopy(p, to, m):
-	case d.qos == 0 && c.window.waitingRetained == 0: // it must not overtake a retained message
+	case d.qos == 0 && c.window.waitingRetained+c.window.waitingQoS0 == 0 && !d.isStale():
 		c.writePublishLocked(p, &d, payload)
 	default:
 		c.enqueueLocked(p, &delivery{message: d.clone(), sub: d.sub})
@@ -56,11 +57,24 @@ func (c *Conn) DescribeDelivery(to *core.Subscription, subj []byte, m *core.Msg)
 	return &trace.MQTT{Version: int(c.version), Topic: string(topic.Append(nil, subj)), QoS: int(qos)}
 }
 
+// GetsStoredCopy implements core.MQTTPeer.
+func (c *Conn) GetsStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.subs[to.SID()]
+	return s != nil && s.consumer != "" && !isInternal(m.Subject) && parseQoS(protocol.HeaderValue(m.Header(), qosHeader)) > 0 && hasStoredCopy(p, to, m)
+}
+
+// isImported reports whether m was published in another account than the subscriber's.
+func isImported(to *core.Subscription, m *core.Msg) bool {
+	return to.IsImported() || m.IsImported() || m.From.IsLink() && protocol.HeaderValue(m.Header(), protocol.MQTTImportedHeader) != nil
+}
+
 // hasStoredCopy reports whether a message of QoS 1 or 2 has also been sent to the stream of the subscriber's account, so
 // that a consumer delivers it.
 func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 	switch {
-	case to.IsImported(), m.IsImported(), len(m.DeliverSubject) > 0:
+	case isImported(to, m), len(m.DeliverSubject) > 0, subject.HasPrefix(m.Reply, protocol.AckPrefix):
 		return false
 	case m.From.IsClient():
 		return p.Conn().MQTT() != nil
@@ -80,7 +94,7 @@ func (c *Conn) adaptLocked(d *delivery) (refusal string) {
 	switch {
 	case len(d.subject) == 0, d.subject[0] == '$' && (s.subject[0] == '*' || s.subject[0] == '>'):
 		return core.NoMatch
-	case s.NoLocal && !d.isRetained && string(protocol.HeaderValue(d.header, fromHeader)) == c.hash:
+	case s.NoLocal && !d.isRetained && !d.isForeign && string(protocol.HeaderValue(d.header, fromHeader)) == c.hash:
 		return trace.NotDeliveredNoEcho
 	}
 	d.qos = min(d.qos, s.QoS)

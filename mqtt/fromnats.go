@@ -22,6 +22,10 @@ import (
 // handleNATSPublish turns a message on $MQTT.pub.SUBJECT into a PUBLISH on SUBJECT.
 func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	in := message{subject: m.Subject[len(protocol.MQTTPublishPrefix):], header: m.Header(), payload: m.Payload(), qos: 1}
+	// A stream that republishes SUBJECT to $MQTT.pub.SUBJECT would send the message around for ever.
+	if len(m.Reply) == 0 && !m.From.IsClient() && bytes.Equal(protocol.HeaderValue(in.header, storedHeader), in.subject) {
+		return true
+	}
 	in.parseHeader()
 	h := startHeaderBlock(nil, in.qos, in.retain)
 	for name, value := range in.header.all {
@@ -48,7 +52,7 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	if n.Trace = m.Trace; n.Trace != nil {
 		n.Trace.Mapping(string(n.Subject))
 		detail := trace.MQTT{Topic: string(topic.Append(nil, n.Subject)), QoS: int(in.qos), Retain: in.retain}
-		if original := n.Trace.IngressMQTT(); original != nil { // a mapping has led a device's message here
+		if original := n.Trace.IngressMQTT(); original != nil { // an import has led a device's message here
 			detail.Version, detail.Topic = original.Version, original.Topic
 		}
 		n.Trace.SetIngressMQTT(&detail)
@@ -114,7 +118,8 @@ func (a *account) handleCorrelatedReply(p *core.Publisher, _ *core.Subscription,
 	if err != nil || c == nil || c.Account() != a.core {
 		return false
 	}
-	n := a.pushMsg(p, f[2], protocol.AppendWithHeader(nil, m.Header(), correlationHeader, string(f[1])), m.Payload())
+	h := protocol.AppendWithoutHeader(nil, m.Header(), fromHeader) // a responder in another account may have the same client ID
+	n := a.pushMsg(p, f[2], protocol.AppendWithHeader(nil, h, correlationHeader, string(f[1])), m.Payload())
 	if n == nil {
 		return false
 	}

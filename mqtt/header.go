@@ -13,6 +13,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -74,6 +75,11 @@ func (h headerBlock) all(yield func(name, value []byte) bool) {
 		}
 		rest = after
 	}
+}
+
+// withoutRetain returns h without the retainHeader, for a stored copy that has RETAIN among its flags.
+func (h headerBlock) withoutRetain() headerBlock {
+	return protocol.AppendWithoutHeader(nil, h, retainHeader)
 }
 
 func appendHeader[N, V string | []byte](dst []byte, name N, value V) []byte {
@@ -173,7 +179,9 @@ func appendHeaderProperties(props packet.Properties, m *message) packet.Properti
 		case !subject.HasPrefix(name, headerPrefix):
 			props = props.AppendUser(name, value)
 		case string(name) == propertyHeader:
-			if name, value, ok := decodeUserProperty(buf[:0], value); ok {
+			// A service import replaces the request info that a client has sent, but does not see an encoded one.
+			name, value, ok := decodeUserProperty(buf[:0], value)
+			if ok && string(name) != requestInfoHeader {
 				props = props.AppendUser(name, value)
 			}
 		case string(name) == contentTypeHeader && !hasType:
@@ -203,7 +211,7 @@ func isServerHeader(name []byte) bool {
 // isStorageHeader reports whether the named header describes a copy in a stream, or is written separately for it.
 func isStorageHeader(name []byte) bool {
 	switch string(name) {
-	case qosHeader, storedHeader, retainedTopicHeader, retainedFlagsHeader, retainedOriginHeader, subjectHeader, unmappedHeader:
+	case qosHeader, storedHeader, protocol.MQTTImportedHeader, retainedTopicHeader, retainedFlagsHeader, retainedOriginHeader, subjectHeader, unmappedHeader:
 		return true
 	}
 	return false

@@ -57,6 +57,13 @@ func restoreMessage(subj []byte, stored headerBlock, payload []byte, qos byte) m
 
 func (m *message) isExpired() bool { return m.expires != 0 && m.expires < time.Now().UnixMilli() }
 
+// isStale is isExpired for a message that has not waited in a queue. It allows for the time in transit, so that a message
+// with a Message Expiry Interval of 0 reaches the present subscribers.
+func (m *message) isStale() bool {
+	const transitMillis = 250
+	return m.expires != 0 && m.expires < time.Now().UnixMilli()-transitMillis
+}
+
 // messageOverhead is roughly the memory, in bytes, that a queued message needs besides its content.
 const messageOverhead = 256
 

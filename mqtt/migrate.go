@@ -92,7 +92,11 @@ func (a *account) convertLegacyRetained() error {
 // removeLegacyConsumers removes the consumers with which each nats-server has followed the retained messages.
 func (a *account) removeLegacyConsumers() error {
 	r, err := a.call(nil, a.deadline(), "CONSUMER.NAMES."+a.retained.name, nil)
-	for _, name := range r.Consumers {
+	var names []string
+	if err == nil {
+		err = json.Unmarshal(r.Consumers, &names)
+	}
+	for _, name := range names {
 		if err == nil && strings.HasPrefix(name, a.retained.name+"_") {
 			err = a.retained.deleteConsumer(name)
 		}

@@ -32,8 +32,10 @@ func (c *Conn) handlePublish(f *packet.Frame) *packet.Error {
 		return errTooLarge
 	case m.retain && !c.canRetain && c.version == packet.V5:
 		return errRetainUnavailable
+	case m.qos > 0 && c.version == packet.V5 && c.exceedsReceiveMaximum(pub.ID):
+		return packet.NewError(packet.ReceiveMaximumExceeded, "too many messages await their PUBREL")
 	case m.qos == 2:
-		return c.publishQoS2(&m, pub.ID)
+		c.publishQoS2(&m, pub.ID, pub.Dup)
 	case m.qos == 1:
 		c.publish(&m, c.newAck(packet.PUBACK, pub.ID))
 	case m.retain || isSparkplugBirth(m.subject):
@@ -70,13 +72,13 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 		return packet.NewError(packet.ProtocolError, "the topic is empty, or its alias is not defined")
 	case !topic.Valid(pub.Topic):
 		return packet.NewError(packet.InvalidTopic, "the topic has a wildcard")
-	case end > set.MaxControlLine:
+	case end > set.maxSubjectLen():
 		return packet.NewError(packet.InvalidTopic, "the topic is longer than max_control_line allows")
 	case pub.QoS == 2 && set.RejectQoS2:
 		return packet.NewError(packet.QoSNotSupported, "QoS 2 is disabled by reject_qos2_publish")
 	}
 	h := startHeaderBlock(c.headerBuf[:0], pub.QoS, pub.Retain)
-	if c.hasNoLocal {
+	if len(c.noLocalKeys) > 0 {
 		h = appendHeader(h, fromHeader, c.hash)
 	}
 	if len(pub.Properties) > 0 {
@@ -138,6 +140,11 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 
 // publishAdmitted stores and delivers a client's message that has passed the mappings and permissions.
 func (a *account) publishAdmitted(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
+	if ack == nil && isSparkplugBirth(in.subject) { // a mapping has made it a birth message
+		ack = &pendingAck{account: a}
+		ack.remaining.Store(1)
+		defer ack.complete(p, nil)
+	}
 	a.distribute(p, m, in, ack)
 	if ack != nil && !m.IsTraceOnly() {
 		a.publishBirthCertificate(p, in, ack)
@@ -193,11 +200,25 @@ func (c *Conn) admit(m *core.Msg) (ok bool, _ *packet.Error) {
 	case m.Account.Mappings() != nil && !p.MapClientMsg(m):
 		return false, nil
 	default:
-		e = p.CheckClientMsg(m)
+		if e = p.CheckClientMsg(m); e == nil && subject.HasPrefix(m.Subject, protocol.MQTTPublishPrefix) {
+			e = unwrapPublishSubject(p, m)
+		}
 	}
 	if e != nil {
 		p.Drop(m, drops.PublishDenied, nil)
 		return false, packet.NewError(packet.NotAuthorized, e.Text)
 	}
 	return true, nil
+}
+
+// unwrapPublishSubject changes the subject $MQTT.pub.SUBJECT, to which a mapping has led a client's message, to SUBJECT.
+// The client's acknowledgement then waits for the streams, and its Response Topic is left to the responder.
+func unwrapPublishSubject(p *core.Publisher, m *core.Msg) *protocol.Error {
+	if m.Subject = m.Subject[len(protocol.MQTTPublishPrefix):]; m.Trace != nil {
+		m.Trace.Mapping(string(m.Subject))
+	}
+	if isInternal(m.Subject) || m.Account.IsReservedSubject(m.Subject) {
+		return p.DenySubject(m)
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ import (
 
 var errUnknownPacketID = packet.NewError(packet.PacketIDNotFound, "unknown packet identifier")
 
-func (c *Conn) publishQoS2(m *message, id uint16) *packet.Error {
+func (c *Conn) publishQoS2(m *message, id uint16, dup bool) {
 	if slices.Contains(c.released, id) { // the client reuses the identifier without waiting for PUBCOMP
 		c.runBlocking(c.releaseHeldMessages)
 	}
@@ -31,11 +31,7 @@ func (c *Conn) publishQoS2(m *message, id uint16) *packet.Error {
 		c.acks.unreleased = make(map[uint16]struct{})
 	}
 	c.acks.unreleased[id] = struct{}{}
-	open := len(c.acks.unreleased)
 	c.mu.Unlock()
-	if open > receiveMaximum && c.version == packet.V5 {
-		return packet.NewError(packet.ReceiveMaximumExceeded, "too many messages await their PUBREL")
-	}
 	ack := c.newAck(packet.PUBREC, id)
 	switch h, traced := trace.Scan(m.header); {
 	case repeated:
@@ -43,9 +39,17 @@ func (c *Conn) publishQoS2(m *message, id uint16) *packet.Error {
 	case c.session == nil, traced && (h.Only || !h.External && !c.mayTrace(h.Dest)):
 		c.publish(m, ack)
 	default:
-		c.holdMessage(m, ack)
+		c.holdMessage(m, dup, ack)
 	}
-	return nil
+}
+
+// exceedsReceiveMaximum reports whether an MQTT 5 client has no quota left for a publish with the given identifier. Only
+// unreleased messages count, because those that wait for a stream stop the read loop instead.
+func (c *Conn) exceedsReceiveMaximum(id uint16) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, repeated := c.acks.unreleased[id]
+	return !repeated && len(c.acks.unreleased)-len(c.released) >= receiveMaximum
 }
 
 // heldPrefix returns the prefix of the subjects of a client's held messages.
@@ -59,7 +63,7 @@ func (a *account) heldPrefix(clientID string) string {
 
 // holdMessage stores a persistent session's message until its PUBREL. The message is traced when it is released, or
 // now if it is refused.
-func (c *Conn) holdMessage(in *message, ack *pendingAck) {
+func (c *Conn) holdMessage(in *message, dup bool, ack *pendingAck) {
 	a, p := c.account, c.conn.Publisher()
 	m := c.pushMsg(in)
 	defer p.Pop()
@@ -73,19 +77,47 @@ func (c *Conn) holdMessage(in *message, ack *pendingAck) {
 	if f := c.chooseFault(m, in); f != nil && !c.holdWithFault(m, in, ack, f) {
 		return
 	}
-	h := appendHeader([]byte(headerStart), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
+	h := appendHeader(a.startSessionHeader(), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
 	if h = appendHeader(h, subjectHeader, m.Subject); !bytes.Equal(m.Subject, in.subject) {
 		h = appendHeader(h, unmappedHeader, in.subject)
 	}
-	r := &request{
+	r := request{
 		stream: a.qos2in, subject: []byte(a.heldPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
-		header: finishStoredHeader(h, in.header), payload: in.payload, deadline: a.deadline(),
+		header: finishStoredHeader(h, in.header.withoutRetain()), payload: in.payload, deadline: a.deadline(),
 	}
-	a.store(p, r, func(p *core.Publisher, _ uint64, err error) {
-		if err == nil || hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject") { // held already
+	// Only MQTT 5 lets a client give up a message that the stream may have stored, and then use its identifier again.
+	replaces := c.version == packet.V5 && !dup
+	if replaces {
+		r.payload = bytes.Clone(r.payload)
+	}
+	a.storeHeld(p, r, replaces, ack)
+}
+
+// storeHeld stores a message until its PUBREL, and completes ack. If the stream already has a message with the same packet
+// identifier, that message stays unless replaces is set.
+func (a *account) storeHeld(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
+	a.store(p, new(r), func(p *core.Publisher, _ uint64, err error) {
+		switch exists := hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject"); {
+		case exists && replaces:
+			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceHeld(r, ack) })
+		case exists, err == nil:
 			ack.complete(p, nil)
-		} else {
+		default:
 			ack.complete(p, toPacketError(err))
+		}
+	})
+}
+
+func (a *account) replaceHeld(r request, ack *pendingAck) {
+	old, err := a.qos2in.loadMsg(r.deadline, object{"last_by_subj": string(r.subject)})
+	if old != nil {
+		err = a.qos2in.deleteMsg(old.Seq)
+	}
+	a.server.withPublisher(func(p *core.Publisher) {
+		if err != nil {
+			ack.complete(p, toPacketError(err))
+		} else {
+			a.storeHeld(p, r, false, ack)
 		}
 	})
 }
@@ -175,7 +207,9 @@ func (c *Conn) storeReleased(h *heldMessage) {
 	a, p, header := c.account, c.conn.Publisher(), h.stored.Header
 	h.message = restoreMessage(protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
 	flags, err := strconv.ParseUint(string(protocol.HeaderValue(header, qosHeader)), 16, 8)
-	h.retain = err == nil && flags&packet.FlagRetain != 0
+	if h.retain = err == nil && flags&packet.FlagRetain != 0; h.retain {
+		h.header = protocol.AppendWithHeader(nil, h.header, retainHeader, "1")
+	}
 	rules := c.conn.Grant().Permissions
 	if !subject.ValidLiteral(h.subject) || a.core.IsReservedSubject(h.subject) || rules != nil && !rules.MayPublish(h.subject) && !rules.MayRespond() {
 		a.core.DropBetween(drops.PublishDenied, string(h.subject), c.conn, nil)

@@ -26,7 +26,7 @@ func (c *Conn) pubrelAckSubject(seq uint64) []byte {
 
 func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 	a := c.account
-	h := appendHeader([]byte(headerStart), pubrelHeader, strconv.Itoa(int(d.id)))
+	h := appendHeader(a.startSessionHeader(), pubrelHeader, strconv.Itoa(int(d.id)))
 	h = appendHeader(h, pubrelSourceHeader, fmt.Sprint(d.source.Consumer, " ", d.source.Seq))
 	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.deadline()}
 	a.store(p, r, func(p *core.Publisher, seq uint64, err error) {

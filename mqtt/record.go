@@ -118,7 +118,7 @@ func (s *session) save() error {
 		var r response
 		r, err = a.roundTripWithRetry(request{
 			stream: a.sessions, subject: []byte(a.sessions.prefix + hashName(s.ID)), payload: payload, deadline: deadline,
-			header: fmt.Appendf(nil, "%s%s:%d\r\n\r\n", headerStart, expectedSeqHeader, s.seq),
+			header: fmt.Appendf(a.startSessionHeader(), "%s:%d\r\n\r\n", expectedSeqHeader, s.seq), isWrite: true,
 		})
 		if err == nil {
 			s.seq = r.Seq

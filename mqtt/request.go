@@ -34,6 +34,7 @@ type request struct {
 	subject, header, payload []byte  // need be valid only until send returns
 	deadline                 time.Time
 	leaderOf                 string // for a direct get: the stream whose leader has to serve it
+	isWrite                  bool   // the message is to be stored, so the streams of other domains may respond too
 	// isFinal is called for each response, and reports whether the response ends the request. If it is nil, the first
 	// response does.
 	isFinal func(m *core.Msg) bool
@@ -123,7 +124,7 @@ func (a *account) publish(p *core.Publisher, subject, payload []byte) {
 func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
 	// A client that responds to every request it sees must not be taken for a stream.
-	if r := a.requests.find(id); err == nil && r != nil && !m.From.IsClient() && (r.isFinal == nil || r.isFinal(m)) {
+	if r := a.requests.find(id); err == nil && r != nil && !m.From.IsClient() && (!r.isWrite || a.isFromOwnDomain(m)) && (r.isFinal == nil || r.isFinal(m)) {
 		a.finishRequest(p, r, m, nil)
 	}
 	return true

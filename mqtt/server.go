@@ -45,6 +45,12 @@ type Settings struct {
 	IsSpoke bool   // the server dials a hub, and so may not see the subscriptions of the hub's other leafnodes
 }
 
+// maxSubjectLen returns the length in bytes of the longest subject that a topic or filter may have. The JetStream API must
+// still accept the subject with the prefix of a stream.
+func (s *Settings) maxSubjectLen() int {
+	return min(s.MaxControlLine, max(s.MaxControlLine, protocol.DefaultControlLine)-len("$MQTT.rmsgs."))
+}
+
 // Deps are the parts of the server that MQTT needs.
 type Deps struct {
 	Broker     *core.Broker

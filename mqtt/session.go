@@ -182,7 +182,7 @@ func (c *Conn) restorePubrelsLocked() (added []*delivery) {
 		}
 		for _, s := range c.subs {
 			if s.consumer != "" && s.consumer == d.source.Consumer {
-				d.sub, d.resumed = s, true
+				d.sub = s
 			}
 		}
 		w.add(d)
@@ -206,7 +206,7 @@ func (c *Conn) restoreOpenLocked(p *core.Publisher, o openDelivery) {
 		c.sendPubrelLocked(p, d)
 	case d.sub == nil, o.Seq != 0 && d.sub.consumer == "":
 	case o.Seq != 0:
-		d.source, d.unloaded, d.resumed = source{d.sub.consumer, o.Seq}, true, true
+		d.source, d.unloaded = source{d.sub.consumer, o.Seq}, true
 		fallthrough
 	default:
 		w.add(d)

@@ -4,6 +4,7 @@ package mqtt
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -30,7 +31,7 @@ func (a *account) distribute(p *core.Publisher, m *core.Msg, in *message, ack *p
 // storeCopies sends a message to the streams of retained messages and of persistent sessions, as far as it belongs
 // there. If msgID is not empty, the copy for sessions is stored only once.
 func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
-	if isInternal(m.subject) { // a mapping leads to $MQTT.pub, whose handler stores the message
+	if isInternal(m.subject) { // a mapping has led the message under $MQTT
 		return
 	}
 	if !a.hasPersistence() {
@@ -85,8 +86,8 @@ func (a *account) newRetainRequest(m *message, extraHeaders string) *request {
 	h := appendHeader([]byte(headerStart+extraHeaders), retainedTopicHeader, name)
 	h = appendHeader(appendHeader(h, retainedFlagsHeader, flags), retainedOriginHeader, a.server.origin)
 	return &request{
-		stream: a.retained, subject: append([]byte(a.retained.prefix), m.subject...), header: finishStoredHeader(h, m.header), payload: m.payload,
-		deadline: a.deadline(),
+		stream: a.retained, subject: append([]byte(a.retained.prefix), m.subject...), header: finishStoredHeader(h, m.header.withoutRetain()),
+		payload: m.payload, deadline: a.deadline(),
 	}
 }
 
@@ -106,9 +107,7 @@ func (a *account) deleteRetained(p *core.Publisher, seq uint64) {
 
 // store publishes r to its stream, and calls done with the message's sequence or an error.
 func (a *account) store(p *core.Publisher, r *request, done func(p *core.Publisher, seq uint64, err error)) {
-	if a.domain != "" {
-		r.isFinal = a.isFromOwnDomain
-	}
+	r.isWrite = true
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {
 		var seq uint64
 		if err == nil {
@@ -119,12 +118,19 @@ func (a *account) store(p *core.Publisher, r *request, done func(p *core.Publish
 	a.send(p, r)
 }
 
+// startSessionHeader begins the header block of a message with the state of a session, which the streams of other domains
+// must not store. The account must have read from one of its streams before.
+func (a *account) startSessionHeader() []byte {
+	return appendHeader([]byte(headerStart), protocol.IfDomainHeader, cmp.Or(*a.streamDomain.Load(), "_"))
+}
+
 // isFromOwnDomain reports whether the acknowledgement m may be from this domain's stream. The streams of other domains
 // have the same subjects, and respond too. An error does not name its domain.
 func (a *account) isFromOwnDomain(m *core.Msg) bool {
 	_, rest, _ := bytes.Cut(m.Payload(), []byte(`"domain":"`))
 	domain, _, _ := bytes.Cut(rest, []byte(`"`))
-	return string(domain) == a.domain || bytes.HasPrefix(m.Payload(), []byte(`{"error"`))
+	own := a.streamDomain.Load()
+	return own != nil && string(domain) == *own || bytes.HasPrefix(m.Payload(), []byte(`{"error"`))
 }
 
 // parsePubAck returns the sequence in a stream's acknowledgement. It avoids encoding/json for the usual form.

@@ -118,10 +118,14 @@ func (s *stream) popBacklog(exists bool) *request {
 // ensureExists creates the stream unless it exists. An existing stream keeps the limits that an operator gave it.
 func (s *stream) ensureExists() error {
 	a := s.account
-	info, err := a.call(nil, a.deadline(), "STREAM.INFO."+s.name, nil)
-	if err == nil || hasCode(err, codeStreamNotFound) {
-		a.noJetStreamAt.Store(0)
+	if a.streamDomain.Load() == nil {
+		info, err := a.call(nil, a.deadline(), "INFO", nil)
+		if err != nil {
+			return err
+		}
+		a.streamDomain.Store(&info.Domain)
 	}
+	info, err := a.call(nil, a.deadline(), "STREAM.INFO."+s.name, nil)
 	switch {
 	case hasCode(err, codeStreamNotFound):
 		config := object{"name": s.name, "subjects": []string{s.prefix + ">"}, "storage": "file", "num_replicas": a.server.settings.Load().StreamReplicas()}

@@ -145,7 +145,7 @@ func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
 	}
 	r.wantsRetained = f.group == "" && c.account.hasPersistence() && (x.RetainHandling == 0 || x.RetainHandling == 1 && c.subs[f.key()] == nil)
 	switch {
-	case !ok || len(f.subject)+len(f.group) > set.MaxControlLine:
+	case !ok || len(f.subject)+len(f.group) > set.maxSubjectLen():
 		r.err = packet.NewError(packet.InvalidFilter, "invalid topic filter")
 	case set.MaxSubTokens > 0 && subject.TokenCount(f.subject) > set.MaxSubTokens:
 		r.err = packet.NewError(packet.NotAuthorized, protocol.TooManyTokens([]byte(f.subject)).Text)
@@ -202,7 +202,9 @@ func (c *Conn) activate(f filter, o options, wantsRetained bool) *replay {
 	if s.consumer != consumer {
 		c.unbind(&s.binding)
 	}
-	c.hasNoLocal = c.hasNoLocal || o.NoLocal
+	if delete(c.noLocalKeys, key); o.NoLocal {
+		setEntry(&c.noLocalKeys, key, struct{}{})
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.subs == nil {
@@ -262,6 +264,7 @@ func (c *Conn) deactivate(key string) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.subs, key)
+		delete(c.noLocalKeys, key)
 		s.consumer = ""
 		c.endReplayLocked(s.replay)
 	}

@@ -33,7 +33,7 @@ type sweeper struct {
 
 func (a *account) startSweepIfDue() {
 	w := &a.sweeper
-	if !a.hasPersistence() || !w.running.CompareAndSwap(false, true) {
+	if !a.mayHavePersistence() || !w.running.CompareAndSwap(false, true) {
 		return
 	}
 	reachable := a.sessions.isReachable()

@@ -54,6 +54,7 @@ func (a *account) takeOver(c *Conn) {
 	// The other servers must know of the takeover subscription before a client can move on to one of them.
 	a.awaitRoutesOnce.Do(func() { a.server.deps.Broker.AwaitRoutes(cleanSessionWait / 4) })
 	a.mu.Lock()
+	c.token = a.server.newToken(c.conn.ID()) // under the lock, so that it is later than the announcements seen so far
 	if old := a.conns[c.clientID]; old != nil {
 		c.previousEnd = old.sessionEnd
 		old.evictLocked(c.cleanStart)
@@ -63,6 +64,13 @@ func (a *account) takeOver(c *Conn) {
 	a.mu.Unlock()
 	a.server.withPublisher(func(p *core.Publisher) {
 		a.publishTakeover(p, takeoverMsg{verb: "connect", newToken: c.token, cleanStart: c.cleanStart, clientID: c.clientID})
+		a.mu.Lock()
+		contests := c.contests
+		c.announced, c.contests = true, nil
+		a.mu.Unlock()
+		for _, t := range contests {
+			a.publishTakeover(p, t)
+		}
 	})
 }
 
@@ -99,7 +107,10 @@ func (a *account) applyTakeover(t takeoverMsg) takeoverMsg {
 		a.endWillDelayLocked(t.clientID, t.cleanStart)
 		if c != nil {
 			c.rivals = append(c.rivals[max(len(c.rivals)-maxRivals, 0):], t.newToken)
-			t.verb, t.oldToken = "contest", c.token
+			if t.verb, t.oldToken = "contest", c.token; !c.announced {
+				c.contests = append(c.contests, t)
+				return takeoverMsg{}
+			}
 		}
 	case "contest":
 		isLater := c != nil && c.token == t.newToken && !slices.Contains(c.rivals, t.oldToken)

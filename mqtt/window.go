@@ -34,12 +34,13 @@ type delivery struct {
 	message
 	sub        *subscription
 	isRetained bool // the message is sent because of a SUBSCRIBE
+	isForeign  bool // the publisher is in another account, so it is another client even if it has the same ID
 
 	source      source // zero unless a consumer has delivered the message
 	consumerSeq uint64
-	unloaded    bool   // the message has to be read from the stream before it is sent
-	resumed     bool   // the message was open in an earlier connection, so its consumer may still redeliver it
-	pubrelSeq   uint64 // stream sequence of the stored PUBREL, or 0
+	unloaded    bool      // the message has to be read from the stream before it is sent
+	quietUntil  time.Time // until then, the consumer does not redeliver the message; zero if it may at any time
+	pubrelSeq   uint64    // stream sequence of the stored PUBREL, or 0
 
 	state  deliveryState
 	id     uint16
@@ -56,12 +57,14 @@ type window struct {
 	// bySource has the messages from consumers, to recognize redeliveries. The value is nil if the message is finished
 	// but a redelivery may be on its way.
 	bySource map[source]*delivery
+	finished []source // the keys of those nil values, oldest first
 
 	inFlight        int   // deliveries that are past stateWaiting
 	inFlightBytes   int64 // their size
 	waitingBytes    int64 // size of the waiting messages that exist only in memory
 	prefetchedBytes int64 // size of the waiting messages from consumers
 	waitingRetained int   // number of waiting retained messages
+	waitingQoS0     int   // number of messages of QoS 0 that wait behind those, and that later ones must not overtake
 	lastID          uint16
 	lastOrder       uint64
 	loading         bool        // a goroutine reads the first waiting message from the stream
@@ -102,6 +105,8 @@ func (w *window) count(d *delivery, sign int) {
 		w.waitingRetained, w.waitingBytes = w.waitingRetained+sign, w.waitingBytes+size
 	case d.source.Seq != 0:
 		w.prefetchedBytes += size
+	case d.qos == 0:
+		w.waitingQoS0, w.waitingBytes = w.waitingQoS0+sign, w.waitingBytes+size
 	default:
 		w.waitingBytes += size
 	}
@@ -129,10 +134,16 @@ func (w *window) add(d *delivery) {
 func (w *window) remove(d *delivery) {
 	w.count(d, -1)
 	delete(w.byID, d.id)
-	if d.resumed {
-		w.bySource[d.source] = nil
-	} else if d.source.Seq != 0 {
-		delete(w.bySource, d.source)
+	delete(w.bySource, d.source)
+}
+
+// ignoreRedeliveries remembers a finished message, because its acknowledgement may cross a redelivery by its consumer. The
+// window keeps at most the given number of such messages.
+func (w *window) ignoreRedeliveries(src source, most int) {
+	w.bySource[src] = nil
+	if w.finished = append(w.finished, src); len(w.finished) > most {
+		delete(w.bySource, w.finished[0])
+		w.finished = w.finished[1:]
 	}
 }
 
@@ -201,7 +212,6 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 	switch payload, refusal := c.encodeLocked(d); {
 	case d.subject == nil: // the stream no longer has the message, or the subscription leaves it out
 	case !c.maySubscribe(d.sub) && d.source.Seq != 0:
-		d.resumed = false
 		w.remove(d) // the message stays in the stream for a user who may have it
 		return
 	case !c.maySubscribe(d.sub), rules != nil && !rules.MayReceive(d.subject, d.sub.group):
@@ -226,7 +236,10 @@ func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
 // finishLocked removes d from the window, and acknowledges what the streams hold for it.
 func (c *Conn) finishLocked(d *delivery) {
 	w := &c.window
-	if w.remove(d); d.pubrelSeq != 0 {
+	if w.remove(d); d.source.Seq != 0 && time.Now().After(d.quietUntil) {
+		w.ignoreRedeliveries(d.source, min(c.server.settings.Load().MaxAckPending*max(len(c.subs), 1), 2*maxWindow))
+	}
+	if d.pubrelSeq != 0 {
 		w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
 	} else if d.source.Seq != 0 {
 		w.acks = append(w.acks, c.account.messages.ackSubject(d.source, d.consumerSeq))

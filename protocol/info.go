@@ -55,6 +55,8 @@ type Info struct {
 	// Intents is a midge extension for links. It shows that the sender understands intents: special queue names, such
 	// as $_O, that mark a message as published by a server and not by a client. [P-31]
 	Intents bool `json:"midge_intents,omitempty"`
+	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
+	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
 	// TraceControl is a midge extension for links. It shows that the sender supports watches and tracing domains. [D-22]
 	TraceControl bool `json:"midge_tracing,omitempty"`
 	// TraceDomain is a midge extension for routes and gateways: the sender's tracing domain. [D-1]

@@ -213,10 +213,15 @@ func (p *Parser) setSizes(hdr, total []byte) error {
 			p.HdrText = hdr
 		}
 	}
-	if p.limitsPayload() && int64(p.Size-min(p.HdrLen, p.HeaderAllowance)) > p.MaxPayload {
+	if p.limitsPayload() && int64(p.Size-min(p.HdrLen, p.HeaderAllowance)) > p.MaxPayload && !p.fitsAsMQTTHousekeeping() {
 		return ErrMaxPayload
 	}
 	return nil
+}
+
+// fitsAsMQTTHousekeeping reports whether the current message is within the higher limit for MQTT housekeeping.
+func (p *Parser) fitsAsMQTTHousekeeping() bool {
+	return p.Dialect == Leaf && IsMQTTHousekeeping(p.Subject) && int64(p.Size) <= MaxMQTTHousekeepingBytes(p.MaxPayload)
 }
 
 // limitsPayload reports whether the parser enforces MaxPayload. It does so only for clients and leafnodes.

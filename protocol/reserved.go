@@ -1,5 +1,7 @@
 package protocol
 
+import "bytes"
+
 // The prefixes of subjects that servers use among themselves. Clients may not publish to gateway reply subjects or Raft
 // subjects, and may not use any of these prefixes in a reply subject. [P-20]
 const (
@@ -20,6 +22,14 @@ const (
 // IfWantedHeader, with the value "true", asks an interest stream to ignore a message that no consumer wants.
 const IfWantedHeader = "Midge-If-Wanted"
 
+// IfDomainHeader restricts a message under $MQTT to the streams of one JetStream domain. The value "_" stands for servers
+// without a domain. The header is not stored.
+const IfDomainHeader = "Midge-If-Domain"
+
+// MQTTImportedHeader tells another server that an MQTT message has come through an import, and so has no copy in the
+// streams of its present account.
+const MQTTImportedHeader = "Nmqtt-Imported"
+
 // LoopPrefix is the prefix of the subjects that leafnodes use to detect loops. [L-8]
 const LoopPrefix = "$LDS."
 
@@ -32,3 +42,13 @@ func ForGateways[S ~string | ~[]byte](subj S) bool {
 func hasProperPrefix[S ~string | ~[]byte](s S, prefix string) bool {
 	return len(s) > len(prefix) && string(s[:len(prefix)]) == prefix
 }
+
+// IsMQTTHousekeeping reports whether a subject is one on which servers exchange their own messages about MQTT.
+func IsMQTTHousekeeping(subj []byte) bool {
+	rest, ok := bytes.CutPrefix(subj, []byte(MQTTPrefix))
+	return ok && !bytes.HasPrefix(rest, []byte("pub.")) && !bytes.HasPrefix(rest, []byte("reply."))
+}
+
+// MaxMQTTHousekeepingBytes returns the size limit for MQTT housekeeping on a leafnode link with the given max_payload. A
+// message of that size must still fit with the headers of its stored copy, and in base64 when it is read back.
+func MaxMQTTHousekeepingBytes(maxPayload int64) int64 { return 2*maxPayload + 128<<10 }

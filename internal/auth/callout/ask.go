@@ -159,6 +159,9 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 	describeClient(&claims.AuthorizationRequest, c, req)
 	if t.UserClaims != nil {
 		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.UserClaims.Name, t.UserClaims.Tags
+		if c.MQTT() != nil { // also if the default sentinel has admitted the client
+			claims.ConnectOptions.JWT = req.Pass
+		}
 	}
 	token, err := claims.Encode(server.keys)
 	if err != nil {

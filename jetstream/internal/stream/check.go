@@ -114,7 +114,9 @@ func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
 	if why != nil && s.batchStaging == nil {
 		s.appendAccepted()
 		s.updateUsage() // the append may have evicted messages
-		why = s.checkLimits(cfg, size)
+		if why = s.checkLimits(cfg, size); why != nil && s.freesMQTTStorage(p) {
+			why = s.checkLimits(cfg, size-mqttHeadroomBytes)
+		}
 	}
 	if why == nil {
 		s.uncountedBytes += size

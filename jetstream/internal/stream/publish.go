@@ -47,6 +47,9 @@ type pendingAck struct {
 // copies the message into the inbox. [T-39]
 func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsDomain(&it) {
+		return false
+	}
 	if r := m.Trace; r != nil {
 		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now()}
 		r.Hold()
