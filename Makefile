@@ -19,7 +19,7 @@ test: ## every test that needs only Go and git
 lint: ## format, vet, tsc, golangci-lint (built at its first use), exported names
 race: ## unit tests with the race detector
 random: ## longer runs of the random tests, with new seeds
-interop: ## tests with nats-server, released versions of midge, haproxy and a Collector
+interop: ## tests with nats-server, released versions of midge, MQTT clients, haproxy and a Collector
 browser: ## the pages, in chromium
 docker: ## the container image and deploy/compose
 package: ## .deb, .rpm, archives and checksums in ./dist, for all systems or PLATFORMS; tries the .deb

@@ -1,0 +1,335 @@
+package mqtt_test
+
+// This file tests MQTT across routes, gateways and leafnodes.
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// awaitInterest waits until the subscriptions that exist on the server to have reached the server from.
+func awaitInterest(t *testing.T, from, to harness.Server) {
+	t.Helper()
+	harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to), nats.NewInbox())
+}
+
+// checkRoaming checks two servers that share their streams: a session moves from one to the other and back. [Q-14] [Q-32]
+// [Q-33] [Q-36] [Q-38] [Q-51] [Q-58]
+func checkRoaming(t *testing.T, a, b harness.Server) {
+	t.Helper()
+	device := withWill(persistent5("roamer"), packet{Topic: "r/will", Payload: "x", QoS: 1, Properties: harness.WillDelay.Int(600)})
+	d := connect(t, a, device).Subscribe("r/+", 2)
+	for range 2 {
+		nc, pub := harness.Connect(t, b), connect(t, b, persistent5(""))
+		harness.Respond(t, nc, "help", func(*nats.Msg) []byte { return []byte("!") })
+		awaitInterest(t, a, b)
+		awaitInterest(t, b, a)
+		d.Publish("help", "?", 0, harness.ResponseTopic.Text("r/response"), harness.CorrelationData.Text("17"))
+		check(t, "Correlation Data", d.ExpectMessages("r/response ! q0").Value(harness.CorrelationData), 17)
+		check(t, "response", string(harness.Request(t, nc, "$MQTT.pub.r.nats", "x").Data), "{}")
+		d.ExpectMessages("r/nats x q1")
+		nc.Close()
+		for qos := range byte(3) {
+			pub.Retain(fmt.Sprint("r/", qos), "x", qos, userProperty("Nats-Stream", "S"))
+			d.ExpectMessages(fmt.Sprint("r/", qos, " x q", qos))
+		}
+		d.Subscribe("r/+", 2).ExpectMessages("r/0 x q0 retained", "r/1 x q1 retained", "r/2 x q2 retained")
+		d.Ping()
+		pub.Publish("r/open", "x", 1)
+		d.Await(harness.MQTTPublish)
+		next := connect(t, b, device)
+		check(t, "DISCONNECT", d.AwaitClose(), 0x8E)
+		check(t, "Session Present", next.Connack.Present, true)
+		next.ExpectMessages("r/open x q1 dup")
+		a, b, d = b, a, next
+	}
+	d.ExpectNothing()
+}
+
+func awaitHealthy(t *testing.T, servers ...harness.Server) {
+	t.Helper()
+	for _, srv := range servers {
+		harness.Within(t, time.Minute, "the server is healthy", func() bool {
+			status, _ := harness.Get(t, srv, "/healthz")
+			return status == 200
+		})
+	}
+}
+
+// [Q-15] [Q-44]
+func TestCluster(t *testing.T) {
+	t.Parallel()
+	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
+	var servers []harness.Server
+	for i, addr := range routes {
+		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(""), harness.Cluster{Listen: addr, Routes: routes})))
+	}
+	awaitHealthy(t, servers...)
+	checkRoaming(t, servers[0], servers[1])
+	info := callAPI(t, harness.Connect(t, servers[0]), "STREAM.INFO.$MQTT_msgs", "")
+	checkJSON(t, info, "config.num_replicas=3")
+
+	i := slices.Index([]any{"s0", "s1", "s2"}, member(info, "cluster.leader"))
+	leader, survivor := servers[i], servers[(i+1)%3]
+	connect(t, leader, withWill(persistent3("d"), packet{Topic: "a", Payload: "will", QoS: 1})).Subscribe("a", 1)
+	leader.Stop(t)
+	d := connect(t, survivor, persistent3("d"))
+	check(t, "message", d.Next().Payload, "will")
+	d.Publish("a", "x", 2)
+	d.ExpectMessages("a x q1")
+}
+
+// [Q-14]
+func TestOneOfSimultaneousConnectionsStays(t *testing.T) {
+	t.Parallel()
+	servers := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string { return fmt.Sprint("server_name: s", i, listener("persistence: false")) })
+	var addrs []string
+	for _, to := range servers {
+		addrs = append(addrs, harness.MQTTAddr(t, to))
+		connect(t, to, clean3(""))
+		for _, from := range servers {
+			awaitInterest(t, from, to)
+		}
+	}
+	const ids = 30
+	closed := make(chan int, 3*ids)
+	harness.Parallel(t, 3*ids, 6, func(i int) error {
+		c, err := harness.DialMQTT(addrs[i%3], clean3(fmt.Sprint("d", i/3)))
+		go func() {
+			if err == nil { // a connection may be taken over before its CONNACK
+				_, _ = c.Receive()
+				_ = c.Close()
+			}
+			closed <- i
+		}()
+		return nil
+	})
+	losers := make([]int, ids)
+	for range 2 * ids {
+		losers[harness.Receive(t, "a connection is closed", closed)/3]++
+	}
+	awaitInterest(t, servers[0], servers[1])
+	check(t, "closed connections of each ID", losers, slices.Repeat([]int{2}, ids))
+	check(t, "further closed connections", len(closed), 0)
+}
+
+// [Q-44]
+func TestGateways(t *testing.T) {
+	t.Parallel()
+	addrs := []string{harness.FreeAddr(t), harness.FreeAddr(t)}
+	var servers []harness.Server
+	for i := range addrs {
+		routes := []string{harness.FreeAddr(t), harness.FreeAddr(t)}
+		for j, listen := range []string{addrs[i], "127.0.0.1:-1"} {
+			servers = append(servers, harness.StartEmbedded(t, fmt.Sprintf(`server_name: s%d%d, no_auth_user: a
+				gateway { name: C%[1]d, listen: %[3]q, gateways: [{name: C0, url: "nats://%s"}, {name: C1, url: "nats://%s"}] }
+				`, i, j, listen, addrs[0], addrs[1])+importingAccounts+jetStream(t)+listener("")+harness.Cluster{Name: fmt.Sprint("C", i), Listen: routes[j], Routes: routes}.String()))
+		}
+	}
+	awaitHealthy(t, servers...)
+	near, far := servers[0], servers[2]
+	checkRoaming(t, near, far)
+	service, requester := connect(t, near, persistent5("d")).Subscribe("help", 1), connect(t, far, as("b", persistent5("d"))).Subscribe("response", 1).Subscribe("a/news/+", 1)
+	awaitInterest(t, far, near)
+	awaitInterest(t, near, far)
+	checkRequestBetweenDevices(t, requester, service)
+	service.Publish("news/1", "x", 1)
+	requester.ExpectMessages("a/news/1 x q1")
+}
+
+const hubListener = "\nserver_name: hub\nleafnodes { listen: \"127.0.0.1:-1\" }\n"
+
+func startLeaf(t *testing.T, hubAddr, config string) harness.Server {
+	t.Helper()
+	return harness.StartEmbedded(t, fmt.Sprintf("server_name: leaf\nleafnodes { remotes: [{url: \"nats://%s\"}] }\n%s", hubAddr, config))
+}
+
+// [Q-41] [Q-44]
+func TestStreamsOnHub(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
+	leaf := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub"))
+	checkRoaming(t, leaf, hub)
+	nc, d := harness.Connect(t, hub), connect(t, leaf, persistent3("dev-1")).Subscribe("a", 1)
+	checkJSON(t, loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "id=dev-1")
+	checkMessagesFromStream(t, nc, d)
+}
+
+// [Q-44]
+func TestStreamsOnNATSServer(t *testing.T) {
+	t.Parallel()
+	addr := harness.FreeAddr(t)
+	hub := harness.StartPeer(t, harness.CurrentNATS, fmt.Sprintf("leafnodes { listen: %q }", addr)+jetStream(t, "domain: hub"))
+	leaf := startLeaf(t, addr, listener("js_domain: hub"))
+	checkRoaming(t, leaf, leaf)
+	for _, stream := range []string{"$MQTT_msgs", "$MQTT_out", "$MQTT_qos2in"} {
+		awaitStreamState(t, harness.Connect(t, hub), stream, "messages", 0)
+	}
+}
+
+// The largest message and the longest topic that a leafnode accepts also fit through its link to the streams. [Q-12]
+func TestLimitsFitThroughLink(t *testing.T) {
+	t.Parallel()
+	const maxPayload = 1 << 20
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
+	d := connect(t, startLeaf(t, hub.LeafAddr(), listener("js_domain: hub")), persistent5("d"))
+	long := strings.Repeat("t", 4096)
+	for d.TrySubscribe(long, 0) != 0 {
+		long = long[1:]
+	}
+	for topic, payload := range map[string]string{long: "x", "a": strings.Repeat("x", maxPayload-plainHeaderBytes-len("Nmqtt-Retain:1\r\n"))} {
+		d.Subscribe(topic, 2).Retain(topic, payload, 2)
+		d.ExpectMessages(topic + " " + payload + " q2")
+		d.Subscribe(topic, 2).ExpectMessages(topic + " " + payload + " q2 retained")
+	}
+}
+
+// Each domain has its own sessions, although the streams of both receive the same subjects. [Q-14] [Q-29] [Q-44]
+func TestSeparateDomains(t *testing.T) {
+	t.Parallel()
+	for _, hubDomain := range []string{"domain: hub", ""} {
+		hub := harness.StartEmbedded(t, hubListener+jetStream(t, hubDomain)+listener(""))
+		leaf := startLeaf(t, hub.LeafAddr(), jetStream(t, "domain: leaf")+listener(""))
+		var devices []*harness.Device
+		for _, srv := range []harness.Server{hub, leaf} {
+			d := connect(t, srv, persistent3("d")).Subscribe("a", 2)
+			d.Publish("creates the stream", "x", 2)
+			devices = append(devices, d)
+			awaitInterest(t, hub, leaf)
+			awaitInterest(t, leaf, hub)
+		}
+		for i := range 6 {
+			devices[i%2].Publish("a", fmt.Sprint(i), 2)
+			for _, d := range devices {
+				d.ExpectMessages(fmt.Sprint("a ", i, " q2"))
+			}
+		}
+		for _, srv := range []harness.Server{hub, leaf} {
+			for stream, want := range map[string]int{"$MQTT_qos2in": 0, "$MQTT_out": 0, "$MQTT_sess": 1} {
+				awaitStreamState(t, harness.Connect(t, srv), stream, "messages", want)
+			}
+		}
+	}
+}
+
+// The hub applies the imports, so the leafnode cannot see from its own accounts that no stored copy exists. [Q-37]
+func TestImportsOnHub(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+importingAccounts+jetStream(t, "domain: hub")+listener(""))
+	leaf := startLeaf(t, "b:pw@"+hub.LeafAddr(), listener("js_domain: hub"))
+	a, b := connect(t, hub, as("a", clean5("a"))).Subscribe("help", 1), connect(t, leaf, persistent5("b")).Subscribe("a/news/+", 1).Subscribe("response", 1)
+	a.Publish("news/1", "x", 1)
+	b.ExpectMessages("a/news/1 x q1")
+	checkRequestBetweenDevices(t, b, a)
+}
+
+// [Q-5] [Q-27] [Q-40] [Q-47]
+func TestOutageOfStreams(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
+	cable := harness.NewCable(t, hub.LeafAddr())
+	config := func(apiTimeout string) string {
+		return fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", compression: off}] }`, cable.Addr()) + listener(fmt.Sprintf("js_domain: hub, js_api_timeout: %q", apiTimeout))
+	}
+	leaf := harness.StartEmbedded(t, config("15s"))
+	connect(t, leaf, persistent3("old")).Subscribe("old", 1).Disconnect()
+	d := connect(t, leaf, persistent5("d")).Subscribe("a", 1)
+	cable.Hold("")
+	leaf.Reload(t, config("100ms"))
+
+	expectConnack(t, leaf, persistent5("new"), 3, 0x88)
+	clean := connect(t, leaf, clean3("old")).Subscribe("a", 0)
+	clean.Publish("a", "x", 0)
+	clean.ExpectMessages("a x q0")
+	d.ExpectMessages("a x q0")
+	check(t, "SUBACK", d.TrySubscribe("b", 1), 0x80)
+	check(t, "PUBACK", d.TryPublish(packet{Topic: "c", QoS: 1}).Code, 0x80)
+	check(t, "PUBREC", d.TryPublish(packet{Topic: "c", QoS: 2}).Code, 0x80)
+	check(t, "MQTT 3.1.1", clean.Exchange(packet{Type: harness.MQTTPublish, Topic: "c", QoS: 1, ID: 1}, harness.MQTTPuback), io.EOF)
+
+	leaf.Reload(t, config("15s"))
+	cable.Release()
+	check(t, "Session Present after a clean CONNECT", connect(t, leaf, persistent3("old")).Connack.Present, false)
+	d.Subscribe("b", 1).Publish("b", "x", 2)
+	d.ExpectMessages("b x q1")
+
+	// The stream stores a message after its publish has been refused. The client is free to use the identifier again.
+	cable.Hold("")
+	leaf.Reload(t, config("100ms"))
+	refused := d.TryPublish(packet{Topic: "b", Payload: "refused", QoS: 2})
+	leaf.Reload(t, config("15s"))
+	cable.Release()
+	d.Put(packet{Type: harness.MQTTPublish, Topic: "b", Payload: "accepted", QoS: 2, ID: refused.ID})
+	check(t, "PUBRECs", []byte{refused.Code, d.Await(harness.MQTTPubrec).Code}, []byte{0x80, 0})
+	d.Put(packet{Type: harness.MQTTPubrel, ID: refused.ID})
+	d.ExpectMessages("b accepted q1")
+}
+
+// A redelivery by the session's consumer that crosses the client's acknowledgement is not a new message. [Q-38]
+func TestRedeliveryCrossesAcknowledgement(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
+	cable := harness.NewCable(t, hub.LeafAddr())
+	leaf := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", compression: off}] }`, cable.Addr())+listener(`js_domain: hub, ack_wait: "100ms"`))
+	nc, d := harness.Connect(t, hub), connect(t, leaf, persistent5("d")).Subscribe("a", 1)
+	d.Publish("a", "first", 1)
+	p := d.Await(harness.MQTTPublish)
+	cable.Hold("")
+	deliveries := func() any {
+		return member(callAPI(t, nc, "CONSUMER.LIST.$MQTT_msgs", ""), "consumers.0.delivered.consumer_seq")
+	}
+	for range 2 {
+		before := deliveries()
+		harness.Until(t, "the consumer redelivers", func() bool { return deliveries() != before })
+	}
+	d.Acknowledge(p)
+	d.Ping()
+	cable.Release()
+	d.Publish("a", "second", 1)
+	d.ExpectMessages("a second q1")
+}
+
+// A leafnode notices that its hub has enabled JetStream for the account again. [Q-5]
+func TestHubSwitchesAccountPersistence(t *testing.T) {
+	t.Parallel()
+	rest := hubListener + jetStream(t, "domain: hub")
+	config := func(enabled bool) string {
+		return fmt.Sprintf("accounts { A { jetstream: %v, users: [{user: a, password: pw}] }, B { jetstream: true } }", enabled) + rest
+	}
+	hub := harness.StartEmbedded(t, config(true))
+	leaf := startLeaf(t, "a:pw@"+hub.LeafAddr(), listener("js_domain: hub"))
+	connect(t, leaf, persistent5("first"))
+	hub.Reload(t, config(false))
+	check(t, "Retain Available", connect(t, leaf, persistent5("d")).Connack.Value(harness.RetainAvailable), 0)
+	hub.Reload(t, config(true))
+	harness.Until(t, "the account has persistence", func() bool {
+		d := connect(t, leaf, persistent5("d"))
+		defer d.Drop()
+		return d.Connack.Value(harness.RetainAvailable) == ""
+	})
+}
+
+// The expiry of a session begins when another server notices that its server is gone. A session that is connected to a
+// running server is left alone. [Q-54]
+func TestSessionOfCrashedServerStartsToExpire(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
+	running := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub"))
+	crashing := harness.StartBinary(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, hub.LeafAddr())+listener("js_domain: hub"))
+	nc, d := harness.Connect(t, hub), connect(t, running, persistent5("connected"))
+	connect(t, crashing, persistent5("dev-1"))
+	harness.Kill(t, crashing)
+	harness.Until(t, "the record says when the connection ended", func() bool {
+		return member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "midge.ended") != nil
+	})
+	d.Subscribe("a", 1)
+	check(t, "Session Present", connect(t, running, persistent5("dev-1")).Connack.Present, true)
+}
