@@ -26,7 +26,9 @@ const (
 
 // replay is the progress of one subscription through the retained messages.
 type replay struct {
-	sub *subscription // immutable
+	// Immutable after construction.
+	sub       *subscription
+	lastWrite *chan struct{} // account.lastRetain at the time of SUBSCRIBE; reading must not overtake that write
 
 	// Owned by the read loop until startReplays, and then by continueReplays.
 	nextSeq   uint64
@@ -66,9 +68,6 @@ func (c *Conn) endReplayLocked(r *replay) {
 // prefetchRetained reads about one page in total before SUBACK. For most subscriptions that is everything, so that
 // their retained messages precede whatever the client does next. continueReplays reads the rest, also after an error.
 func (c *Conn) prefetchRetained(replays []*replay, deadline time.Time) {
-	if responded := c.account.lastRetain.Load(); responded != nil && len(replays) > 0 {
-		c.server.await(*responded, time.Until(deadline))
-	}
 	room := pageBytes
 	for _, r := range replays {
 		for read := 0; !r.exhausted; read = len(r.page) {
@@ -169,6 +168,9 @@ func (a *account) decodeRetained(stored *storedMsg) (m message, ok bool) {
 // readRetained appends the next retained messages to r.page. The leader decides whether there are any, so that no
 // acknowledged message is missed. A direct get then fetches a batch of those that follow.
 func (a *account) readRetained(r *replay, deadline time.Time) error {
+	if r.lastWrite != nil && !a.server.await(*r.lastWrite, time.Until(deadline)) {
+		return errTimeout
+	}
 	s := a.retained
 	pattern := s.prefix + r.sub.subject
 	m, err := s.loadMsg(deadline, object{"seq": r.nextSeq, "next_by_subj": pattern})

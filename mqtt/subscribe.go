@@ -215,7 +215,7 @@ func (c *Conn) activate(f filter, o options, wantsRetained bool) *replay {
 		return nil
 	}
 	c.endReplayLocked(s.replay)
-	s.replay = &replay{sub: s, nextSeq: 1}
+	s.replay = &replay{sub: s, lastWrite: c.account.lastRetain.Load(), nextSeq: 1}
 	return s.replay
 }
 

@@ -21,6 +21,9 @@ func awaitInterest(t *testing.T, from, to harness.Server) {
 	harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to), nats.NewInbox())
 }
 
+// roamingAckWait bounds the wait for an open message if a loaded machine makes the handover of a session time out.
+const roamingAckWait = `ack_wait: "10s"`
+
 // checkRoaming checks two servers that share their streams: a session moves from one to the other and back. [Q-14] [Q-32]
 // [Q-33] [Q-36] [Q-38] [Q-51] [Q-58]
 func checkRoaming(t *testing.T, a, b harness.Server) {
@@ -70,7 +73,7 @@ func TestCluster(t *testing.T) {
 	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
 	var servers []harness.Server
 	for i, addr := range routes {
-		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(""), harness.Cluster{Listen: addr, Routes: routes})))
+		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(roamingAckWait), harness.Cluster{Listen: addr, Routes: routes})))
 	}
 	awaitHealthy(t, servers...)
 	checkRoaming(t, servers[0], servers[1])
@@ -131,7 +134,7 @@ func TestGateways(t *testing.T) {
 		for j, listen := range []string{addrs[i], "127.0.0.1:-1"} {
 			servers = append(servers, harness.StartEmbedded(t, fmt.Sprintf(`server_name: s%d%d, no_auth_user: a
 				gateway { name: C%[1]d, listen: %[3]q, gateways: [{name: C0, url: "nats://%s"}, {name: C1, url: "nats://%s"}] }
-				`, i, j, listen, addrs[0], addrs[1])+importingAccounts+jetStream(t)+listener("")+harness.Cluster{Name: fmt.Sprint("C", i), Listen: routes[j], Routes: routes}.String()))
+				`, i, j, listen, addrs[0], addrs[1])+importingAccounts+jetStream(t)+listener(roamingAckWait)+harness.Cluster{Name: fmt.Sprint("C", i), Listen: routes[j], Routes: routes}.String()))
 		}
 	}
 	awaitHealthy(t, servers...)
@@ -156,7 +159,7 @@ func startLeaf(t *testing.T, hubAddr, config string) harness.Server {
 func TestStreamsOnHub(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
-	leaf := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub"))
+	leaf := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub, "+roamingAckWait))
 	checkRoaming(t, leaf, hub)
 	nc, d := harness.Connect(t, hub), connect(t, leaf, persistent3("dev-1")).Subscribe("a", 1)
 	checkJSON(t, loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "id=dev-1")
