@@ -78,8 +78,24 @@ func (p *Publisher) isLeftToSession(sub *Subscription, m *Msg, refusal string) b
 // needsImportMark reports whether m, which has come through an import, is an MQTT message of QoS 1 or 2 that can be sent
 // over the link c with protocol.MQTTImportedHeader.
 func needsImportMark(c *Conn, m *Msg) bool {
+	return m.hasMQTTQoS() && len(m.DeliverSubject) == 0 && c.acceptsPayload(m.Size()+len(protocol.MQTTImportedHeader+": 1\r\n"))
+}
+
+// hasMQTTQoS reports whether m is an MQTT message of QoS 1 or 2.
+func (m *Msg) hasMQTTQoS() bool {
 	qos := protocol.HeaderValue(m.Header(), "Nmqtt-Pub")
-	return len(qos) == 1 && qos[0] != '0' && len(m.DeliverSubject) == 0 && c.acceptsPayload(m.Size()+len(protocol.MQTTImportedHeader+": 1\r\n"))
+	return len(qos) == 1 && qos[0] != '0'
+}
+
+// MarkNoSessionCopy adds protocol.MQTTImportedHeader to an MQTT message of QoS 1 or 2 whose subject changes on its way.
+// Its stored copy has the old subject, so the consumers of persistent sessions on the new subject do not deliver it.
+func (m *Msg) MarkNoSessionCopy() {
+	if m.hasMQTTQoS() {
+		payload := m.Payload()
+		m.header = protocol.AppendWithHeader(m.header[:0], m.Header(), protocol.MQTTImportedHeader, "1")
+		m.header, m.wire = m.wire, m.header // payload may point into m.wire
+		m.appendPayload(payload)
+	}
 }
 
 // QueuePacket queues a control packet for an MQTT client. It is written at the end of p's batch.

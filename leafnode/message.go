@@ -90,6 +90,9 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	if m.Trace != nil {
 		m.Trace.Mapping(string(to))
 	}
+	if !bytes.Equal(to, m.Subject) {
+		m.MarkNoSessionCopy()
+	}
 	m.Subject, m.QueuesOnly = to, false
 	return why, false
 }

@@ -23,6 +23,7 @@ type account struct {
 	callSlots chan struct{} // limits the concurrent API requests
 
 	subscribeOnce   sync.Once
+	advisoriesOnce  sync.Once
 	awaitRoutesOnce sync.Once
 	warnRetainOnce  sync.Once
 	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
@@ -35,6 +36,9 @@ type account struct {
 
 	requests requestTable
 	sweeper  sweeper
+
+	connsByConsumer sync.Map // maps a consumer's name to the *Conn that receives its messages
+	consumerChecks  sync.Map // has the names of the consumers that closeIfConsumerMissing is about to check
 
 	mu    sync.Mutex       // guards the fields below, which are keyed by client ID
 	conns map[string]*Conn // the latest connection, until its session has been stored

@@ -146,8 +146,10 @@ func parseAckSubject(reply []byte) (deliveries, seq, consumerSeq uint64) {
 // bindConsumer subscribes to the deliveries of a subscription's consumer, unless it has done so already.
 func (c *Conn) bindConsumer(s *subscription, config *consumerConfig) {
 	if s.binding == nil {
-		name := config.Durable
-		s.binding = c.account.handle(config.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		a, name := c.account, config.Durable
+		a.advisoriesOnce.Do(func() { a.handle(consumerDeletedPrefix+a.messages.name+".*", "", a.handleConsumerDeleted) })
+		a.connsByConsumer.Store(name, c)
+		s.binding = a.handle(config.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			c.receiveStored(p, s, name, m)
 			return true
 		})
@@ -162,9 +164,15 @@ func (c *Conn) unbind(binding **core.Subscription) {
 	}
 }
 
+// unbindConsumer stops the deliveries of a subscription's consumer.
+func (c *Conn) unbindConsumer(s *subscription) {
+	c.account.connsByConsumer.CompareAndDelete(s.consumer, c)
+	c.unbind(&s.binding)
+}
+
 func (c *Conn) unbindConsumers() {
 	for _, s := range c.subs {
-		c.unbind(&s.binding)
+		c.unbindConsumer(s)
 	}
 	if c.session != nil {
 		c.unbind(&c.session.pubrelBinding)

@@ -172,7 +172,11 @@ func (s *session) remove(owner string) error {
 // deleteConsumers deletes the consumers of the given filter keys, and removes them from the record in memory.
 func (s *session) deleteConsumers(keys []string) error {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return s.Consumers[key] == nil })
-	err := s.account.server.parallel(len(keys), func(i int) error { return s.account.messages.deleteConsumer(s.Consumers[keys[i]].Durable) })
+	err := s.account.server.parallel(len(keys), func(i int) error {
+		name := s.Consumers[keys[i]].Durable
+		s.account.connsByConsumer.Delete(name) // so that the advisory does not close the connection
+		return s.account.messages.deleteConsumer(name)
+	})
 	if err == nil {
 		for _, key := range keys {
 			delete(s.Consumers, key)

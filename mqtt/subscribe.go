@@ -200,7 +200,7 @@ func (c *Conn) activate(f filter, o options, wantsRetained bool) *replay {
 	}
 	s := cmp.Or(c.subs[key], &subscription{filter: f})
 	if s.consumer != consumer {
-		c.unbind(&s.binding)
+		c.unbindConsumer(s)
 	}
 	if delete(c.noLocalKeys, key); o.NoLocal {
 		setEntry(&c.noLocalKeys, key, struct{}{})
@@ -260,7 +260,7 @@ func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
 func (c *Conn) deactivate(key string) {
 	if s := c.subs[key]; s != nil {
 		c.conn.UnsubscribeSID([]byte(key), 0)
-		c.unbind(&s.binding)
+		c.unbindConsumer(s)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.subs, key)

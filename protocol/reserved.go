@@ -26,8 +26,8 @@ const IfWantedHeader = "Midge-If-Wanted"
 // without a domain. The header is not stored.
 const IfDomainHeader = "Midge-If-Domain"
 
-// MQTTImportedHeader tells another server that an MQTT message has come through an import, and so has no copy in the
-// streams of its present account.
+// MQTTImportedHeader tells another server that an MQTT message has come through an import or a hub's mapping, and so has
+// no stored copy with its present account and subject.
 const MQTTImportedHeader = "Nmqtt-Imported"
 
 // LoopPrefix is the prefix of the subjects that leafnodes use to detect loops. [L-8]

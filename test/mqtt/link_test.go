@@ -234,6 +234,20 @@ func TestImportsOnHub(t *testing.T) {
 	checkRequestBetweenDevices(t, b, a)
 }
 
+// [Q-37]
+func TestMappingOnHub(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+`mappings { "old.*": "new.$1", same: same }`+"\n"+jetStream(t, "domain: hub")+listener(""))
+	leaf := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub"))
+	sub := connect(t, hub, persistent5("sub")).Subscribe("new/+", 1).Subscribe("same", 1)
+	pub := connect(t, leaf, persistent5("pub"))
+	pub.Publish("old/1", "x", 1)
+	pub.Publish("same", "y", 1)
+	pub.Publish("new/2", "z", 1)
+	expectInAnyOrder(t, sub, "new/1 x q1", "new/2 z q1", "same y q1")
+	sub.ExpectNothing()
+}
+
 // [Q-5] [Q-27] [Q-40] [Q-47]
 func TestOutageOfStreams(t *testing.T) {
 	t.Parallel()

@@ -119,3 +119,20 @@ func TestMissingConsumersAreRecreated(t *testing.T) {
 	d.Publish("a", "x", 2)
 	d.ExpectMessages("a x q2")
 }
+
+//
+func TestConsumerDeletedUnderClient(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, jetStream(t)+listener(""))
+	nc := connectNATS(t, srv, "")
+	d := connect(t, srv, persistent5("d")).Subscribe("a", 1)
+	name := member(callAPI(t, nc, "CONSUMER.NAMES.$MQTT_msgs", ""), "consumers").([]any)[0].(string)
+	for _, endpoint := range []string{"CONSUMER.DELETE.$MQTT_msgs." + name, "STREAM.DELETE.$MQTT_msgs"} {
+		callAPI(t, nc, endpoint, "")
+		check(t, "DISCONNECT after "+endpoint, d.AwaitClose(), 0x80)
+		d = connect(t, srv, persistent5("d"))
+		d.Publish("a", endpoint, 1)
+		d.ExpectMessages("a " + endpoint + " q1")
+		d.Ping()
+	}
+}
