@@ -139,7 +139,8 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// Wait for the lock, because a stream is briefly closed while its Raft group is dissolved.
+	// Lock before the lookup. Scaling down to one replica closes and reopens the stream under changeMu, and a lookup
+	// in between would not find it.
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
 	s, err := r.findStream(3)

@@ -34,16 +34,8 @@ func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
 	return nil
 }
 
-// admitSystemMessage reports whether a message that arrived on a connection of the system account may be published. The
-// unmapped argument is the message's subject before mappings were applied.
-//
-// An API request is attributed to the system account itself, unless it arrived under $JS.API. That is the only prefix
-// under which servers forward the requests of other accounts. A request under a domain's prefix, or on any other
-// subject, is one that the sending server did not recognize as an API request.
-//
-// The first API request that a leafnode forwards also makes this server start sending it the API responses for other
-// accounts. A matching domain is not enough for that: the leafnode declares the domain itself, and may deny the API
-// subjects on its side.
+// admitSystemMessage reports whether a message that arrived on a connection of the system account may be published. It
+// refuses only JetStream API requests that mappedPermissions deny. unmapped is the message's subject before mappings.
 func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):
@@ -53,8 +45,11 @@ func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	case !c.mappedPermissions.MayPublish(core.FinalSubject(m.Subject)):
 		return false
 	case c.extendsDomain && bytes.HasPrefix(unmapped, apiPrefix) && c.mayReceive(unmapped):
+		// The leafnode forwards other accounts' requests, so it needs their responses. A matching domain alone would
+		// not show that: the leafnode declares the domain itself, and may deny the API subjects on its side.
 		c.conn.SetForwardsAPI(true)
 	default:
+		// Servers forward other accounts' requests only under $JS.API, so this one is the system account's own.
 		c.infoCorrector.correctAccount(m)
 	}
 	return true

@@ -74,7 +74,8 @@ func (r *Registrar) resolveProvisionalAssignment(q *resolveProvisionalRequest) *
 			refused = api.ErrStreamNotFound
 			return nil
 		}
-		// Write the record even if Forming is already false, because the earlier confirmation may be uncommitted.
+		// Write the record even if Forming is already false. The leader applies changes before they are committed, so
+		// the request that cleared Forming could still be lost with the leader.
 		formed := *rec
 		formed.Forming = false
 		return sm.Put(k, &formed)

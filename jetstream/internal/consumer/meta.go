@@ -59,7 +59,7 @@ func (c *Consumer) ClampReplicas(stream *api.StreamConfig) error {
 	}
 	next := *c.cfg
 	next.Replicas = stream.Replicas
-	// Keep the new configuration even if saving fails, because the consumer's replica count must fit the stream's.
+	// Keep the new configuration even if saving fails, because the stream's replica count has already changed.
 	c.cfg = &next
 	return c.saveMeta()
 }
