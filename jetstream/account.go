@@ -202,7 +202,7 @@ func (acc *account) localUsage(tier int) api.Usage {
 }
 
 // RecordRefusal records why a message was not stored, for the log. It implements stream.Host.
-func (acc *account) RecordRefusal(why error) { acc.engine.reserve.recordRefusal(why) }
+func (acc *account) RecordRefusal(why error) { acc.engine.reserve.recordRefusedWrite(why) }
 
 // subscribeAPI subscribes to $JS.API.> in the account itself, with a handler that discards requests. A request to an
 // unknown API subject then times out instead of getting "no responders".

@@ -46,7 +46,7 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	if err := r.engine.awaitAssignments(); err != nil {
 		return err
 	}
-	if acc.findConfig(name) != nil || acc.offlineReason(name) != "" {
+	if acc.findStreamConfig(name) != nil || acc.offlineReason(name) != "" {
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	if !r.engine.clustered() {
@@ -132,7 +132,7 @@ func (rs *streamRestore) runWithPanicRecovery(part func() error) (err error) {
 func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) error {
 	acc, name := rs.account, rs.config.Name
 	rs.config.Stamp()
-	s, err := rs.reserveStream()
+	s, err := rs.reserveNameAndCreateStream()
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (rs *streamRestore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	if err := s.Describe(info, nil, nil); err != nil {
 		return err
 	}
-	rs.position = rs.engine.positionOf(s)
+	rs.position = rs.engine.streamPosition(s)
 	return nil
 }
 
@@ -219,9 +219,9 @@ func (rs *streamRestore) awaitReplicas() {
 	}
 }
 
-// reserveStream returns the new stream, whose store is not open yet, and reserves its name and directory in
-// account.restoring.
-func (rs *streamRestore) reserveStream() (*stream.Stream, error) {
+// reserveNameAndCreateStream returns the new stream, whose store is not open yet, and reserves its name and directory
+// in account.restoring.
+func (rs *streamRestore) reserveNameAndCreateStream() (*stream.Stream, error) {
 	acc, name := rs.account, rs.config.Name
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
@@ -232,7 +232,7 @@ func (rs *streamRestore) reserveStream() (*stream.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := rs.markIncomplete(s); err != nil {
+	if err := rs.writeIncompleteMarker(s); err != nil {
 		return nil, errors.Join(err, acc.discardStream(s))
 	}
 	if acc.restoring == nil {
@@ -264,8 +264,8 @@ func (rs *streamRestore) removePartialStream(s *stream.Stream) error {
 	return rs.account.discardStream(s)
 }
 
-// markIncomplete marks the stream as incomplete on disk, so that it is removed after a crash.
-func (rs *streamRestore) markIncomplete(s *stream.Stream) error {
+// writeIncompleteMarker marks the stream as incomplete on disk, so that it is removed after a crash.
+func (rs *streamRestore) writeIncompleteMarker(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
 	}

@@ -18,7 +18,7 @@ func (acc *account) streamConfigEnv(replicas int) *api.StreamEnv {
 	limit := acc.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
 		Account: account, MaxDuplicate: limit, MaxPayload: acc.engine.opts.MaxPayload, MaxSubject: acc.engine.broker.MaxSubjectLen(),
-		Origin: acc.findConfig,
+		Origin: acc.findStreamConfig,
 	}
 }
 
@@ -66,7 +66,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 			return err
 		}
 	}
-	acc.awaitAlternates(s.Config())
+	acc.awaitMirrorKnownToOrigin(s.Config())
 	resp.DidCreate = true
 	r.attachWritePosition(s)
 	if r.engine.clustered() {
@@ -124,9 +124,10 @@ func (acc *account) checkCanAddStream(c *api.StreamConfig, pedantic bool) *api.E
 	return c.Prepare(acc.streamConfigEnv(c.Replicas), pedantic)
 }
 
-// admitOnMetaLeader repeats the check of checkAccountLimits on the meta leader, which assigns one stream at a time. The
-// repetition is needed because servers that create streams concurrently do not see each other's new streams.
-func (e *Engine) admitOnMetaLeader(account string, c *api.StreamConfig) *api.Error {
+// checkAccountLimitsOnMetaLeader repeats the check of checkAccountLimits on the meta leader, which assigns one stream
+// at a time. The repetition is needed because servers that create streams concurrently do not see each other's new
+// streams.
+func (e *Engine) checkAccountLimitsOnMetaLeader(account string, c *api.StreamConfig) *api.Error {
 	if acc := e.account(account); acc != nil {
 		return acc.checkAccountLimits(c)
 	}
@@ -159,9 +160,9 @@ func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	return acc.checkAccountReservation(c, &api.StreamConfig{})
 }
 
-// checkReservation returns an error if changing a stream's configuration from old to c would reserve more bytes than the
-// account or the server allows.
-func (acc *account) checkReservation(c, old *api.StreamConfig) *api.Error {
+// checkStorageReservation returns an error if changing a stream's configuration from old to c would reserve more bytes
+// than the account or the server allows.
+func (acc *account) checkStorageReservation(c, old *api.StreamConfig) *api.Error {
 	return cmp.Or(acc.checkAccountReservation(c, old), acc.checkServerReservation(c, old))
 }
 
@@ -353,7 +354,7 @@ func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig
 	if acc.overlapsOtherStream(next) {
 		return api.ErrStreamSubjectOverlap
 	}
-	if err := acc.checkReservation(next, old); err != nil {
+	if err := acc.checkStorageReservation(next, old); err != nil {
 		return err
 	}
 	if l, _ := acc.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
@@ -422,7 +423,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if err := acc.removeStream(s); err != nil {
 		return api.ErrStreamDelete.With(err)
 	}
-	acc.awaitAlternates(s.Config())
+	acc.awaitMirrorKnownToOrigin(s.Config())
 	r.attachDeletionPosition(s.Name, s.Created)
 	r.publishStreamAdvisory(s.Name, "DELETED", "delete")
 	resp.Success = true

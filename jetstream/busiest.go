@@ -30,7 +30,7 @@ func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 	for _, acc := range accounts {
 		for _, s := range acc.sortedStreams() {
 			b := streamBacklog{account: acc, stream: s}
-			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.outstandingMsgs = s.Backlog() }) != nil {
+			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.outstandingMsgs = s.ConsumerBacklog() }) != nil {
 				continue // the stream was closed meanwhile
 			}
 			all = append(all, b)

@@ -95,12 +95,12 @@ func (e *Engine) startCluster() error {
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
 	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwardedRequest
 	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
-	ce.subjects.NewThrottle, ce.subjects.MayBeLedBy = ce.newThrottle, ce.mayBeLedBy
+	ce.subjects.NewThrottle, ce.subjects.MayBeLedBy = ce.newPublishThrottle, ce.mayBeLedBy
 	ce.rpc = rpc.NewEndpoint(rpc.Options{
 		Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC,
 		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaAppliedIndex() }},
 	})
-	ce.regrouper, ce.repeater = ce.newRegrouper(), &rpc.RequestRetrier{Broker: e.broker, System: e.system, Stop: ce.stop}
+	ce.regrouper, ce.repeater = ce.newClusterMigrator(), &rpc.RequestRetrier{Broker: e.broker, System: e.system, Stop: ce.stop}
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.describeForPlacement,
@@ -113,7 +113,7 @@ func (e *Engine) startCluster() error {
 		OnBecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
 		OnCommitted: func(k meta.Key, rec *meta.Record) {
 			ce.assignments.Apply(k, rec)
-			ce.indexSubjects(k)
+			ce.indexStreamSubjects(k)
 			ce.allAssigned.Store(false)
 			if !rec.Deleted.IsZero() {
 				ce.placer.ForgetPlacement(k)
@@ -124,7 +124,7 @@ func (e *Engine) startCluster() error {
 	if err != nil {
 		return err
 	}
-	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.admitOnMetaLeader}
+	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.checkAccountLimitsOnMetaLeader}
 	ce.placer.LoadPlacementInfo(ce.node)
 	ce.startedWithoutMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
 	e.cluster.Store(ce)
@@ -194,11 +194,11 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 	case orphansMethod:
 		return decodeAndHandle(c, func(q *orphanRequest) (any, *api.Error) { return ce.reportOrphans(q) })
 	case backlogMethod:
-		return decodeAndHandle(c, ce.reportBacklog)
+		return decodeAndHandle(c, ce.reportInboxBacklog)
 	case positionReachedMethod:
-		return decodeAndHandle(c, ce.reportPosition)
+		return decodeAndHandle(c, ce.reportReplicaPosition)
 	case creationTimeMethod:
-		return decodeAndHandle(c, ce.reportCreationTime)
+		return decodeAndHandle(c, ce.reportStreamCreationTime)
 	case readMethod:
 		return decodeAndHandle(c, func(f *forwardedDirectGet) (any, *api.Error) {
 			ce.serveForwardedDirectGet(p, f)
@@ -255,7 +255,7 @@ func (acc *account) unassignStream(s *stream.Stream, reply string) *api.Error {
 // unassignAllStreams records in the meta group that all streams of an account are deleted, and returns how many
 // there were. The server must be clustered.
 func (e *Engine) unassignAllStreams(account string) (int, *api.Error) {
-	return e.cluster.Load().registrar.DeleteAll(account)
+	return e.cluster.Load().registrar.DeleteAccountStreams(account)
 }
 
 // maintenanceInterval is how often a server does its periodic work for the cluster.
@@ -269,7 +269,7 @@ func (e *Engine) startClusterWork() {
 	}
 	ce.reconciler.Start()
 	if ce.restartCatchUp.inProgress.Load() {
-		ce.workers.Go("jetstream return", ce.serveWithheldAfterCatchUp)
+		ce.workers.Go("jetstream return", ce.serveStreamsAfterMetaCatchUp)
 	}
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
 	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.requestMissingAssignments) })
@@ -354,17 +354,17 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	err := acc.assignStream(s, s.Config())
 	// The meta leader may report the name or a subject as taken although there is no conflict: this stream may have an
 	// assignment that has not arrived here yet. So check for the conflict locally too.
-	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
+	if err == nil || !err.IsTaken() || acc.findAssignmentConflict(s) == nil {
 		return // the stream is now assigned, or the assignment will be requested again later
 	}
 	acc.markStreamOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
 
-// recreateInMemory recreates a memory stream that was lost when this server stopped. The new stream is empty. Without
-// it, the old assignment would reserve the name for a stream that does not exist. The caller holds changeMu.
+// recreateMemoryStream recreates a memory stream that was lost when this server stopped. The new stream is empty.
+// Without it, the old assignment would reserve the name for a stream that does not exist. The caller holds changeMu.
 //
 // A stream with interest retention is deleted instead. Its consumers are lost too, so it would drop every message.
-func (acc *account) recreateInMemory(a *meta.Assignment) error {
+func (acc *account) recreateMemoryStream(a *meta.Assignment) error {
 	ce, c := acc.engine.cluster.Load(), a.StreamConfig
 	var err *api.Error
 	if c.Retention == api.InterestRetention {
@@ -384,11 +384,11 @@ func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	return nil
 }
 
-// findConflict returns an error if a local stream must not be served because its name or subjects conflict with an
-// assigned stream.
-func (acc *account) findConflict(s *stream.Stream) error {
+// findAssignmentConflict returns an error if a local stream must not be served because its name or subjects conflict
+// with an assigned stream.
+func (acc *account) findAssignmentConflict(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
-	if ce == nil || ce.supersedesAssigned(acc.name, s) {
+	if ce == nil || ce.supersedesAssignedStreams(acc.name, s) {
 		return nil
 	}
 	if a := ce.assignments.GetLive(acc.name, s.Name); a != nil && (a.ID != streamID(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
@@ -412,7 +412,7 @@ func (e *Engine) isClusterConfigured() bool {
 // serves it. The request is skipped if the stream needs no new assignment, or if there is no meta leader.
 func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
-	if ce == nil || acc.assignment(s.Name) != nil && !ce.supersedesAssigned(acc.name, s) {
+	if ce == nil || acc.assignment(s.Name) != nil && !ce.supersedesAssignedStreams(acc.name, s) {
 		return nil
 	}
 	if _, known := ce.registrar.Leader(); !known {
@@ -440,7 +440,7 @@ func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	if !ce.node.AwaitMetaLeader(leader, ce.stop) {
 		return
 	}
-	e.standby.ClearRecord()
+	e.standby.ClearSavedState()
 	ce.recoveryPostponed.Store(false)
 	for _, acc := range e.accountList() {
 		acc.changeMu.Lock()

@@ -46,9 +46,10 @@ func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	return list
 }
 
-// awaitAlternates is called after the stream with configuration c was created or deleted. If that stream is a mirror,
-// it waits until the servers of the origin know, so that the origin's next stream info has the right alternates.
-func (acc *account) awaitAlternates(c *api.StreamConfig) {
+// awaitMirrorKnownToOrigin is called after the stream with configuration c was created or deleted. If that stream is a
+// mirror, it waits until the servers of the origin know, so that the origin's next stream info has the right
+// alternates.
+func (acc *account) awaitMirrorKnownToOrigin(c *api.StreamConfig) {
 	if c.Mirror == nil || c.Mirror.External != nil {
 		return
 	}

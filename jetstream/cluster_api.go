@@ -34,10 +34,10 @@ func (r *request) streamName() string {
 	return r.tokens[2]
 }
 
-// claimResponse reports whether this server responds to the request. The second result is the error to respond with, if
-// the request is already known to fail. On the client's own server, claimResponse also arranges to repeat the request
-// in case no server responds. [JC-23]
-func (r *request) claimResponse() (bool, *api.Error) {
+// shouldRespondLocally reports whether this server responds to the request. The second result is the error to respond
+// with, if the request is already known to fail. On the client's own server, shouldRespondLocally also arranges to
+// repeat the request in case no server responds. [JC-23]
+func (r *request) shouldRespondLocally() (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
 		return true, nil

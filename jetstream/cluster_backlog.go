@@ -16,15 +16,15 @@ import (
 // Instead, the publisher's server requests the stream's backlog from the stream's leader, and throttles the publisher
 // itself (see jetstream/internal/stream). [J-30]
 
-// backlogMethod requests the stream.Backlog of a stream. The body is a meta.Key.
+// backlogMethod requests the stream.InboxBacklog of a stream. The body is a meta.Key.
 const backlogMethod = "backlog"
 
 // routeTimeout is the longest that a backlog request waits before it is sent. The request waits so that it does not
 // overtake the messages already forwarded to the stream's leader.
 const routeTimeout = time.Second
 
-// indexSubjects updates the index of subjects after a stream has changed in the meta group.
-func (ce *clusterEngine) indexSubjects(k meta.Key) {
+// indexStreamSubjects updates the index of subjects after a stream has changed in the meta group.
+func (ce *clusterEngine) indexStreamSubjects(k meta.Key) {
 	if a := ce.assignments.GetLive(k.Account, k.Stream); a != nil {
 		ce.subjects.Set(k.Account, k.Stream, a.StreamConfig.Subjects, func() bool { return ce.lacksLeader(k.Account, k.Stream) })
 	} else {
@@ -71,32 +71,32 @@ func (ce *clusterEngine) lacksMajority(servers []string) bool {
 	return 2*online <= len(servers)
 }
 
-// newThrottle returns the throttle for the messages that this server forwards to a stream.
-func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
+// newPublishThrottle returns the throttle for the messages that this server forwards to a stream.
+func (ce *clusterEngine) newPublishThrottle(account, name string) *stream.PublishThrottle {
 	// leader is the stream's leader according to the latest backlog response. It needs no lock, because only one
 	// goroutine at a time uses it.
 	leader := ""
-	return stream.NewThrottle(ce.engine.broker, ce.engine.opts.MaxBufferedBytes, func() (stream.Backlog, error) {
-		b, err := ce.findBacklog(meta.Key{Account: account, Stream: name}, leader)
+	return stream.NewPublishThrottle(ce.engine.broker, ce.engine.opts.MaxBufferedBytes, func() (stream.InboxBacklog, error) {
+		b, err := ce.findLeaderInboxBacklog(meta.Key{Account: account, Stream: name}, leader)
 		leader = b.Server
 		return b, err
 	})
 }
 
-// findBacklog gets a stream's backlog from the stream's leader. The leader argument names the server to ask. If it is
-// "", all of the stream's servers are asked.
-func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog, error) {
+// findLeaderInboxBacklog gets a stream's backlog from the stream's leader. The leader argument names the server to ask.
+// If it is "", all of the stream's servers are asked.
+func (ce *clusterEngine) findLeaderInboxBacklog(k meta.Key, leader string) (stream.InboxBacklog, error) {
 	a := ce.assignments.GetLive(k.Account, k.Stream)
 	if a == nil || ce.hasLeftCluster() {
-		return stream.Backlog{}, stream.ErrNoBacklog
+		return stream.InboxBacklog{}, stream.ErrNoBacklog
 	}
-	if b, err := ce.reportBacklog(&k); err == nil {
-		return *b.(*stream.Backlog), nil
+	if b, err := ce.reportInboxBacklog(&k); err == nil {
+		return *b.(*stream.InboxBacklog), nil
 	}
 	if leader != "" {
 		// The request travels on a different connection than the messages, and must not overtake them.
 		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout)
-		return ce.requestBacklog(k, []string{leader})
+		return ce.requestInboxBacklog(k, []string{leader})
 	}
 	servers := slices.Clone(a.Members)
 	// If the stream has been moved, its leader may still be on one of its previous servers.
@@ -104,18 +104,18 @@ func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog,
 		servers = append(servers, a.PlacementBeforeMove.Members...)
 	}
 	slices.Sort(servers)
-	return ce.requestBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
+	return ce.requestInboxBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
 }
 
-// requestBacklog asks the given servers concurrently for a stream's backlog, and returns the response of the stream's
-// leader.
-func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
-	var found atomic.Pointer[stream.Backlog]
+// requestInboxBacklog asks the given servers concurrently for a stream's backlog, and returns the response of the
+// stream's leader.
+func (ce *clusterEngine) requestInboxBacklog(k meta.Key, servers []string) (stream.InboxBacklog, error) {
+	var found atomic.Pointer[stream.InboxBacklog]
 	var older atomic.Bool // a server runs an older version that does not support the method
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
-			b := new(stream.Backlog)
+			b := new(stream.InboxBacklog)
 			err := ce.rpc.Call(server, backlogMethod, &k, b, func() bool {
 				return found.Load() != nil || ce.hasLeftCluster() || !ce.node.State().IsPresent(server)
 			})
@@ -131,13 +131,13 @@ func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Ba
 		return *b, nil
 	}
 	if older.Load() {
-		return stream.Backlog{}, stream.ErrNoBacklog
+		return stream.InboxBacklog{}, stream.ErrNoBacklog
 	}
-	return stream.Backlog{}, api.ErrClusterNotAvail
+	return stream.InboxBacklog{}, api.ErrClusterNotAvail
 }
 
-// reportBacklog handles backlogMethod. It returns an error if this server is not the stream's leader.
-func (ce *clusterEngine) reportBacklog(k *meta.Key) (any, *api.Error) {
+// reportInboxBacklog handles backlogMethod. It returns an error if this server is not the stream's leader.
+func (ce *clusterEngine) reportInboxBacklog(k *meta.Key) (any, *api.Error) {
 	acc := ce.engine.account(k.Account)
 	if acc == nil {
 		return nil, api.ErrStreamNotFound

@@ -54,7 +54,7 @@ func (ce *clusterEngine) transferLeadership(rep *replica.Replica, q *api.StepDow
 // their leader. It runs on the stream's goroutine.
 func (acc *account) publishStreamElected(s *stream.Stream, rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.describeReplicas(rep, true)}
-	acc.publishElection("LEADER_ELECTED", &ev)
+	acc.publishElectionAdvisory("LEADER_ELECTED", &ev)
 	for _, c := range s.VisibleConsumers() {
 		acc.publishConsumerElected(s, c)
 	}
@@ -69,7 +69,7 @@ func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consume
 	}
 	all := acc.describeReplicas(rep, true)
 	ev := events.ElectionAdvisory{Stream: s.Name, Consumer: c.Name(), Leader: acc.engine.opts.ServerName, Replicas: all[:min(replicas, len(all))]}
-	acc.publishElection("LEADER_ELECTED", &ev)
+	acc.publishElectionAdvisory("LEADER_ELECTED", &ev)
 }
 
 // publishMetaElected publishes the advisory that this server is the meta leader. [JC-72]
@@ -82,9 +82,9 @@ func (e *Engine) publishMetaElected(st *cluster.State) {
 	p.EndBatch()
 }
 
-// publishElection publishes an advisory about a stream, or about a consumer if ev names one. The kind is
+// publishElectionAdvisory publishes an advisory about a stream, or about a consumer if ev names one. The kind is
 // "LEADER_ELECTED" or "QUORUM_LOST".
-func (acc *account) publishElection(kind string, ev *events.ElectionAdvisory) {
+func (acc *account) publishElectionAdvisory(kind string, ev *events.ElectionAdvisory) {
 	e := acc.engine
 	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), acc.core, e.system, e.opts.Domain, kind); err != nil {
 		e.log.Errorf("JetStream event %s of stream %s: %v", kind, ev.Stream, err)
@@ -95,10 +95,10 @@ func (acc *account) publishElection(kind string, ev *events.ElectionAdvisory) {
 func (acc *account) publishQuorumLost(rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.describeReplicas(rep, true)}
 	acc.warnQuorumLost(rep)
-	acc.publishElection("QUORUM_LOST", &ev)
+	acc.publishElectionAdvisory("QUORUM_LOST", &ev)
 	err := layout.EachConsumer(acc.engine.opts.FS, rep.Stream.Dir, func(n layout.ConsumerRecord) {
 		ev.Consumer = n.Name
-		acc.publishElection("QUORUM_LOST", &ev)
+		acc.publishElectionAdvisory("QUORUM_LOST", &ev)
 	})
 	if err != nil {
 		acc.engine.log.Debugf("JetStream stream '%s > %s': %v", acc.name, rep.Stream.Name, err)

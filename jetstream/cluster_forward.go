@@ -90,9 +90,9 @@ func (acc *account) eachStreamConfig(f func(c *api.StreamConfig) bool) {
 	}
 }
 
-// findConfig returns the configuration of the named stream, or nil if there is no such stream. The stream may be on any
-// server.
-func (acc *account) findConfig(name string) *api.StreamConfig {
+// findStreamConfig returns the configuration of the named stream, or nil if there is no such stream. The stream may be
+// on any server.
+func (acc *account) findStreamConfig(name string) *api.StreamConfig {
 	// Prefer the assignment, because a local replica may not have applied the latest update yet.
 	if a := acc.assignment(name); a.IsLive() {
 		return a.StreamConfig

@@ -85,7 +85,7 @@ func (ce *clusterEngine) recoverOrphans() {
 	}
 	for _, acc := range ce.engine.accountList() {
 		for names := range slices.Chunk(acc.listUnassignedReplicas(), orphansPerRequest) {
-			reports, err := ce.requestOrphans(st, &orphanRequest{acc.name, names})
+			reports, err := ce.requestOrphanReports(st, &orphanRequest{acc.name, names})
 			if err != nil {
 				ce.engine.log.Debugf("JetStream: ask for replicas without an assignment: %v", err)
 				break
@@ -109,8 +109,8 @@ func (acc *account) listUnassignedReplicas() []string {
 	return slices.Sorted(maps.Keys(offline))
 }
 
-// requestOrphans returns the orphan reports of all servers, starting with this server's own report.
-func (ce *clusterEngine) requestOrphans(st *cluster.State, q *orphanRequest) ([]*orphanReport, error) {
+// requestOrphanReports returns the orphan reports of all servers, starting with this server's own report.
+func (ce *clusterEngine) requestOrphanReports(st *cluster.State, q *orphanRequest) ([]*orphanReport, error) {
 	own, refused := ce.reportOrphans(q)
 	if refused != nil {
 		return nil, refused

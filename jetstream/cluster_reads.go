@@ -20,7 +20,7 @@ import (
 // [JC-83]
 
 const (
-	positionReachedMethod = "reached" // asks whether a server has reached a position; the body is a positionRequest
+	positionReachedMethod = "reached" // asks whether a server has reached a position; the body is a replicaPositionRequest
 	creationTimeMethod    = "created" // asks the meta leader when a stream was created; the body is a meta.Key
 	readMethod            = "read"    // forwards a direct get; the body is a forwardedDirectGet
 )
@@ -121,7 +121,7 @@ func (ce *clusterEngine) dispatchHeldDirectGets(p *core.Publisher, k directGetQu
 			needs = g.MinPosition
 		}
 	}
-	found := ce.findReplica(k, needs)
+	found := ce.findCaughtUpReplica(k, needs)
 	for _, g := range gets {
 		// The position in found is the stream leader's in two cases: if the meta leader had to be asked, or if that
 		// position is lower than the one this get requires. No replica is ahead of the leader, so require only the
@@ -129,7 +129,7 @@ func (ce *clusterEngine) dispatchHeldDirectGets(p *core.Publisher, k directGetQu
 		if found != nil && (k.needsMetaLeader || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
-		if s := ce.replicaIfReached(k.Key, g.MinPosition); s != nil {
+		if s := ce.localReplicaIfCaughtUp(k.Key, g.MinPosition); s != nil {
 			if g.Stream = s; ce.engine.enqueueDirectGet(g) {
 				continue
 			}
@@ -150,48 +150,49 @@ func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 	return nil
 }
 
-// replicaIfReached returns this server's replica of a stream if the replica has reached the given position, and nil
-// otherwise.
-func (ce *clusterEngine) replicaIfReached(k meta.Key, at core.Position) *stream.Stream {
+// localReplicaIfCaughtUp returns this server's replica of a stream if the replica has reached the given position, and
+// nil otherwise.
+func (ce *clusterEngine) localReplicaIfCaughtUp(k meta.Key, at core.Position) *stream.Stream {
 	if s := ce.localReplica(k); s != nil && s.HasReached(at) {
 		return s
 	}
 	return nil
 }
 
-// positionRequest asks a server whether its replica of a stream has reached a position, and so can serve the direct
-// gets that require that position.
-type positionRequest struct {
+// replicaPositionRequest asks a server whether its replica of a stream has reached a position, and so can serve the
+// direct gets that require that position.
+type replicaPositionRequest struct {
 	Key         meta.Key      `json:"key"`
 	MinPosition core.Position `json:"needs"`
 }
 
-// reachedPosition is the response to a positionRequest from a server that has reached the position.
-type reachedPosition struct {
+// replicaPositionResponse is the response to a replicaPositionRequest from a server that has reached the position.
+type replicaPositionResponse struct {
 	Server   string        `json:"server"`
 	Position core.Position `json:"position"`
 }
 
-// findReplica searches for a replica that has reached the position given by the needs argument. It returns the first
-// such server, possibly this one, and its position. It returns nil if the stream is deleted or the search times out.
-func (ce *clusterEngine) findReplica(k directGetQueueKey, needs core.Position) *reachedPosition {
+// findCaughtUpReplica searches for a replica that has reached the position given by the needs argument. It returns the
+// first such server, possibly this one, and its position. It returns nil if the stream is deleted or the search times
+// out.
+func (ce *clusterEngine) findCaughtUpReplica(k directGetQueueKey, needs core.Position) *replicaPositionResponse {
 	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
 	defer cancel()
 	canceled := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
 	if k.needsMetaLeader {
-		created, ok := ce.requestCreationTime(k.Key, canceled)
+		created, ok := ce.requestStreamCreationTime(k.Key, canceled)
 		if !ok {
 			return nil
 		}
 		needs.Created, needs.Index = created, core.LatestPosition
 	}
 	own := ce.engine.opts.ServerName
-	servers := ce.listCandidates(k.Key)
-	found := make(chan *reachedPosition, len(servers))
+	servers := ce.listReadCandidates(k.Key)
+	found := make(chan *replicaPositionResponse, len(servers))
 	for server, delay := range servers {
 		ce.engine.workers.Go("jetstream held reads", func() {
 			for ; waitOrDone(ctx, delay) && !canceled(); delay = readRetryInterval {
-				if a, err := ce.requestPosition(server, &positionRequest{k.Key, needs}, canceled); err == nil {
+				if a, err := ce.requestReplicaPosition(server, &replicaPositionRequest{k.Key, needs}, canceled); err == nil {
 					found <- a
 					return
 				}
@@ -211,10 +212,10 @@ func (ce *clusterEngine) findReplica(k directGetQueueKey, needs core.Position) *
 	}
 }
 
-// listCandidates returns the servers that may have a replica of a stream. It maps each server to the delay before that
-// server is asked. Servers outside the stream's assignment are included, because this server may know only an outdated
-// assignment.
-func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
+// listReadCandidates returns the servers that may have a replica of a stream. It maps each server to the delay before
+// that server is asked. Servers outside the stream's assignment are included, because this server may know only an
+// outdated assignment.
+func (ce *clusterEngine) listReadCandidates(k meta.Key) map[string]time.Duration {
 	own, st := ce.engine.opts.ServerName, ce.node.State()
 	servers := make(map[string]time.Duration)
 	// Include the members that are offline, because they may return before the search times out.
@@ -243,25 +244,25 @@ func waitOrDone(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canceled func() bool) (*reachedPosition, error) {
+func (ce *clusterEngine) requestReplicaPosition(server string, q *replicaPositionRequest, canceled func() bool) (*replicaPositionResponse, error) {
 	if server != ce.engine.opts.ServerName {
-		a := new(reachedPosition)
+		a := new(replicaPositionResponse)
 		return a, ce.rpc.Call(server, positionReachedMethod, q, a, canceled)
 	}
-	a, err := ce.reportPosition(q)
+	a, err := ce.reportReplicaPosition(q)
 	if err != nil {
 		return nil, err
 	}
 	return a, nil
 }
 
-// reportPosition handles positionReachedMethod: it tells another server whether the local replica has reached a
+// reportReplicaPosition handles positionReachedMethod: it tells another server whether the local replica has reached a
 // position.
 //
 // The leader has every acknowledged message, so it always responds with success once a majority has confirmed its
 // leadership. This lets a get proceed even if no replica can reach the requested index. Examples are
 // core.LatestPosition and an index that was lost in `midge js rescue`.
-func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
+func (ce *clusterEngine) reportReplicaPosition(q *replicaPositionRequest) (*replicaPositionResponse, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
 		return nil, api.ErrStreamNotFound
@@ -276,17 +277,17 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 		}
 		at = s.Position()
 	}
-	return &reachedPosition{ce.engine.opts.ServerName, at}, nil
+	return &replicaPositionResponse{ce.engine.opts.ServerName, at}, nil
 }
 
-// requestCreationTime asks the meta leader for the creation time of the current stream with key k. It returns false if
-// there is no such stream. It also gives up and returns false as soon as canceled() is true.
-func (ce *clusterEngine) requestCreationTime(k meta.Key, canceled func() bool) (created int64, ok bool) {
+// requestStreamCreationTime asks the meta leader for the creation time of the current stream with key k. It returns
+// false if there is no such stream. It also gives up and returns false as soon as canceled() is true.
+func (ce *clusterEngine) requestStreamCreationTime(k meta.Key, canceled func() bool) (created int64, ok bool) {
 	for ; !canceled(); <-time.After(readRetryInterval) {
 		leader, known := ce.registrar.Leader()
 		var refused *api.Error
 		if known && leader == ce.engine.opts.ServerName {
-			if created, refused = ce.reportCreationTime(&k); refused == nil {
+			if created, refused = ce.reportStreamCreationTime(&k); refused == nil {
 				return created, true
 			}
 		} else if known {
@@ -312,8 +313,9 @@ func (ce *clusterEngine) requestCreationTime(k meta.Key, canceled func() bool) (
 	return 0, false
 }
 
-// reportCreationTime tells another server when a stream was created, according to the meta group (creationTimeMethod).
-func (ce *clusterEngine) reportCreationTime(k *meta.Key) (int64, *api.Error) {
+// reportStreamCreationTime tells another server when a stream was created, according to the meta group
+// (creationTimeMethod).
+func (ce *clusterEngine) reportStreamCreationTime(k *meta.Key) (int64, *api.Error) {
 	if ce.node.ReadIndex() != nil {
 		return 0, api.ErrClusterNotAvail
 	}

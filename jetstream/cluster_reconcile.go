@@ -116,7 +116,7 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		return have
 	}
 	have.Unconfirmed, have.CreateAbandoned = acc.unconfirmedStream(k.Stream) != nil, p.isAbandonedCreate(k, want)
-	have.HasMigratedReplica = p.regrouper.HasWaiting(k)
+	have.HasMigratedReplica = p.regrouper.HasWaitingReplica(k)
 	why := acc.offlineError(k.Stream)
 	if why != nil {
 		have.OfflineReason = why.Error()
@@ -222,7 +222,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.Create:
 		return acc.createEmptyReplica(want, false)
 	case reconcile.Recreate:
-		return acc.recreateInMemory(want)
+		return acc.recreateMemoryStream(want)
 	case reconcile.OpenOfflineStream:
 		acc.recoverOfflineStream(k.Stream)
 	case reconcile.Reopen:
@@ -248,7 +248,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 	case reconcile.AssignMissingReplicas:
 		acc.assignMissingReplicas(rep, want)
 	case reconcile.Dissolve:
-		return acc.dissolveGroup(rep, want)
+		return acc.convertToUnreplicated(rep, want)
 	default:
 	}
 	return nil

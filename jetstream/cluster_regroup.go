@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// newRegrouper creates this server's Regrouper, which reassembles the streams of a nats-server cluster.
-func (ce *clusterEngine) newRegrouper() *migrate.ClusterMigrator {
+// newClusterMigrator creates this server's ClusterMigrator, which reassembles the streams of a nats-server cluster.
+func (ce *clusterEngine) newClusterMigrator() *migrate.ClusterMigrator {
 	e := ce.engine
 	return migrate.NewClusterMigrator(migrate.ClusterMigratorOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
@@ -31,7 +31,7 @@ func (ce *clusterEngine) newRegrouper() *migrate.ClusterMigrator {
 // for now. Such a replica stays closed until the servers have chosen which replica the stream continues from.
 func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bool {
 	ce := acc.engine.cluster.Load()
-	return ce != nil && ce.regrouper.WithholdIfWaiting(acc.name, dir, m)
+	return ce != nil && ce.regrouper.HoldReplicaUntilAssigned(acc.name, dir, m)
 }
 
 // startMigratedStream starts a stream that was migrated from a nats-server cluster. This server's replica was chosen as

@@ -25,12 +25,12 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 		p.quarantinedDirs = new(layout.ListQuarantined(fs, p.engine.dir(), p.accountName))
 	}
 	for _, a := range *p.quarantinedDirs {
-		if want.IsPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.RecordsDeletionOf(a.ID) {
+		if want.IsAccountPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.RecordsDeletionOf(a.ID) {
 			list = append(list, a.StoredStream)
 		}
 	}
 	// An account clears half-deleted directories when it is loaded, but a purged account may never be loaded again.
-	if p.account == nil && want.IsPurge() {
+	if p.account == nil && want.IsAccountPurge() {
 		list = append(list, layout.ListLeftoverDirs(fs, p.engine.dir(), p.accountName)...)
 	}
 	if acc := p.account; acc != nil && acc.offlineReason(k.Stream) != "" && acc.stream(k.Stream) == nil {
@@ -50,7 +50,7 @@ func (p *reconcilePass) hasLeftoverFiles(k meta.Key, want *meta.Assignment) bool
 // consumers created by the account's mirrors and sources. It is stale once the account has neither JetStream nor
 // streams.
 func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
-	if want == nil || !want.IsPurge() || p.account != nil {
+	if want == nil || !want.IsAccountPurge() || p.account != nil {
 		return false
 	}
 	empty := true

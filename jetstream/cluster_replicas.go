@@ -80,7 +80,7 @@ func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 		}
 		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.MissingReplicaReason(server, k) != "" })
 		if 2*len(able) <= len(a.Members) {
-			ce.withdrawIfNoMajority(k, rep, a)
+			ce.abortCreateIfNoMajority(k, rep, a)
 			return api.ErrClusterNotAvail
 		}
 	}
@@ -129,7 +129,7 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 	k := meta.Key{Account: acc.name, Stream: s.Name}
 	var confirm func() bool
 	if entry.Forming {
-		confirm = func() bool { return ce.registrar.ConfirmCreated(k, entry.ID) == nil }
+		confirm = func() bool { return ce.registrar.ConfirmStreamCreated(k, entry.ID) == nil }
 	}
 	var rep *replica.Replica
 	rep, err := replica.New(s, replica.Options{
@@ -213,16 +213,16 @@ func (acc *account) convertToReplicated(s *stream.Stream, a *meta.Assignment) er
 	return err
 }
 
-// dissolveGroup dissolves the group of a stream whose only remaining replica is here. The stream continues
+// convertToUnreplicated dissolves the group of a stream whose only remaining replica is here. The stream continues
 // unreplicated.
-func (acc *account) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error {
+func (acc *account) convertToUnreplicated(rep *replica.Replica, a *meta.Assignment) error {
 	// Sync the store first: an unreplicated stream does not replay the group's log after a crash.
 	if err := rep.Save(); err != nil {
 		return err
 	}
 	entry, ce, s := *a.Record, acc.engine.cluster.Load(), rep.Stream
 	if rep.HasAllAckedMessages() && entry.Group != "" {
-		entry.MarkDissolved()
+		entry.MarkRaftGroupDissolved()
 	}
 	entry.Group, entry.StoreIdentity, entry.BootstrapServer = "", 0, ""
 	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
@@ -385,7 +385,7 @@ func (acc *account) scheduleReplicaReopen(s *stream.Stream, why error) {
 // maintainReplica does the periodic work for a replica on this server. Work that may block is left to the reconciler.
 func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	rep.Maintain()
-	ce.avoidFullDisks(rep)
+	ce.handleFullReplicaDisks(rep)
 	k := meta.Key{Account: rep.Stream.Env.Account.Name(), Stream: rep.Stream.Name}
 	if rep.ShouldReportLeaderless() {
 		if acc := ce.engine.account(k.Account); acc != nil {

@@ -22,8 +22,8 @@ import (
 // client first. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
-// requestView is the information from which a server decides whether to respond to a request.
-type requestView struct {
+// requestRoutingFacts is the information from which a server decides whether to respond to a request.
+type requestRoutingFacts struct {
 	server          string // the name of this server
 	endpoint        string // the request type, such as "stream_create"
 	fromLocalClient bool   // the client is connected to this server
@@ -37,7 +37,7 @@ type requestView struct {
 	leadership *replica.Leadership // the leadership as the local replica sees it; nil if there is no local replica
 
 	// These fields are set only for a replicated stream without a leader.
-	respondsForLeader            bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderless
+	respondsForLeader            bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderlessStream
 	isPlaceholder                bool // the local replica is missing or has not caught up; see replica.Replica.IsPlaceholder
 	scalesDownToRemainingReplica bool // the request scales the stream down to its only surviving replica
 	metaLeaderLost               bool // the meta group has had no leader for longer than an election takes
@@ -64,21 +64,21 @@ const (
 	actionHoldForStart                         // hold the request until this server begins to serve its streams
 )
 
-// chooseAction returns the action that a server takes on a request, and the error to respond with, if any.
-func chooseAction(v *requestView) (responderAction, *api.Error) {
+// chooseResponderAction returns the action that a server takes on a request, and the error to respond with, if any.
+func chooseResponderAction(v *requestRoutingFacts) (responderAction, *api.Error) {
 	switch a := v.assignment; {
 	case a.IsReplicated():
-		return chooseForReplicated(v)
+		return actionForReplicatedStream(v)
 	case a.IsLive() && a.Members[0] != v.server:
-		return chooseForRemote(v)
+		return actionForRemoteStream(v)
 	case a.IsLive():
-		return chooseForLocal(v)
+		return actionForLocalStream(v)
 	}
-	return chooseForUnassigned(v)
+	return actionForUnassignedStream(v)
 }
 
-// chooseForReplicated chooses the action for a request about a replicated stream.
-func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
+// actionForReplicatedStream chooses the action for a request about a replicated stream.
+func actionForReplicatedStream(v *requestRoutingFacts) (responderAction, *api.Error) {
 	switch {
 	case v.leadership != nil && v.leadership.Leads:
 		return actionRespond, nil
@@ -94,7 +94,7 @@ func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 
 // leaderlessError returns the error for a request about a stream without a leader, or nil if the request can be
 // served without a leader.
-func leaderlessError(v *requestView) *api.Error {
+func leaderlessError(v *requestRoutingFacts) *api.Error {
 	switch {
 	case v.endpoint == "stream_delete" && v.metaLeaderLost:
 		return api.ErrClusterNotAvail // the client would time out while this server waits for a meta leader
@@ -112,9 +112,9 @@ func leaderlessError(v *requestView) *api.Error {
 	return api.ErrClusterNotAvail
 }
 
-// chooseForRemote chooses the action for a request about an unreplicated stream that is assigned to another server.
-// [JC-49]
-func chooseForRemote(v *requestView) (responderAction, *api.Error) {
+// actionForRemoteStream chooses the action for a request about an unreplicated stream that is assigned to another
+// server. [JC-49]
+func actionForRemoteStream(v *requestRoutingFacts) (responderAction, *api.Error) {
 	switch {
 	case !v.isMetaLeader || v.ownerOnline:
 		return actionIgnore, nil
@@ -128,8 +128,8 @@ func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 	return actionHoldForServer, api.ErrStreamOffline
 }
 
-// chooseForLocal chooses the action for a request about an unreplicated stream that is assigned to this server.
-func chooseForLocal(v *requestView) (responderAction, *api.Error) {
+// actionForLocalStream chooses the action for a request about an unreplicated stream that is assigned to this server.
+func actionForLocalStream(v *requestRoutingFacts) (responderAction, *api.Error) {
 	switch {
 	case v.starting: // this server does not know yet whether the stream was deleted; if it was, another server responds
 		return actionHoldForStart, api.ErrStreamOffline
@@ -143,8 +143,9 @@ func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 
 var errNotOnDisk = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 
-// chooseForUnassigned chooses the action for a request that is about an unknown or deleted stream, or about no stream.
-func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
+// actionForUnassignedStream chooses the action for a request that is about an unknown or deleted stream, or about no
+// stream.
+func actionForUnassignedStream(v *requestRoutingFacts) (responderAction, *api.Error) {
 	a := v.assignment
 	// This server may already have a follower replica of the stream although it has not received the assignment yet.
 	follows := a == nil && v.leadership != nil && !v.leadership.Leads
@@ -167,8 +168,8 @@ func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
 	return actionIgnore, nil
 }
 
-// shouldRespond reports whether this server responds to the request, and with which error. Unlike claimResponse, it
-// does not check for duplicates.
+// shouldRespond reports whether this server responds to the request, and with which error. Unlike shouldRespondLocally,
+// it does not check for duplicates.
 //
 // shouldRespond may also hold (delay) the request and pass it to another goroutine. So the caller must not use the
 // request after a result of false.
@@ -176,8 +177,8 @@ func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 	if r.MustRespond {
 		return true, nil
 	}
-	v := r.buildView(ce)
-	action, err := chooseAction(&v)
+	v := r.gatherRoutingFacts(ce)
+	action, err := chooseResponderAction(&v)
 	switch action {
 	case actionHoldForMeta:
 		return !ce.holdRequest(r, electionWait(time.Unix(0, ce.metaLeaderSeenAt.Load())), ce.registrar.Leader), err
@@ -187,7 +188,7 @@ func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 		}
 		return err == nil || !v.isPlaceholder || !r.forwardToNextReplica(ce, v.assignment), err
 	case actionHoldForServer:
-		return !r.holdForServer(ce, v.assignment), err
+		return !r.holdForAssignedServer(ce, v.assignment), err
 	case actionHoldForStart:
 		r.StreamName, r.HeldForStreamID = v.assignment.StreamConfig.Name, v.assignment.ID
 		return !ce.holdRequest(r, cluster.ElectionTimeout, func() (string, bool) { return v.server, !ce.isStarting() }), err
@@ -196,10 +197,10 @@ func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 	}
 }
 
-// buildView returns this server's view of a request.
-func (r *request) buildView(ce *clusterEngine) requestView {
+// gatherRoutingFacts returns this server's view of a request.
+func (r *request) gatherRoutingFacts(ce *clusterEngine) requestRoutingFacts {
 	st, acc, name := ce.node.State(), r.account, r.streamName()
-	v := requestView{
+	v := requestRoutingFacts{
 		server: r.engine.opts.ServerName, endpoint: r.endpoint.typ, fromLocalClient: r.fromLocalClient, hasReply: r.reply != "",
 		hasMetaLeader: st.Leader != "" && st.Usable, isMetaLeader: st.Leads, starting: ce.isStarting(),
 	}
@@ -210,7 +211,7 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 	if s == nil && a.IsLive() && !a.IsReplicated() && a.Members[0] == v.server {
 		acc.changeMu.Lock() // the stream may be in the middle of a create, a delete or a change of replicas
 		a, s = ce.assignments.Get(acc.name, name), acc.stream(name)
-		v.mayOpenLater = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaiting(meta.Key{Account: acc.name, Stream: name})
+		v.mayOpenLater = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaitingReplica(meta.Key{Account: acc.name, Stream: name})
 		acc.changeMu.Unlock()
 	}
 	v.assignment = a
@@ -232,7 +233,7 @@ func (r *request) buildView(ce *clusterEngine) requestView {
 			v.migrationWaitReason = ce.regrouper.WaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
 	case rep == nil || !v.leadership.Leads && v.leadership.Leader == "":
-		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
+		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderlessStream(v.server, a.Members), ce.lacksMetaLeader()
 		v.isPlaceholder = v.respondsForLeader && (rep == nil || rep.IsPlaceholder())
 		v.scalesDownToRemainingReplica = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.scalesDownToRemainingReplica(rep, a)
 	}
@@ -269,8 +270,9 @@ func (r *request) forwardToNextReplica(ce *clusterEngine, a *meta.Assignment) bo
 	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil
 }
 
-// holdForServer holds a request until a server of its stream is online, and reports whether it held the request.
-func (r *request) holdForServer(ce *clusterEngine, a *meta.Assignment) bool {
+// holdForAssignedServer holds a request until a server of its stream is online, and reports whether it held the
+// request.
+func (r *request) holdForAssignedServer(ce *clusterEngine, a *meta.Assignment) bool {
 	r.StreamName, r.HeldForStreamID = a.StreamConfig.Name, a.ID
 	return ce.holdRequest(r, standInDelay, func() (string, bool) {
 		if i := slices.IndexFunc(a.Members, ce.node.State().IsPresent); i >= 0 {

@@ -29,7 +29,7 @@ func TestChooseAction(t *testing.T) {
 	)
 	forming := assigned("G", "A", "B")
 	forming.Forming = true
-	type view = requestView
+	type view = requestRoutingFacts
 	standIn := func(v view) view {
 		v.respondsForLeader, v.hasReply = true, true
 		return v
@@ -92,7 +92,7 @@ func TestChooseAction(t *testing.T) {
 		{"delete without a meta leader", standIn(view{assignment: member, endpoint: "stream_delete", metaLeaderLost: true}), actionHoldForLeader, unavailable},
 	} {
 		tt.view.server = "A"
-		if action, err := chooseAction(&tt.view); action != tt.action || !reflect.DeepEqual(err, tt.err) {
+		if action, err := chooseResponderAction(&tt.view); action != tt.action || !reflect.DeepEqual(err, tt.err) {
 			t.Errorf("%s: got action %d and error %v, want %d and %v", tt.name, action, err, tt.action, tt.err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestHeldRequestIsForOneStream(t *testing.T) {
 			engine: e, account: &account{name: "A"}, endpoint: &endpoint{typ: "stream_delete"},
 			forwardingInfo: forwardingInfo{MustRespond: true, StreamName: "S", HeldForStreamID: "held"},
 		}
-		if ours, _ := r.claimResponse(); ours != want {
+		if ours, _ := r.shouldRespondLocally(); ours != want {
 			t.Errorf("stream %q has the name: the request is claimed: %t", id, ours)
 		}
 	}

@@ -55,9 +55,9 @@ func (acc *account) serveRecoveredStream(s *stream.Stream) error {
 	return s.Resubscribe()
 }
 
-// serveWithheldAfterCatchUp waits until this server has caught up with the meta group, or until restartCatchUpTimeout has
-// passed. It then serves the streams that were withheld since startup.
-func (ce *clusterEngine) serveWithheldAfterCatchUp() {
+// serveStreamsAfterMetaCatchUp waits until this server has caught up with the meta group, or until
+// restartCatchUpTimeout has passed. It then serves the streams that were withheld since startup.
+func (ce *clusterEngine) serveStreamsAfterMetaCatchUp() {
 	for deadline := time.Now().Add(restartCatchUpTimeout); !ce.isMetaCurrent() && time.Now().Before(deadline); {
 		select {
 		case <-time.After(restartCatchUpPollInterval):

@@ -38,12 +38,12 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	return a != nil && ce.node.State().LacksSpace(a.Members)
 }
 
-// avoidFullDisks keeps a replicated stream working while some disks are full. It acts on the stream's leader.
+// handleFullReplicaDisks keeps a replicated stream working while some disks are full. It acts on the stream's leader.
 //
 // If a majority of the stream's servers has space, a leader with a full disk transfers the leadership to one of them.
 // Otherwise the leader may be unable to commit its entries. It then gives up the leadership, because the uncommitted
 // entries would block a purge.
-func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
+func (ce *clusterEngine) handleFullReplicaDisks(rep *replica.Replica) {
 	st := ce.node.State()
 	switch {
 	case !st.HasFullDisk():

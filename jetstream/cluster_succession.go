@@ -12,9 +12,9 @@ import (
 // exist only if the older stream was deleted and its server missed the deletion. See meta.Record.IsSupersededBy.
 // [JC-98]
 
-// supersedesAssigned reports whether an unreplicated stream on this server's disk may replace the assigned streams
-// that it conflicts with.
-func (ce *clusterEngine) supersedesAssigned(account string, s *stream.Stream) bool {
+// supersedesAssignedStreams reports whether an unreplicated stream on this server's disk may replace the assigned
+// streams that it conflicts with.
+func (ce *clusterEngine) supersedesAssignedStreams(account string, s *stream.Stream) bool {
 	older, ok := ce.assignments.FindSuperseded(account, s.Config(), s.Created)
 	return ok && len(older) > 0 && ce.startedWithoutMeta
 }

@@ -142,15 +142,15 @@ func (ce *clusterEngine) isBootstrapServerLost(rep *replica.Replica, a *meta.Ass
 	return !ce.node.State().IsPresent(a.BootstrapServer)
 }
 
-// withdrawIfNoMajority deletes a half-created stream if at least half of its servers are offline. The client's next
+// abortCreateIfNoMajority deletes a half-created stream if at least half of its servers are offline. The client's next
 // attempt is then placed on other servers. If the deletion fails, the creation finishes when the offline servers
 // return.
-func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
+func (ce *clusterEngine) abortCreateIfNoMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
 	offline := slices.DeleteFunc(slices.Clone(a.Members), ce.node.State().IsPresent)
 	if !a.Forming || a.Group != rep.Group() || !rep.NeverHadMessages() || 2*len(offline) < len(a.Members) {
 		return
 	}
-	if ce.registrar.DeleteHalfCreated(k, a.ID) != nil {
+	if ce.registrar.DeleteHalfCreatedStream(k, a.ID) != nil {
 		return
 	}
 	if ce.assignments.AwaitChanged(k, a); ce.assignments.Get(k.Account, k.Stream).IsDeleted() {
@@ -163,7 +163,7 @@ func (ce *clusterEngine) withdrawIfNoMajority(k meta.Key, rep *replica.Replica, 
 // leader has meanwhile confirmed the creation.
 func (acc *account) deleteHalfCreatedStream(k meta.Key, want *meta.Assignment) error {
 	ce := acc.engine.cluster.Load()
-	if err := ce.registrar.DeleteHalfCreated(k, want.ID); err != nil {
+	if err := ce.registrar.DeleteHalfCreatedStream(k, want.ID); err != nil {
 		return err
 	}
 	if ce.assignments.AwaitChanged(k, want); acc.assignment(k.Stream).IsDeleted() {

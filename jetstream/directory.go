@@ -20,18 +20,18 @@ func (acc *account) discardStream(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
 	}
-	return acc.tolerateOtherFiles(s.Dir, layout.DiscardStream(acc.engine.opts.FS, s.Dir))
+	return acc.ignoreForeignFilesError(s.Dir, layout.DiscardStream(acc.engine.opts.FS, s.Dir))
 }
 
 // removeStreamDir removes the directory of a deleted or incomplete stream. Files that midge did not create are kept
 // and reported.
 func (acc *account) removeStreamDir(dir string) error {
-	return acc.tolerateOtherFiles(dir, layout.ClearStreamDir(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
+	return acc.ignoreForeignFilesError(dir, layout.ClearStreamDir(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
 }
 
-// tolerateOtherFiles filters err, the result of clearing dir. If err only says that dir contains files that midge did not
-// create, tolerateOtherFiles logs that and returns nil. Other errors are returned unchanged.
-func (acc *account) tolerateOtherFiles(dir string, err error) error {
+// ignoreForeignFilesError filters err, the result of clearing dir. If err only says that dir contains files that midge
+// did not create, ignoreForeignFilesError logs that and returns nil. Other errors are returned unchanged.
+func (acc *account) ignoreForeignFilesError(dir string, err error) error {
 	if errors.Is(err, layout.ErrOtherFiles) {
 		acc.recordIgnoredDir(dir, layout.ErrOtherFiles.Error())
 		return nil

@@ -96,7 +96,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 		}),
 	}
 	e.SetCapacity(Capacity{MaxMemory: opts.MaxMemory, MaxStore: opts.MaxStore, Tags: opts.Tags})
-	e.reserve = e.newReserve()
+	e.reserve = e.newDiskReserve()
 	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
 	e.standby = e.newStandby()
 	return e
@@ -105,7 +105,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 // newStandby creates the Standby, which decides whether this server serves streams.
 func (e *Engine) newStandby() *Standby {
 	o := &e.opts
-	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, OnClaimChange: o.OnClaimChange}
+	opt := standbyModeOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, OnClaimChange: o.OnClaimChange}
 	if e.isClusterConfigured() {
 		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaBootstrapped)
 	}
@@ -146,7 +146,7 @@ func (e *Engine) Start() error {
 	missing := e.reserve.isMissing()
 	if !missing {
 		// The disk may be full, so the reserve must be ready before anything else is written.
-		e.reserve.fill()
+		e.reserve.fillReserveFile()
 	}
 	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
@@ -156,7 +156,7 @@ func (e *Engine) Start() error {
 	}
 	if missing {
 		// Write a new reserve file in the background, so that clients need not wait for it.
-		e.workers.Go("jetstream reserve", e.reserve.fill)
+		e.workers.Go("jetstream reserve", e.reserve.fillReserveFile)
 	}
 	e.mu.Lock()
 	e.unlockDir, e.started = unlock, true

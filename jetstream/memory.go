@@ -39,7 +39,7 @@ func (acc *account) runWithDiskFallback(s **stream.Stream, change func() *api.Er
 func (acc *account) copyStream(old *stream.Stream, dir string) error {
 	rs := &streamRestore{engine: acc.engine, account: acc, config: old.Config()}
 	s := stream.New(acc.streamEnv, rs.config, old.Created, dir)
-	err := rs.markIncomplete(s)
+	err := rs.writeIncompleteMarker(s)
 	if err == nil {
 		err = s.Open(rs.config)
 	}

@@ -91,7 +91,7 @@ func (e *Engine) serveDirectGet(p *core.Publisher, g *stream.DirectGet) {
 
 // attachWritePosition attaches the current position of s to the response, because the request may have changed the stream.
 // The client's later direct gets are then served only by replicas that have reached that position.
-func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.positionOf(s) }
+func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.streamPosition(s) }
 
 // attachDeletionPosition attaches to the response a position that only a newer stream of the same name can reach. The
 // client's later direct gets are thus not served from the deleted stream.
@@ -101,9 +101,9 @@ func (r *request) attachDeletionPosition(name string, created time.Time) {
 	}
 }
 
-// positionOf returns the position that covers all changes of a stream so far. On a standalone server, which does not
-// need positions, it returns the zero position.
-func (e *Engine) positionOf(s *stream.Stream) core.Position {
+// streamPosition returns the position that covers all changes of a stream so far. On a standalone server, which does
+// not need positions, it returns the zero position.
+func (e *Engine) streamPosition(s *stream.Stream) core.Position {
 	if !e.clustered() {
 		return core.Position{}
 	}

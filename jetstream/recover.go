@@ -140,7 +140,7 @@ func (acc *account) recoverStream(dir string) error {
 		return acc.recoverReplica(s, a)
 	}
 	s.Group = ""
-	if err := acc.findConflict(s); err != nil {
+	if err := acc.findAssignmentConflict(s); err != nil {
 		return err
 	}
 	if err := s.Open(meta.Config); err != nil {

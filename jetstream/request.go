@@ -222,7 +222,7 @@ func (r *request) serve() {
 		return
 	}
 	resp := c.newResponse()
-	ours, err := r.claimResponse()
+	ours, err := r.shouldRespondLocally()
 	if !ours {
 		return
 	}

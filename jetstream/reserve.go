@@ -71,22 +71,22 @@ func newDiskReserve(opt diskReserveOptions) *diskReserve {
 	return &diskReserve{opt: opt, filePath: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
 
-// recordRefusal records why a message was not stored.
-func (r *diskReserve) recordRefusal(err error) { r.lastRefusal.Store(&err) }
+// recordRefusedWrite records why a message was not stored.
+func (r *diskReserve) recordRefusedWrite(err error) { r.lastRefusal.Store(&err) }
 
 // update is called every second. It logs when the server starts and stops refusing messages, and it refills the
 // reserve as far as the free space allows.
 func (r *diskReserve) update() {
-	r.logRefusals()
+	r.logRefusedWrites()
 	written := r.writtenBytes.Load()
 	if r.raiseTargetSize(written-r.lastWritten) || r.depleted.Load() {
-		r.fill()
+		r.fillReserveFile()
 	}
 	r.lastWritten = written
 	r.halveClaimedSpace()
 }
 
-func (r *diskReserve) logRefusals() {
+func (r *diskReserve) logRefusedWrites() {
 	cause := r.lastRefusal.Swap(nil)
 	full := r.isFull() || cause != nil && vfs.IsNoSpace(*cause)
 	switch refuses := full || cause != nil; {
@@ -125,9 +125,9 @@ func (r *diskReserve) isMissing() bool {
 	return errors.Is(err, vfs.ErrNotExist)
 }
 
-// fill creates the reserve's file or grows it back to its full size, as far as the free space allows. If that fails
-// for a reason other than lack of space, the server runs without a reserve.
-func (r *diskReserve) fill() {
+// fillReserveFile creates the reserve's file or grows it back to its full size, as far as the free space allows. If
+// that fails for a reason other than lack of space, the server runs without a reserve.
+func (r *diskReserve) fillReserveFile() {
 	defer r.checkSpace()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,12 +136,12 @@ func (r *diskReserve) fill() {
 	}
 	// Record whether the disk is still too full to refill the file. A shortage of another resource, such as file
 	// descriptors, says nothing about the disk. In that case r.depleted keeps its value.
-	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
+	if err := r.fillReserveFileLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) {
 		r.depleted.Store(vfs.IsNoSpace(err) && r.fileBytes.Load() < r.size)
 	}
 }
 
-func (r *diskReserve) fillLocked() (err error) {
+func (r *diskReserve) fillReserveFileLocked() (err error) {
 	f, err := r.opt.FS.Open(r.filePath)
 	if errors.Is(err, vfs.ErrNotExist) {
 		f, err = r.opt.FS.Create(r.filePath)

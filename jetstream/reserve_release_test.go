@@ -17,7 +17,7 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 	}
 	disk := &vfs.Faults{FS: mem}
 	r := newDiskReserve(diskReserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
-	r.fill()
+	r.fillReserveFile()
 	f, err := r.wrapFS().Create("data/file")
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestHeadroom(t *testing.T) {
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
 		FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return 80<<20 - free }, OnFullChange: func() { changes++ },
 	})
-	if r.fill(); !r.hasSpaceFor(1 << 20) {
+	if r.fillReserveFile(); !r.hasSpaceFor(1 << 20) {
 		t.Error("a message is refused with a quarter of the disk free")
 	}
 	free = 9 << 20

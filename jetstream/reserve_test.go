@@ -117,7 +117,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		log := new(testutil.Log)
 		r := newDiskReserve(diskReserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
-			r.recordRefusal(fmt.Errorf("%w: %w", store.ErrFull, cause))
+			r.recordRefusedWrite(fmt.Errorf("%w: %w", store.ErrFull, cause))
 			r.update()
 		}
 		r.update()

@@ -45,7 +45,7 @@ func TestRestoreMemoryDoesNotGrowWithTheUpload(t *testing.T) {
 // All restores on a server share one memory limit, and each releases its memory whether it succeeds or fails.
 func TestRestoresShareTheServersMemory(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
-	others := b.engine.restoreMemory.NewShare()
+	others := b.engine.restoreMemory.NewReservation()
 	contents := backupContents{consumers: consumersWithMetadata(30)}
 	for i, data := range [][]byte{contents.entriesArchive(t), contents.tar(t)} {
 		cfg := streamConfig{"name": fmt.Sprint("S", i)}

@@ -16,8 +16,8 @@ const (
 
 var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 
-// newReserve returns the disk space reserve for the store directory.
-func (e *Engine) newReserve() *diskReserve {
+// newDiskReserve returns the disk space reserve for the store directory.
+func (e *Engine) newDiskReserve() *diskReserve {
 	o := &e.opts
 	opt := diskReserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announceState}
 	if e.isClusterConfigured() && o.FreeBytes != nil {

@@ -17,23 +17,23 @@ import (
 // Standby decides whether this server serves streams, or stands by because another server would respond to the same
 // requests. It is safe for concurrent use.
 type Standby struct {
-	*standbyState
+	*standbyModeState
 	policy standbyPolicy
 }
 
 // standbyPolicy decides whether this server serves streams or leaves that to another server and becomes a standby.
-// There are two policies, singleLeaderPolicy and clusteredPolicy. The meta group cannot make this decision, because the
-// other server may not be a member: it may be a midge that is not clustered, or a nats-server.
+// There are two policies, singleLeaderStandbyPolicy and clusteredStandbyPolicy. The meta group cannot make this
+// decision, because the other server may not be a member: it may be a midge that is not clustered, or a nats-server.
 type standbyPolicy interface {
-	initialRole(alone bool) Role                      // returns the role at startup; alone is true if no other servers are configured
-	ownClaim() *api.Claim                             // returns the announcement that this server serves streams, or nil if it does not
-	noteClaimLocked(server string, c *api.Claim) bool // records whether another server serves streams; true means this one must stand by
-	noteStreamOpened()                                // called whenever a stream is opened
-	explain(leader string) string                     // describes why this server stands by, and what to do about it
+	initialRole(alone bool) Role                              // returns the role at startup; alone is true if no other servers are configured
+	ownLeaderClaim() *api.Claim                               // returns the announcement that this server serves streams, or nil if it does not
+	handleLeaderClaimLocked(server string, c *api.Claim) bool // records whether another server serves streams; true means this one must stand by
+	noteStreamOpened()                                        // called whenever a stream is opened
+	standbyReason(leader string) string                       // describes why this server stands by, and what to do about it
 }
 
-// standbyOptions configure a Standby. All fields are required.
-type standbyOptions struct {
+// standbyModeOptions configure a Standby. All fields are required.
+type standbyModeOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // the store directory
@@ -43,24 +43,24 @@ type standbyOptions struct {
 	OnClaimChange func()
 }
 
-// standbyState is the state that a Standby shares with its standbyPolicy.
-type standbyState struct {
+// standbyModeState is the state that a Standby shares with its standbyPolicy.
+type standbyModeState struct {
 	// Immutable after construction.
-	opt           standbyOptions
+	opt           standbyModeOptions
 	becameStandby chan struct{} // closed when this server becomes a standby
 
-	mu          sync.Mutex // guards the fields below; held while the standbyRecord is saved to disk
-	record      standbyRecord
+	mu          sync.Mutex // guards the fields below; held while the savedStandbyState is saved to disk
+	record      savedStandbyState
 	leader      string                      // the server that serves the streams while this one is a standby; otherwise ""
 	leaderClaim api.Claim                   // the leader's announcement that it serves streams
 	rivals      map[string]*competingServer // other servers that also serve streams although they should stand by, by name
 }
 
-// standbyFileName is the file in the store directory that holds the standbyRecord.
+// standbyFileName is the file in the store directory that holds the savedStandbyState.
 const standbyFileName = "leader"
 
-// standbyRecord is the part of a Standby's state that survives a restart.
-type standbyRecord struct {
+// savedStandbyState is the part of a Standby's state that survives a restart.
+type savedStandbyState struct {
 	// Since is when the first stream was created on this server, or zero if none has been created.
 	Since time.Time `json:"since,omitzero"`
 	// Leader is the server that serves the streams while this server is a standby. It is recorded only once that server
@@ -82,15 +82,15 @@ const (
 
 // newSingleLeaderStandby returns the Standby of a server that is not clustered. The server does not announce that it
 // serves streams until InitialRole is called.
-func newSingleLeaderStandby(opt standbyOptions) *Standby {
-	st := &standbyState{opt: opt, becameStandby: make(chan struct{})}
-	return &Standby{st, &singleLeaderPolicy{standbyState: st, started: time.Now().UTC()}}
+func newSingleLeaderStandby(opt standbyModeOptions) *Standby {
+	st := &standbyModeState{opt: opt, becameStandby: make(chan struct{})}
+	return &Standby{st, &singleLeaderStandbyPolicy{standbyModeState: st, started: time.Now().UTC()}}
 }
 
 // newClusteredStandby returns the Standby of a clustered server.
-func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaBootstrapped func() bool) *Standby {
-	st := &standbyState{opt: opt, becameStandby: make(chan struct{})}
-	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaBootstrapped: isMetaBootstrapped}}
+func newClusteredStandby(opt standbyModeOptions, hadMeta bool, isMetaBootstrapped func() bool) *Standby {
+	st := &standbyModeState{opt: opt, becameStandby: make(chan struct{})}
+	return &Standby{st, &clusteredStandbyPolicy{standbyModeState: st, hadMeta: hadMeta, isMetaBootstrapped: isMetaBootstrapped}}
 }
 
 // InitialRole returns the role in which this server starts, based on its previous run. The argument is true if the
@@ -99,14 +99,14 @@ func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alo
 
 // Claim returns the announcement with which this server tells the other servers that it serves streams. It returns nil
 // if this server does not serve streams.
-func (s *Standby) Claim() *api.Claim { return s.policy.ownClaim() }
+func (s *Standby) Claim() *api.Claim { return s.policy.ownLeaderClaim() }
 
-// NoteClaim records another server's announcement that it serves streams; c is nil if that server serves none.
-// NoteClaim returns true if this server has just become a standby. The caller must then stop the engine.
-func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
+// HandleLeaderClaim records another server's announcement that it serves streams; c is nil if that server serves none.
+// HandleLeaderClaim returns true if this server has just become a standby. The caller must then stop the engine.
+func (s *Standby) HandleLeaderClaim(server string, c *api.Claim) (standBy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.policy.noteClaimLocked(server, c)
+	return s.policy.handleLeaderClaimLocked(server, c)
 }
 
 // Replaced returns a channel that is closed when another server takes over the streams, and this server becomes a
@@ -116,18 +116,18 @@ func (s *Standby) Replaced() <-chan struct{} { return s.becameStandby }
 // StandsBy reports whether this server stands by while another server serves the streams.
 func (s *Standby) StandsBy() bool { return s.isStandby() }
 
-// ClearRecord clears the saved standbyRecord, so that this server does not stand by after a restart.
-func (s *Standby) ClearRecord() {
+// ClearSavedState clears the saved savedStandbyState, so that this server does not stand by after a restart.
+func (s *Standby) ClearSavedState() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.record = standbyRecord{}
+	s.record = savedStandbyState{}
 	s.saveLocked()
 }
 
-// savedLeader returns the leader's name from the saved standbyRecord, or "" if the record has none. The leader is the
-// server that served the streams while this server was a standby.
+// savedLeader returns the leader's name from the saved savedStandbyState, or "" if the record has none. The leader is
+// the server that served the streams while this server was a standby.
 func (s *Standby) savedLeader() string {
-	var r standbyRecord
+	var r savedStandbyState
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
 	if err != nil || json.Unmarshal(m.Data, &r) != nil {
 		return ""
@@ -145,18 +145,18 @@ func (s *Standby) healthProblems(account string) []api.HealthProblem {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leader != "" {
-		return []api.HealthProblem{{Type: "JETSTREAM", Text: s.policy.explain(s.leader), Notice: account == ""}}
+		return []api.HealthProblem{{Type: "JETSTREAM", Text: s.policy.standbyReason(s.leader), Notice: account == ""}}
 	}
 	for name, r := range s.rivals {
 		if r.isOverdue() {
-			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: competitorWarning(name)})
+			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: competingLeaderWarning(name)})
 		}
 	}
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Text, b.Text) })
 	return list
 }
 
-func (s *standbyState) isStandby() bool {
+func (s *standbyModeState) isStandby() bool {
 	select {
 	case <-s.becameStandby:
 		return true
@@ -166,7 +166,7 @@ func (s *standbyState) isStandby() bool {
 }
 
 // setLeaderLocked records the given server as the leader. If that server has streams, the record is also saved to disk.
-func (s *standbyState) setLeaderLocked(server string, c api.Claim) {
+func (s *standbyModeState) setLeaderLocked(server string, c api.Claim) {
 	s.leader, s.leaderClaim = server, c
 	if r := &s.record; c.Streams && (r.Leader != server || !r.Claim.Since.Equal(c.Since)) {
 		r.Leader, r.Claim = server, c
@@ -174,8 +174,8 @@ func (s *standbyState) setLeaderLocked(server string, c api.Claim) {
 	}
 }
 
-// saveLocked writes the standbyRecord to disk, and logs any error.
-func (s *standbyState) saveLocked() {
+// saveLocked writes the savedStandbyState to disk, and logs any error.
+func (s *standbyModeState) saveLocked() {
 	text, err := json.Marshal(&s.record)
 	if err == nil {
 		err = metafile.Write(s.opt.FS, s.opt.Dir, standbyFileName, text)
@@ -187,7 +187,7 @@ func (s *standbyState) saveLocked() {
 
 // recordCompetingServerLocked records a server that serves streams although it should stand by. It returns true exactly
 // once, when the conflict has lasted long enough to be logged.
-func (s *standbyState) recordCompetingServerLocked(server string) bool {
+func (s *standbyModeState) recordCompetingServerLocked(server string) bool {
 	if s.rivals == nil {
 		s.rivals = make(map[string]*competingServer)
 	}
@@ -214,7 +214,7 @@ const competitorTimeout = 2 * time.Second
 
 func (r *competingServer) isOverdue() bool { return time.Since(r.since) >= competitorTimeout }
 
-// competitorWarning returns the warning that the named server also serves streams although it should stand by.
-func competitorWarning(server string) string {
+// competingLeaderWarning returns the warning that the named server also serves streams although it should stand by.
+func competingLeaderWarning(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)
 }

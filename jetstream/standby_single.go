@@ -12,22 +12,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// singleLeaderPolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all streams,
-// and the others stand by.
+// singleLeaderStandbyPolicy is the standbyPolicy of servers that are not clustered: one server leads and serves all
+// streams, and the others stand by.
 //
 // A server with streams takes precedence over a server without streams. Between equals, the server that began to serve
 // first takes precedence. All servers reach the same result from the claims that they exchange. Once the leader has
 // streams, a standby records the leader's name on disk. Without that record, a standby that restarted before the leader
 // would take over, and serve different streams under the same names.
-type singleLeaderPolicy struct {
-	*standbyState
+type singleLeaderStandbyPolicy struct {
+	*standbyModeState
 	started time.Time // when the policy was created at startup; immutable
 	serving bool      // this server serves streams, or is about to; guarded by mu
 }
 
-// initialRole implements standbyPolicy. It reads the standbyRecord of the previous run, and treats an unreadable record
-// as missing. If no other servers are configured, the saved leader is ignored.
-func (s *singleLeaderPolicy) initialRole(alone bool) Role {
+// initialRole implements standbyPolicy. It reads the savedStandbyState of the previous run, and treats an unreadable
+// record as missing. If no other servers are configured, the saved leader is ignored.
+func (s *singleLeaderStandbyPolicy) initialRole(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
@@ -43,7 +43,7 @@ func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 	}
 	if s.leader, s.leaderClaim = s.record.Leader, s.record.Claim; s.leader != "" {
 		close(s.becameStandby)
-		s.opt.Log.Errorf("%s", s.explain(s.record.Leader))
+		s.opt.Log.Errorf("%s", s.standbyReason(s.record.Leader))
 		return RoleStandby
 	}
 	s.serving = true
@@ -53,23 +53,23 @@ func (s *singleLeaderPolicy) initialRole(alone bool) Role {
 	return RoleUndecided
 }
 
-func (s *singleLeaderPolicy) ownClaim() *api.Claim {
+func (s *singleLeaderStandbyPolicy) ownLeaderClaim() *api.Claim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.serving {
 		return nil
 	}
-	return s.claimLocked()
+	return s.ownLeaderClaimLocked()
 }
 
-func (s *singleLeaderPolicy) claimLocked() *api.Claim {
+func (s *singleLeaderStandbyPolicy) ownLeaderClaimLocked() *api.Claim {
 	if s.record.Since.IsZero() {
 		return &api.Claim{Since: s.started}
 	}
 	return &api.Claim{Since: s.record.Since, Streams: true}
 }
 
-func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
+func (s *singleLeaderStandbyPolicy) handleLeaderClaimLocked(server string, c *api.Claim) (standBy bool) {
 	if c != nil && !s.serving && (server == s.leader || c.Before(server, &s.leaderClaim, s.leader)) {
 		s.setLeaderLocked(server, *c)
 	}
@@ -77,22 +77,22 @@ func (s *singleLeaderPolicy) noteClaimLocked(server string, c *api.Claim) (stand
 		delete(s.rivals, server)
 		return false
 	}
-	if s.claimLocked().Before(s.opt.Server, c, server) {
+	if s.ownLeaderClaimLocked().Before(s.opt.Server, c, server) {
 		if s.recordCompetingServerLocked(server) {
-			s.opt.Log.Errorf("%s", competitorWarning(server))
+			s.opt.Log.Errorf("%s", competingLeaderWarning(server))
 		}
 		return false
 	}
 	s.serving, s.rivals = false, nil
 	s.setLeaderLocked(server, *c)
 	close(s.becameStandby)
-	s.opt.Log.Errorf("%s", s.explain(server))
+	s.opt.Log.Errorf("%s", s.standbyReason(server))
 	return true
 }
 
 // noteStreamOpened records when the first stream was created, so that this server takes precedence over servers without
 // streams.
-func (s *singleLeaderPolicy) noteStreamOpened() {
+func (s *singleLeaderStandbyPolicy) noteStreamOpened() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.record.Since.IsZero() {
@@ -102,7 +102,7 @@ func (s *singleLeaderPolicy) noteStreamOpened() {
 	}
 }
 
-func (s *singleLeaderPolicy) explain(leader string) string {
+func (s *singleLeaderStandbyPolicy) standbyReason(leader string) string {
 	return fmt.Sprintf("JetStream stands by: server %q serves the streams of this system, those in %s are not served. "+
 		"Take jetstream out of this server's configuration or, if that server is gone for good, remove %s and restart this one",
 		leader, s.opt.Dir, path.Join(s.opt.Dir, standbyFileName+".meta*"))

@@ -18,7 +18,7 @@ func (s *Standby) leaderName() string {
 }
 
 func newTestStandby(disk vfs.FS) *Standby {
-	return newSingleLeaderStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), OnClaimChange: func() {}})
+	return newSingleLeaderStandby(standbyModeOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), OnClaimChange: func() {}})
 }
 
 // A server becomes a standby for the server that has had streams the longest, in whatever order it learns of the other
@@ -38,7 +38,7 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 			}
 			stood := 0
 			for _, name := range order {
-				if e.NoteClaim(name, claims[name]) {
+				if e.HandleLeaderClaim(name, claims[name]) {
 					stood++
 				}
 			}
@@ -61,17 +61,17 @@ func TestLeaderReportsCompetingServer(t *testing.T) {
 		e.InitialRole(false)
 		e.policy.noteStreamOpened()
 		early := &api.Claim{Since: time.Now().Add(-time.Hour)}
-		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 0 {
+		if e.HandleLeaderClaim("other", early) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that has just come: %+v", e.healthProblems(""))
 		}
 		<-time.After(competitorTimeout)
-		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 1 {
+		if e.HandleLeaderClaim("other", early) || len(e.healthProblems("")) != 1 {
 			t.Errorf("with two that serve: %+v", e.healthProblems(""))
 		}
-		if e.NoteClaim("other", nil) || len(e.healthProblems("")) != 0 {
+		if e.HandleLeaderClaim("other", nil) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that serves: %+v", e.healthProblems(""))
 		}
-		if e.NoteClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.Claim() != nil {
+		if e.HandleLeaderClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.Claim() != nil {
 			t.Error("the one who has had streams longer does not lead")
 		}
 	})

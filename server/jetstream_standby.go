@@ -106,7 +106,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	s.log.Noticef("JetStream: the last nats-server with streams is gone, this server serves streams now")
 	opts := s.getOpts()
 	next := s.newJetStream(opts)
-	next.Standby().ClearRecord()
+	next.Standby().ClearSavedState()
 	s.jetstream.Store(next)
 	next.EnableAccountsOf(e)
 	s.broker.SetServer(s.describeServer(opts))
@@ -144,7 +144,7 @@ func (m systemAdapter) SendLameDuck(id uint64) bool {
 // in the same JetStream domain and its claim takes precedence, this server stops serving streams and goes on standby.
 func (m systemAdapter) ServerSeen(name, domain string, c *api.Claim) {
 	e := m.jetstream.Load()
-	if e == nil || domain != m.getOpts().JetStreamDomain || !e.Standby().NoteClaim(name, c) {
+	if e == nil || domain != m.getOpts().JetStreamDomain || !e.Standby().HandleLeaderClaim(name, c) {
 		return
 	}
 	m.broker.SetServer(m.describeServer(m.getOpts()))

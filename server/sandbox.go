@@ -31,7 +31,7 @@ func (s *Server) kill() {
 	s.closeListeners(listeners)
 	s.broker.CloseAll(protocol.ServerShutdown)
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
-		e.Node().DisableHandover()
+		e.Node().DisableLeaderHandover()
 	}
 	if s.mqtt != nil {
 		s.mqtt.Abort()

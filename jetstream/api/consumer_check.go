@@ -35,7 +35,7 @@ const (
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
 	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaitAndBackOff, checkFlowControlAckPolicy,
-	checkBackOffAndDescription, checkPush, checkPull, checkConsumerLimits, checkDirect, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriority,
+	checkBackOffAndDescription, checkPush, checkPull, checkConsumerLimits, checkDirectConsumer, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriority,
 }
 
 // Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-31]
@@ -245,7 +245,7 @@ func checkPush(c *ConsumerConfig, env *ConsumerEnv) *Error {
 		return ErrConsumerDeliverToWildcards
 	case !subject.Valid(d):
 		return ErrConsumerInvalidDeliverSubject
-	case streamCaptures(env.Stream, d):
+	case streamCapturesSubject(env.Stream, d):
 		return ErrConsumerDeliverCycle
 	case c.MaxWaiting != 0:
 		return ErrConsumerPushMaxWaiting
@@ -257,8 +257,8 @@ func checkPush(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
-// streamCaptures reports whether the stream would store a message that is published to subject d.
-func streamCaptures(s *StreamConfig, d string) bool {
+// streamCapturesSubject reports whether the stream would store a message that is published to subject d.
+func streamCapturesSubject(s *StreamConfig, d string) bool {
 	for _, subj := range s.Subjects {
 		if subject.Matches(d, subj) {
 			return true
@@ -303,8 +303,9 @@ func checkConsumerLimits(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	return nil
 }
 
-// checkDirect checks that a direct consumer, the kind that mirrors and sources create, is an ephemeral push consumer.
-func checkDirect(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+// checkDirectConsumer checks that a direct consumer, the kind that mirrors and sources create, is an ephemeral push
+// consumer.
+func checkDirectConsumer(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.Direct && !c.Push() {
 		return ErrConsumerDirectRequiresPush
 	}

@@ -90,8 +90,8 @@ func userMetadata(m map[string]string) map[string]string {
 	return out
 }
 
-// withRequiredLevel returns a copy of the user's metadata in m, with level added as the required API level.
-func withRequiredLevel(m map[string]string, level int) map[string]string {
+// withRequiredAPILevel returns a copy of the user's metadata in m, with level added as the required API level.
+func withRequiredAPILevel(m map[string]string, level int) map[string]string {
 	out := userMetadata(m)
 	if out == nil {
 		out = make(map[string]string, 1)
@@ -122,7 +122,7 @@ func (c *StreamConfig) Stamp() {
 	if c.AllowBatchPublish {
 		level = 4
 	}
-	c.Metadata = withRequiredLevel(c.Metadata, level)
+	c.Metadata = withRequiredAPILevel(c.Metadata, level)
 }
 
 // Shown returns a copy of the configuration for create, update and info responses. Its metadata includes this
@@ -142,7 +142,7 @@ func (c *ConsumerConfig) Stamp() {
 	if c.AckPolicy == AckFlowControl {
 		level = 4
 	}
-	c.Metadata = withRequiredLevel(c.Metadata, level)
+	c.Metadata = withRequiredAPILevel(c.Metadata, level)
 }
 
 // Shown returns a copy of the configuration for create and info responses. Its metadata includes this server's

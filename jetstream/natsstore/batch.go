@@ -41,11 +41,11 @@ type partialBatch struct {
 	time             int64
 
 	// earlierMessages holds, by subject, the stored messages that the batch's remaining messages roll up or increment.
-	earlierMessages map[string][]earlierMessage
+	earlierMessages map[string][]messageBeforeBatch
 }
 
-// earlierMessage is a stored message that the batch affects, either by a rollup or by incrementing its counter.
-type earlierMessage struct {
+// messageBeforeBatch is a stored message that the batch affects, either by a rollup or by incrementing its counter.
+type messageBeforeBatch struct {
 	seq   uint64
 	value *big.Int // the counter value in the message, or 0
 }
@@ -170,7 +170,7 @@ func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) erro
 // prepare sets r.total to the length of the batch, and collects the existing messages of s that the batch's remaining
 // messages increment or roll up.
 func (r *partialBatch) prepare(s *Stream) error {
-	r.earlierMessages = make(map[string][]earlierMessage)
+	r.earlierMessages = make(map[string][]messageBeforeBatch)
 	err := r.eachRemaining(func(m *store.Record, place uint64) error {
 		r.total = max(r.total, place)
 		if protocol.HeaderValue(m.Header, incrementHeader) != nil || isRollup(m) {
@@ -185,7 +185,7 @@ func (r *partialBatch) prepare(s *Stream) error {
 	err = s.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			if list, ok := r.earlierMessages[string(m.Subject)]; ok {
-				r.earlierMessages[string(m.Subject)] = append(list, earlierMessage{m.Seq, counterValue(m.Payload)})
+				r.earlierMessages[string(m.Subject)] = append(list, messageBeforeBatch{m.Seq, counterValue(m.Payload)})
 			}
 			return nil
 		},
@@ -193,7 +193,7 @@ func (r *partialBatch) prepare(s *Stream) error {
 		Block:   func(int, uint64, int64) error { return nil },
 	})
 	for subj, list := range r.earlierMessages {
-		r.earlierMessages[subj] = slices.Clip(slices.DeleteFunc(list, func(e earlierMessage) bool { return dead.has(e.seq) }))
+		r.earlierMessages[subj] = slices.Clip(slices.DeleteFunc(list, func(e messageBeforeBatch) bool { return dead.has(e.seq) }))
 	}
 	return err
 }
@@ -245,7 +245,7 @@ func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, la
 			list = nil
 		}
 		value := applyIncrement(m, list)
-		before[string(m.Subject)] = append(list, earlierMessage{last, value})
+		before[string(m.Subject)] = append(list, messageBeforeBatch{last, value})
 		if done < skipBlocks {
 			return nil
 		}
@@ -260,7 +260,7 @@ func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, la
 
 // applyIncrement adds the Nats-Incr header of m, if any, to the counter's previous value. That value is in the last
 // element of history. Like nats-server, it makes the new value the payload of m. It also returns the new value.
-func applyIncrement(m *store.Record, history []earlierMessage) *big.Int {
+func applyIncrement(m *store.Record, history []messageBeforeBatch) *big.Int {
 	value := new(big.Int)
 	if len(history) > 0 {
 		value.Set(history[len(history)-1].value)

@@ -24,8 +24,8 @@ var defects = []defect{
 	},
 	{
 		invariant: 3, what: "responses are sent before their turn is committed",
-		file: "jetstream/internal/stream/effect.go", old: "s.waitingTurns = append(s.waitingTurns, waitingTurn{index:",
-		new: "for i := range s.effects { s.finishEffect(&s.effects[i], nil) }; s.effects = s.effects[:0]; s.waitingTurns = append(s.waitingTurns, waitingTurn{index:",
+		file: "jetstream/internal/stream/effect.go", old: "s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index:",
+		new: "for i := range s.effects { s.runPostCommitEffect(&s.effects[i], nil) }; s.effects = s.effects[:0]; s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index:",
 		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", seeds: 30, failurePattern: `was stored as|after its acknowledgement was confirmed`,
 	},
 	{
@@ -60,7 +60,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 6, what: "a server does not notice that its disk was restored to an earlier state",
-		file: "jetstream/internal/raft/host.go", old: "!h.containsPosition(x.positionToVerify)", new: "false",
+		file: "jetstream/internal/raft/host.go", old: "!h.journalContainsPosition(x.positionToVerify)", new: "false",
 		pkg: "jetstream/internal/raft", test: "TestDiskRestoredFromBackup", failurePattern: `not told|was acknowledged before`,
 	},
 	{

@@ -50,8 +50,8 @@ type archiveEntry struct {
 // ErrMalformed means that the data is not a valid archive.
 var ErrMalformed = errors.New("snapshot is malformed")
 
-// append appends the encoding of the entry.
-func (e *archiveEntry) append(b []byte) []byte {
+// appendTo appends the encoding of the entry.
+func (e *archiveEntry) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(e.name)))
 	b = binary.AppendVarint(b, e.time)
 	b = binary.AppendUvarint(b, e.seq)

@@ -10,7 +10,7 @@ import (
 // claims.
 func FuzzArchiveEntry(f *testing.F) {
 	one := archiveEntry{name: "a.b", time: 5, seq: 7, header: []byte("h"), payload: []byte("p")}
-	f.Add(one.append(nil))
+	f.Add(one.appendTo(nil))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0, 0})
 	f.Add([]byte{1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 0xff, 0xff, 0xff, 0xff, 0x0f, 'a'})
 	unlimited := func(int) error { return nil }
@@ -19,7 +19,7 @@ func FuzzArchiveEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := readEntry(bufio.NewReader(bytes.NewReader(e.append(nil))), unlimited)
+		again, err := readEntry(bufio.NewReader(bytes.NewReader(e.appendTo(nil))), unlimited)
 		if err != nil || again.name != e.name || again.time != e.time || again.seq != e.seq || !bytes.Equal(again.header, e.header) || !bytes.Equal(again.payload, e.payload) {
 			t.Errorf("%+v came back as %+v, %v", e, again, err)
 		}

@@ -83,8 +83,8 @@ func (b *limitedDecompressor) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// exemptMessage exempts a message's bytes from the decompression limit.
-func (b *limitedDecompressor) exemptMessage(m *store.Record) {
+// excludeMessageFromLimit exempts a message's bytes from the decompression limit.
+func (b *limitedDecompressor) excludeMessageFromLimit(m *store.Record) {
 	b.decompressedBytes -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
@@ -125,12 +125,12 @@ func (b *limitedDecompressor) ReserveBuffer(n int) error { return b.addUsage(int
 
 // ReservePending implements natsstore.Memory.
 func (b *limitedDecompressor) ReservePending(n int) error {
-	return b.reserveState(int64(n), natsstore.PendingBytes)
+	return b.reserveStateMemory(int64(n), natsstore.PendingBytes)
 }
 
-// reserveState reserves n bytes for a consumer's state. The state may take perMessage bytes for each message in the
-// stream; only the excess counts against memoryAllowance.
-func (b *limitedDecompressor) reserveState(n, perMessage int64) error {
+// reserveStateMemory reserves n bytes for a consumer's state. The state may take perMessage bytes for each message in
+// the stream; only the excess counts against memoryAllowance.
+func (b *limitedDecompressor) reserveStateMemory(n, perMessage int64) error {
 	return b.addUsage(n, max(n-perMessage*b.messageCount(), 0))
 }
 

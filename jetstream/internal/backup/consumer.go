@@ -35,14 +35,14 @@ type archivedConsumer struct {
 // archivedState is the JSON form of a consumer's state in an archive. The counts in Redelivered exclude a
 // message's first delivery.
 type archivedState struct {
-	Delivered   archivedPair               `json:"delivered"`
-	AckFloor    archivedPair               `json:"ack_floor"`
+	Delivered   archivedSequencePair       `json:"delivered"`
+	AckFloor    archivedSequencePair       `json:"ack_floor"`
 	Pending     map[uint64]archivedPending `json:"pending,omitempty"`
 	Redelivered map[uint64]uint64          `json:"redelivered,omitempty"`
 }
 
-// archivedPair is the JSON form of a store.SeqPair.
-type archivedPair struct {
+// archivedSequencePair is the JSON form of a store.SeqPair.
+type archivedSequencePair struct {
 	Consumer uint64 `json:"consumer_seq"`
 	Stream   uint64 `json:"stream_seq"`
 }
@@ -58,7 +58,7 @@ func (c *Consumer) toArchived() *archivedConsumer {
 	st := c.State
 	a := &archivedConsumer{Created: c.Created, Start: c.StartSeq, Resume: c.ResumeSeq, Config: c.Config}
 	p := &a.State
-	p.Delivered, p.AckFloor = archivedPair(st.Delivered), archivedPair(st.AckFloor)
+	p.Delivered, p.AckFloor = archivedSequencePair(st.Delivered), archivedSequencePair(st.AckFloor)
 	st.EachPending(func(w store.Pending) bool {
 		if p.Pending == nil {
 			p.Pending = make(map[uint64]archivedPending, st.NumPending())

@@ -22,11 +22,11 @@ type MemoryReservation struct {
 	bytes int64
 }
 
-// NewShare returns an empty share, which the caller must release.
-func (p *MemoryPool) NewShare() *MemoryReservation { return &MemoryReservation{pool: p} }
+// NewReservation returns an empty reservation, which the caller must release.
+func (p *MemoryPool) NewReservation() *MemoryReservation { return &MemoryReservation{pool: p} }
 
-// Resize sets the size of the share in bytes. If the pool would exceed PoolBytes, it returns ErrNoMemory and leaves
-// the share unchanged.
+// Resize sets the size of the reservation in bytes. If the pool would exceed PoolBytes, it returns ErrNoMemory and
+// leaves the reservation unchanged.
 func (s *MemoryReservation) Resize(bytes int64) error {
 	for {
 		used, more := s.pool.bytes.Load(), bytes-s.bytes
@@ -40,7 +40,7 @@ func (s *MemoryReservation) Resize(bytes int64) error {
 	}
 }
 
-// Release returns all of the share to the pool.
+// Release returns all of the reservation to the pool.
 func (s *MemoryReservation) Release() {
 	s.pool.bytes.Add(-s.bytes)
 	s.bytes = 0

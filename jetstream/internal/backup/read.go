@@ -56,7 +56,7 @@ type Visitor struct {
 // Read reads a whole archive in any supported format, passes its contents to v, and returns the last sequence of the
 // archived stream. The memory for reading and for the decoded consumers is reserved from the given MemoryReservation.
 func Read(from io.Reader, share *MemoryReservation, v *Visitor) (last uint64, err error) {
-	rd := &reader{Visitor: v, budget: newLimitedDecompressor(from, share, v.CountStored)}
+	rd := &archiveReader{Visitor: v, budget: newLimitedDecompressor(from, share, v.CountStored)}
 	if err := share.Resize(decompressorBytes); err != nil {
 		return 0, err
 	}
@@ -79,21 +79,21 @@ func Read(from io.Reader, share *MemoryReservation, v *Visitor) (last uint64, er
 	return rd.lastSeq, err
 }
 
-// reader holds the state of one call of Read.
-type reader struct {
+// archiveReader holds the state of one call of Read.
+type archiveReader struct {
 	*Visitor
 	budget  *limitedDecompressor
 	lastSeq uint64
 }
 
 // visitMessage records a message in the budget, and passes the message to the visitor.
-func (rd *reader) visitMessage(m *store.Record) error {
-	rd.budget.exemptMessage(m)
+func (rd *archiveReader) visitMessage(m *store.Record) error {
+	rd.budget.excludeMessageFromLimit(m)
 	return rd.Message(m)
 }
 
 // readEntries reads an archive that begins with archiveMagic, as opposed to a tar archive.
-func (rd *reader) readEntries(r *bufio.Reader) error {
+func (rd *archiveReader) readEntries(r *bufio.Reader) error {
 	if _, err := r.Discard(len(archiveMagic)); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 }
 
 // readState reads the stream's last sequence and message count.
-func (rd *reader) readState(text []byte) error {
+func (rd *archiveReader) readState(text []byte) error {
 	var st struct {
 		LastSeq  uint64 `json:"last_seq"`
 		Messages uint64 `json:"messages"`
@@ -151,7 +151,7 @@ func (rd *reader) readState(text []byte) error {
 
 // readConsumer decodes the archive entry of a consumer, and passes the consumer to the visitor. isLegacy is true for
 // the format that the first releases of midge wrote.
-func (rd *reader) readConsumer(name string, text []byte, isLegacy bool) error {
+func (rd *archiveReader) readConsumer(name string, text []byte, isLegacy bool) error {
 	// Estimate the size of the consumer's state, so that its memory can be reserved before decoding. The estimate is in
 	// rough units, and perMessage is the most units that one message can account for.
 	//
@@ -162,7 +162,7 @@ func (rd *reader) readConsumer(name string, text []byte, isLegacy bool) error {
 	if isLegacy {
 		entries, perMessage = len(text)/4, 16
 	}
-	if err := rd.budget.reserveState(int64(entries)*natsstore.PendingBytes, perMessage*natsstore.PendingBytes); err != nil {
+	if err := rd.budget.reserveStateMemory(int64(entries)*natsstore.PendingBytes, perMessage*natsstore.PendingBytes); err != nil {
 		return err
 	}
 	var c *Consumer
@@ -186,7 +186,7 @@ func (rd *reader) readConsumer(name string, text []byte, isLegacy bool) error {
 
 // visitConsumer passes a consumer to the visitor and accounts for its memory. config is the consumer's configuration as
 // JSON.
-func (rd *reader) visitConsumer(c *Consumer, config []byte) error {
+func (rd *archiveReader) visitConsumer(c *Consumer, config []byte) error {
 	if err := rd.Consumer(c); err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (rd *reader) visitConsumer(c *Consumer, config []byte) error {
 }
 
 // decodeConfig decodes the configuration of a consumer.
-func (rd *reader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, error) {
+func (rd *archiveReader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, error) {
 	if len(text) > natsstore.MaxConsumerConfigBytes {
 		return nil, fmt.Errorf("%w: a configuration of more than %d bytes", ErrMalformed, natsstore.MaxConsumerConfigBytes)
 	}
@@ -205,12 +205,12 @@ func (rd *reader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, e
 }
 
 // readTar reads an archive that nats-server made before 2.15.
-func (rd *reader) readTar(r io.Reader) error {
+func (rd *archiveReader) readTar(r io.Reader) error {
 	rd.OnTarFormat()
 	notes, err := natsstore.ReadTar(r, &natsstore.BackupVisitor{
 		Visitor: natsstore.Visitor{
 			Message: rd.visitMessage,
-			Dead:    rd.budget.exemptMessage,
+			Dead:    rd.budget.excludeMessageFromLimit,
 			Deleted: rd.Deleted,
 			Block:   func(_ int, last uint64, _ int64) error { rd.lastSeq = max(rd.lastSeq, last); return nil },
 		},

@@ -31,7 +31,7 @@ func Write(to io.Writer, c *Contents) error {
 	}
 	var scratch []byte
 	put := func(e *archiveEntry) error {
-		scratch = e.append(scratch[:0])
+		scratch = e.appendTo(scratch[:0])
 		_, err := w.Write(scratch)
 		return err
 	}

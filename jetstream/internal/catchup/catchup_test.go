@@ -69,8 +69,8 @@ func (s *server) Send(to string, frame []byte) {
 type machine struct {
 	world    *world
 	store    *file.Store
-	sender   Sender
-	receiver Receiver
+	sender   SnapshotSender
+	receiver SnapshotReceiver
 
 	runner           *storetest.Runner // makes random changes; nil unless this replica leads
 	uncommitted      []uint64          // this leader's uncommitted proposals, as indexes into world.proposals
@@ -334,9 +334,9 @@ func (s *server) newMachine() (*machine, error) {
 	return s.machine, nil
 }
 
-// fetcher returns a Fetcher that reads messages directly from the stores of the other reachable replicas.
-func (s *server) fetcher() *Fetcher {
-	return &Fetcher{
+// fetcher returns a MessageFetcher that reads messages directly from the stores of the other reachable replicas.
+func (s *server) fetcher() *MessageFetcher {
+	return &MessageFetcher{
 		Group: group,
 		Servers: func() (list []string, _ error) {
 			for _, o := range s.world.servers {

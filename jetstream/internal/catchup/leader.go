@@ -16,10 +16,10 @@ func (m *PendingPublish) Size() int {
 	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
 }
 
-// ForwardingMessage is one message of the protocol by which an outgoing leader forwards publishes to its successor.
+// LeaderTransferMessage is one message of the protocol by which an outgoing leader forwards publishes to its successor.
 // [JC-40]
-type ForwardingMessage struct {
-	Step ForwardingStep `json:"step"`
+type LeaderTransferMessage struct {
+	Step LeaderTransferStep `json:"step"`
 	// ID is the same in all steps of one leadership transfer.
 	ID uint64 `json:"id"`
 	// Leader and Term identify the outgoing leader. They are set only in the first step, StepAnnounceTransfer.
@@ -28,17 +28,17 @@ type ForwardingMessage struct {
 	Publishes []PendingPublish `json:"publishes,omitempty"`
 }
 
-// ForwardingStep identifies a step of the protocol by which an outgoing leader forwards publishes to its successor.
-type ForwardingStep string
+// LeaderTransferStep identifies a step of the protocol by which an outgoing leader forwards publishes to its successor.
+type LeaderTransferStep string
 
 // The steps of the forwarding protocol. StepReady is sent by the successor to the leader, and all other steps by the
 // leader to the successor.
 const (
-	StepAnnounceTransfer ForwardingStep = "expect" // announces the leadership transfer; the leader has stopped storing publishes
-	StepReady            ForwardingStep = "ready"  // the successor has subscribed to the stream's subjects, and now receives publishes
-	StepMorePublishes    ForwardingStep = "more"   // carries publishes that the outgoing leader has not stored; it is not the last batch
-	StepLastPublishes    ForwardingStep = "last"   // carries the final publishes that the outgoing leader has not stored
-	StepCancel           ForwardingStep = "cancel" // the transfer failed, and the leader keeps leading
+	StepAnnounceTransfer LeaderTransferStep = "expect" // announces the leadership transfer; the leader has stopped storing publishes
+	StepReady            LeaderTransferStep = "ready"  // the successor has subscribed to the stream's subjects, and now receives publishes
+	StepMorePublishes    LeaderTransferStep = "more"   // carries publishes that the outgoing leader has not stored; it is not the last batch
+	StepLastPublishes    LeaderTransferStep = "last"   // carries the final publishes that the outgoing leader has not stored
+	StepCancel           LeaderTransferStep = "cancel" // the transfer failed, and the leader keeps leading
 )
 
 // WaitingPulls tells a follower the reply subjects of the pull requests that are waiting at the leader. [JC-52]

@@ -27,8 +27,8 @@ type Request struct {
 
 	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
 	// treat the request as one for sequence 0, and respond that they have no such message.
-	Forwarding *ForwardingMessage `json:"relay,omitempty"`
-	Pulls      *WaitingPulls      `json:"pulls,omitempty"`
+	Forwarding *LeaderTransferMessage `json:"relay,omitempty"`
+	Pulls      *WaitingPulls          `json:"pulls,omitempty"`
 }
 
 // Response is the response to a Request. For a fetch it contains the requested message and some of the messages that
@@ -79,9 +79,9 @@ func Serve(from *file.Store, q *Request) *Response {
 	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+fetchPieceBytes)]}
 }
 
-// Fetcher gets intact messages from other replicas, to replace messages that are damaged on this server. Any goroutine
-// may use it.
-type Fetcher struct {
+// MessageFetcher gets intact messages from other replicas, to replace messages that are damaged on this server. Any
+// goroutine may use it.
+type MessageFetcher struct {
 	Group string // the name of the stream's Raft group
 	// Servers returns the other servers that have a replica.
 	Servers func() ([]string, error)
@@ -97,7 +97,7 @@ type Fetcher struct {
 // Fetch reads a message from another replica. It returns store.ErrDeleted if the message was removed, and store.ErrLost
 // if the message is damaged in all replicas. It returns store.ErrReplicasUnavailable if an unresponsive replica may
 // still have the message.
-func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
+func (f *MessageFetcher) Fetch(seq uint64, into *store.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.takeBuffered(seq, into) {
@@ -125,7 +125,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 }
 
 // fetchFrom requests a message from one server, and collects all pieces of the response in f.buffered.
-func (f *Fetcher) fetchFrom(server string, seq uint64) error {
+func (f *MessageFetcher) fetchFrom(server string, seq uint64) error {
 	f.buffered = nil
 	for {
 		var a Response
@@ -148,7 +148,7 @@ func (f *Fetcher) fetchFrom(server string, seq uint64) error {
 
 // takeBuffered looks in f.buffered for the message with the given sequence, and reports whether it is there. It removes
 // that message and all earlier ones from the buffer.
-func (f *Fetcher) takeBuffered(seq uint64, into *store.Record) bool {
+func (f *MessageFetcher) takeBuffered(seq uint64, into *store.Record) bool {
 	for len(f.buffered) > 0 {
 		v := store.Varints{Rest: f.buffered}
 		b := v.Bytes(v.Count(1))

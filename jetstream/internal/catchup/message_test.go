@@ -34,7 +34,7 @@ func TestFetchAsksEveryReplica(t *testing.T) {
 		{[]string{"damaged", "offline"}, store.ErrReplicasUnavailable},
 		{[]string{"damaged", "busy"}, store.ErrReplicasUnavailable},
 	} {
-		f := Fetcher{Servers: func() ([]string, error) { return c.servers, nil }, SendRequest: send}
+		f := MessageFetcher{Servers: func() ([]string, error) { return c.servers, nil }, SendRequest: send}
 		for i, payload := range payloads {
 			var got store.Record
 			if err := f.Fetch(uint64(i+1), &got); !errors.Is(err, c.want) || err == nil && !bytes.Equal(got.Payload, payload) {

@@ -13,9 +13,9 @@ var (
 	errReplicaAhead      = errors.New("this replica has messages that the other one does not have")
 )
 
-// Receiver brings a replica up to date with the responses of a [Sender]. Its zero value is ready to use. Only the
-// goroutine that writes to the store may use it.
-type Receiver struct {
+// SnapshotReceiver brings a replica up to date with the responses of a [SnapshotSender]. Its zero value is ready to
+// use. Only the goroutine that writes to the store may use it.
+type SnapshotReceiver struct {
 	request  snapshotRequest
 	response []byte // the pieces of the current response received so far
 	nextSeq  uint64 // the stream's next sequence once the replica has caught up
@@ -24,9 +24,9 @@ type Receiver struct {
 // InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
 // snapshot at index. It returns the request for the next part, or nil once the replica has reached that index. It calls
 // onMessage for each message that it receives.
-func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, onMessage func(m *store.Record)) (nextRequest []byte, err error) {
+func (t *SnapshotReceiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, onMessage func(m *store.Record)) (nextRequest []byte, err error) {
 	if first {
-		*t = Receiver{}
+		*t = SnapshotReceiver{}
 	}
 	if len(part) < 2 || snapshotPhase(part[0]) != t.request.phase || part[1] > 1 {
 		return nil, errMalformedResponse
@@ -53,14 +53,14 @@ func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, 
 }
 
 // ExpectsMessages reports whether the next part of the snapshot will contain messages.
-func (t *Receiver) ExpectsMessages() bool { return t.request.phase == phaseMessages }
+func (t *SnapshotReceiver) ExpectsMessages() bool { return t.request.phase == phaseMessages }
 
 // maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message, or
 // for the state of 100,000 consumers.
 const maxResponseBytes = 2 * store.MaxRecordBytes
 
 // applyResponse applies a response to the store, and sets the next request.
-func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []byte, onMessage func(m *store.Record)) (done bool, err error) {
+func (t *SnapshotReceiver) applyResponse(into *file.Store, index, next uint64, data []byte, onMessage func(m *store.Record)) (done bool, err error) {
 	switch t.request.phase {
 	case phaseBegin:
 		t.nextSeq = next

@@ -11,7 +11,7 @@ import (
 const (
 	// partBytes limits the total size of the messages in one response, unless a single message is larger.
 	partBytes = 128 << 10
-	// maxPieceBytes is the maximum size of one piece of a response, as returned by Sender.Snapshot.
+	// maxPieceBytes is the maximum size of one piece of a response, as returned by SnapshotSender.Snapshot.
 	maxPieceBytes = 1 << 20
 )
 
@@ -43,9 +43,9 @@ var (
 	errNoSnapshot       = errors.New("the state of the stream as of that change is not there any more")
 )
 
-// Sender serves snapshots to replicas that are catching up. Its zero value is ready to use. Only the goroutine that
-// writes to the store may use it.
-type Sender struct {
+// SnapshotSender serves snapshots to replicas that are catching up. Its zero value is ready to use. Only the goroutine
+// that writes to the store may use it.
+type SnapshotSender struct {
 	snapshot *file.Snapshot
 	index    uint64          // the Raft index of the snapshot
 	request  snapshotRequest // the last request, with its offset set to 0
@@ -54,14 +54,14 @@ type Sender struct {
 
 // Snapshot implements raft.StateMachine.Snapshot for a stream's store: it returns the requested part of the snapshot
 // at index. If the request is nil, it takes a new snapshot and returns its first part.
-func (s *Sender) Snapshot(from *file.Store, index uint64, request []byte) ([]byte, error) {
+func (s *SnapshotSender) Snapshot(from *file.Store, index uint64, request []byte) ([]byte, error) {
 	var q snapshotRequest
 	if request == nil {
 		snapshot, err := from.Snapshot()
 		if err != nil {
 			return nil, err
 		}
-		*s = Sender{snapshot: snapshot, index: index}
+		*s = SnapshotSender{snapshot: snapshot, index: index}
 	} else {
 		v := store.Varints{Rest: request}
 		q = snapshotRequest{snapshotPhase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
@@ -89,7 +89,7 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, request []byte) ([]byt
 
 // prepareResponse builds the whole response to q in s.response. It does nothing if q only asks for another piece of the
 // response that is already there.
-func (s *Sender) prepareResponse(q snapshotRequest) error {
+func (s *SnapshotSender) prepareResponse(q snapshotRequest) error {
 	q.offset = 0
 	if s.response != nil && s.request == q {
 		return nil
@@ -101,7 +101,8 @@ func (s *Sender) prepareResponse(q snapshotRequest) error {
 	case phaseMessages:
 		data, next, err = s.snapshot.Messages(q.from, partBytes)
 	case phaseEnd:
-		// This is the last phase. Release the response buffer, which may be large, because the Sender may live long.
+		// This is the last phase. Release the response buffer, which may be large, because the SnapshotSender may live
+		// long.
 		data, s.response = s.snapshot.End(), nil
 	}
 	if err != nil {

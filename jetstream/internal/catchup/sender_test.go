@@ -19,8 +19,8 @@ func TestSnapshotIsSentInSmallParts(t *testing.T) {
 	if err := from.Commit(1); err != nil {
 		t.Fatal(err)
 	}
-	var sender Sender
-	var receiver Receiver
+	var sender SnapshotSender
+	var receiver SnapshotReceiver
 	var ask []byte
 	for first := true; first || ask != nil; first = false {
 		part, err := sender.Snapshot(from, 1, ask)
@@ -44,8 +44,8 @@ func TestLargeMessageIsSentInPieces(t *testing.T) {
 	from, into := openStore(t), openStore(t)
 	payload := bytes.Repeat([]byte("1234567"), maxPieceBytes/3)
 	commitMessages(t, from, []byte("before"), payload, []byte("after"))
-	var sender Sender
-	var receiver Receiver
+	var sender SnapshotSender
+	var receiver SnapshotReceiver
 	var request []byte
 	for first := true; first || request != nil; first = false {
 		part, err := sender.Snapshot(from, 1, request)
@@ -67,11 +67,11 @@ func TestReplicaThatIsAheadRefusesTheSnapshot(t *testing.T) {
 	from, into := openStore(t), openStore(t)
 	commitMessages(t, from, []byte("one"))
 	commitMessages(t, into, []byte("one"), []byte("two"))
-	part, err := new(Sender).Snapshot(from, 1, nil)
+	part, err := new(SnapshotSender).Snapshot(from, 1, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = new(Receiver).InstallSnapshot(into, 1, part, true, func(*store.Record) {})
+	_, err = new(SnapshotReceiver).InstallSnapshot(into, 1, part, true, func(*store.Record) {})
 	if n := into.State().Messages; !errors.Is(err, errReplicaAhead) || n != 2 {
 		t.Errorf("the replica has %d messages, and the error is %v", n, err)
 	}
@@ -86,7 +86,7 @@ func TestLeaderServesMessagesWhileUncommitted(t *testing.T) {
 	if err := from.Commit(1); err != nil {
 		t.Fatal(err)
 	}
-	var sender Sender
+	var sender SnapshotSender
 	if _, err := sender.Snapshot(from, 1, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -65,12 +65,12 @@ func hasEnoughVoters(size int, members []raft.Member) bool {
 	return countVoters(members) >= majority(size)
 }
 
-// isUsedByOthers reports whether another server announces that this server's meta group is in use (accepts
+// isMetaUsedByOthers reports whether another server announces that this server's meta group is in use (accepts
 // assignments). An announcement is ignored if it reports more voters than this server knows of.
 //
 // This check complements hasEnoughVoters, which only counts voters. After servers were removed, a working group may
 // have fewer voters than a majority of the configured cluster size.
-func isUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
+func isMetaUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
 	})
@@ -93,8 +93,8 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 	})
 }
 
-// isAbandoned reports whether a server must leave its meta group because the group cannot make progress. hadLeader is
-// true if the group has recently had a leader.
+// isMetaGroupAbandoned reports whether a server must leave its meta group because the group cannot make progress.
+// hadLeader is true if the group has recently had a leader.
 //
 // If the group has committed an entry, then any majority of all servers includes a server that has the entry and knows
 // that the group is in use. So leaving loses nothing in these cases:
@@ -102,7 +102,7 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 //   - A majority is present, and none of its servers knows the group to be in use.
 //   - Most members of the group have moved to another meta group.
 //   - The group never had another member.
-func isAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bool) bool {
+func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bool) bool {
 	if !self.MetaUsable && self.BootstrapServer == self.Server && self.NumVoters == 1 && slices.ContainsFunc(others, self.yieldsTo) {
 		return true
 	}

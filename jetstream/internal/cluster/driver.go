@@ -144,15 +144,15 @@ func (d *raftDriver) flowControlFor(server string) *flowControl {
 	return w
 }
 
-// receive queues a message from another server, and takes ownership of the slice. By setting willCallWork, the caller
-// promises to process the queue soon by calling Work. That saves waking another goroutine.
-func (d *raftDriver) receive(message []byte, willCallWork bool) error {
+// receive queues a message from another server, and takes ownership of the slice. By setting deferProcessing, the
+// caller promises to process the queue soon by calling Work. That saves waking another goroutine.
+func (d *raftDriver) receive(message []byte, deferProcessing bool) error {
 	h, frame, err := parseMessage(message)
 	if err != nil || d.isEventQueueFull() {
 		return err
 	}
 	add := d.events.Push
-	if willCallWork && len(frame) <= maxInlineFrameBytes {
+	if deferProcessing && len(frame) <= maxInlineFrameBytes {
 		add = d.events.PushWithoutSignal
 	}
 	add(func() {
@@ -254,7 +254,7 @@ func (d *raftDriver) runEvents() {
 // processAndUnlock lets the Raft groups process everything that is pending, and releases runMu. It then calls the wake function
 // for each state machine that was passed to scheduleWake.
 func (d *raftDriver) processAndUnlock(wake func(raft.AsyncStateMachine)) {
-	b := d.workOnGroups()
+	b := d.processReadyGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.CanWriteInline(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
@@ -262,7 +262,7 @@ func (d *raftDriver) processAndUnlock(wake func(raft.AsyncStateMachine)) {
 			break
 		}
 		d.host.FinishWrite(b, err)
-		b = d.workOnGroups()
+		b = d.processReadyGroups()
 	}
 	if b != nil {
 		d.writes <- b
@@ -270,9 +270,9 @@ func (d *raftDriver) processAndUnlock(wake func(raft.AsyncStateMachine)) {
 	d.unlockAndWake(wake)
 }
 
-// workOnGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
+// processReadyGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
 // there is nothing to write or another batch is still being written.
-func (d *raftDriver) workOnGroups() *raft.Batch {
+func (d *raftDriver) processReadyGroups() *raft.Batch {
 	d.runEvents()
 	b := d.host.Work()
 	d.opt.afterWork()
@@ -313,7 +313,7 @@ func (d *raftDriver) writeBatches() {
 				return
 			}
 			wake := raft.AsyncStateMachine.Work
-			if b = d.workOnGroups(); b != nil {
+			if b = d.processReadyGroups(); b != nil {
 				// This goroutine has another batch to write, so it has no time to run the state machines itself. Signal
 				// their own goroutines instead.
 				wake = raft.AsyncStateMachine.Notify

@@ -72,7 +72,7 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.ClusterSize, node.self.ClusterSize)
 		}
 	}
-	node.warnNotAdded(others)
+	node.warnNotAddedToMeta(others)
 	node.self.BootstrapServer = chooseBootstrapServer(&node.self, others)
 	if !mayBootstrap(&node.self, others) {
 		return
@@ -110,7 +110,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.warnLeaderless(others, members)
 	}
 	node.self.NumVoters = countVoters(members)
-	if isAbandoned(&node.self, others, members, node.leaderlessSeconds < leaderlessTimeoutSeconds) {
+	if isMetaGroupAbandoned(&node.self, others, members, node.leaderlessSeconds < leaderlessTimeoutSeconds) {
 		why := errAbandoned
 		if node.self.MetaUsable {
 			why = errMembersMovedAway
@@ -151,9 +151,9 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }
 
-// warnNotAdded warns that this server cannot join the meta group, because the group has no leader to add it. The
+// warnNotAddedToMeta warns that this server cannot join the meta group, because the group has no leader to add it. The
 // warning is logged after leaderlessTimeoutSeconds.
-func (node *Node) warnNotAdded(others []*Peer) {
+func (node *Node) warnNotAddedToMeta(others []*Peer) {
 	var members []string
 	for _, o := range others {
 		if o.MetaUsable && o.Leaderless {
@@ -207,7 +207,7 @@ func (node *Node) handleMetaEnded(sm *metaStateMachine, err error) {
 		case errors.Is(err, raft.ErrDroppedByRescue):
 			node.quarantineMeta(name)
 		case errors.Is(err, raft.ErrJournalReverted):
-			node.handleJournalReverted()
+			node.handleOutdatedJournal()
 		}
 	})
 }

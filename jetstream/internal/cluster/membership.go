@@ -39,8 +39,8 @@ var (
 	ErrNoMajority = errors.New("the remaining servers that are online would be no majority of the meta group")
 )
 
-// handleCommitted handles a committed entry of the meta group.
-func (node *Node) handleCommitted(k meta.Key, st *meta.Record) {
+// handleCommittedRecord handles a committed entry of the meta group.
+func (node *Node) handleCommittedRecord(k meta.Key, st *meta.Record) {
 	if st.Membership == nil {
 		node.opt.OnCommitted(k, st)
 		return
@@ -52,7 +52,7 @@ func (node *Node) handleCommitted(k meta.Key, st *meta.Record) {
 	// Tell the Raft groups the current server name for this disk. Skip removed servers, because their records may have
 	// a placeholder name (see findChanges).
 	if m := st.Membership; !m.Removed {
-		node.driver.host.SetDiskName(m.Disk, next.CurrentName(m.Server))
+		node.driver.host.SetServerNameForDisk(m.Disk, next.CurrentName(m.Server))
 	}
 }
 
@@ -149,7 +149,7 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 	}
 	slices.Sort(servers)
 	for _, server := range slices.Compact(servers) {
-		if ms[server].Removed || ms.findDisk(present[server].Disk).Removed {
+		if ms[server].Removed || ms.findByDiskID(present[server].Disk).Removed {
 			observers = append(observers, server)
 		} else {
 			voters = append(voters, server)
@@ -169,7 +169,7 @@ func (node *Node) recordMembers(present Memberships) {
 	if len(records) == 0 {
 		return
 	}
-	node.pendingChanges = append(node.pendingChanges, &pendingChange{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
+	node.pendingChanges = append(node.pendingChanges, &pendingMetaChange{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
 		for _, r := range records {
 			if r.RenamedTo != "" {
 				node.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
@@ -182,7 +182,7 @@ func (node *Node) recordMembers(present Memberships) {
 		}
 		return nil
 	}})
-	node.proposePending()
+	node.proposePendingChanges()
 }
 
 // listMembers returns the members of the meta group, except for removed servers that have already lost their vote.
@@ -201,7 +201,7 @@ func (node *Node) listAdmittedServers() []*Peer {
 // earlier server with the same name does not count.
 func (node *Node) isRemoved() bool {
 	disk, _ := node.driver.host.DiskOf(node.opt.Server)
-	return node.memberships.findDisk(disk).Removed
+	return node.memberships.findByDiskID(disk).Removed
 }
 
 // RemovalAdvice returns the advice for the operator of a removed server.

@@ -66,7 +66,7 @@ type Node struct {
 	driver          *raftDriver
 	startedWithMeta bool // whether Open found a meta group that is in use; immutable afterwards
 	state           atomic.Pointer[State]
-	noHandover      atomic.Bool   // see DisableHandover
+	noHandover      atomic.Bool   // see DisableLeaderHandover
 	metaApplied     atomic.Uint64 // the index of the last committed entry that the meta state machine contains
 
 	// Owned by the groups' goroutine.
@@ -80,7 +80,7 @@ type Node struct {
 	joinWaitSeconds    int               // seconds that this server has waited to join a meta group that has no leader
 	secondsSinceSync   int               // seconds since the meta store was synced
 	sizeMismatchLogged map[string]bool   // servers that were already logged for having a different cluster_size
-	pendingChanges     []*pendingChange
+	pendingChanges     []*pendingMetaChange
 	stateIsStale       bool // the published State is outdated and must be rebuilt
 	closingOldMeta     bool // the store of a meta group that this server has left is still open
 
@@ -111,8 +111,8 @@ type State struct {
 	NameConflict error
 }
 
-// pendingChange is a change to the meta group's state that a caller waits for.
-type pendingChange struct {
+// pendingMetaChange is a change to the meta group's state that a caller waits for.
+type pendingMetaChange struct {
 	do     func(sm *meta.StateMachine) error // makes the change
 	index  uint64                            // the log index, 0 until the change is proposed
 	result chan error
@@ -147,7 +147,7 @@ func Open(opt Options) (*Node, error) {
 			return nil, fmt.Errorf("open the meta store: %w", errors.Join(err, node.journal.Close()))
 		}
 	}
-	if err := node.checkOwnName(node.isAssigned(opt.Server)); err != nil {
+	if err := node.checkOwnName(node.hasAssignedStreams(opt.Server)); err != nil {
 		return nil, errors.Join(err, node.meta.Close(), node.journal.Close())
 	}
 	alone := node.meta == nil && node.self.ClusterSize == 1
@@ -170,7 +170,7 @@ func (node *Node) restartMeta(name string) error {
 			return err
 		}
 		node.opt.Log.Errorf("JetStream cluster: the damaged meta store is quarantined as %s, and is restored from the other servers", to)
-		return errors.Join(node.journal.Close(), node.markJournalReverted(), node.openJournal())
+		return errors.Join(node.journal.Close(), node.markJournalOutdated(), node.openJournal())
 	}
 	if err == nil {
 		node.group, err = node.driver.host.RestartGroup(name, sm)
@@ -231,17 +231,17 @@ func (node *Node) markMetaUsable() {
 // and must be quarantined.
 const revertedFileName = "set-back"
 
-// markJournalReverted records on disk that the journal is outdated, for example because it was restored from a backup.
+// markJournalOutdated records on disk that the journal is outdated, for example because it was restored from a backup.
 // The journal is then quarantined when it is next opened.
-func (node *Node) markJournalReverted() error {
+func (node *Node) markJournalOutdated() error {
 	o := node.opt.Store
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), revertedFileName, []byte(raft.ErrJournalReverted.Error()))
 }
 
-// handleJournalReverted marks the journal as outdated, and calls Options.OnDiskReverted so that the node is reopened with a new
-// journal.
-func (node *Node) handleJournalReverted() {
-	if err := node.markJournalReverted(); err != nil {
+// handleOutdatedJournal marks the journal as outdated, and calls Options.OnDiskReverted so that the node is reopened
+// with a new journal.
+func (node *Node) handleOutdatedJournal() {
+	if err := node.markJournalOutdated(); err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return
 	}
@@ -294,7 +294,7 @@ func (node *Node) openMeta(group string) (*metaStateMachine, error) {
 	o := node.opt.Store
 	o.Dir = path.Join(o.Dir, group)
 	node.memberships = nil
-	sm, err := meta.Open(meta.Options{Store: o, OnCommitted: node.handleCommitted})
+	sm, err := meta.Open(meta.Options{Store: o, OnCommitted: node.handleCommittedRecord})
 	if err != nil {
 		return nil, err
 	}
@@ -302,11 +302,11 @@ func (node *Node) openMeta(group string) (*metaStateMachine, error) {
 	return &metaStateMachine{StateMachine: sm, node: node}, nil
 }
 
-// DisableHandover tells the node that the server is about to stop and can no longer reach other servers. The shutdown then
-// does not wait for them to take over its leaderships.
-func (node *Node) DisableHandover() { node.noHandover.Store(true) }
+// DisableLeaderHandover tells the node that the server is about to stop and can no longer reach other servers. The
+// shutdown then does not wait for them to take over its leaderships.
+func (node *Node) DisableLeaderHandover() { node.noHandover.Store(true) }
 
-// IsHandoverDisabled reports whether DisableHandover was called.
+// IsHandoverDisabled reports whether DisableLeaderHandover was called.
 func (node *Node) IsHandoverDisabled() bool { return node.noHandover.Load() }
 
 // Close stops the node. If it is the meta leader, it transfers leadership first.
@@ -344,10 +344,10 @@ func (node *Node) Close() error {
 	return errors.Join(err, node.driver.host.RecordCleanShutdown(), node.journal.Close())
 }
 
-// Receive queues a message from another server, and takes ownership of the slice. By setting willCallWork, the caller
-// promises to process the queue soon by calling Work. That saves waking another goroutine.
-func (node *Node) Receive(message []byte, willCallWork bool) error {
-	return node.driver.receive(message, willCallWork)
+// Receive queues a message from another server, and takes ownership of the slice. By setting deferProcessing, the
+// caller promises to process the queue soon by calling Work. That saves waking another goroutine.
+func (node *Node) Receive(message []byte, deferProcessing bool) error {
+	return node.driver.receive(message, deferProcessing)
 }
 
 // Work implements core.Worker. It processes the messages that Receive has queued.
@@ -401,8 +401,8 @@ func (node *Node) State() *State { return node.state.Load() }
 // CommitMetaChange calls f to change the meta group's state, and returns when the change is committed. This server must
 // be the meta leader. f must change nothing if it returns an error, and must not block.
 func (node *Node) CommitMetaChange(f func(sm *meta.StateMachine) error) error {
-	c := &pendingChange{do: f, result: make(chan error, 1)}
-	if err := node.driver.call(func() { node.pendingChanges = append(node.pendingChanges, c); node.proposePending() }); err != nil {
+	c := &pendingMetaChange{do: f, result: make(chan error, 1)}
+	if err := node.driver.call(func() { node.pendingChanges = append(node.pendingChanges, c); node.proposePendingChanges() }); err != nil {
 		return err
 	}
 	select {
@@ -424,10 +424,10 @@ func (node *Node) TransferLeadership(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// proposePending proposes the waiting changes that have not been proposed yet. It iterates over a clone of
+// proposePendingChanges proposes the waiting changes that have not been proposed yet. It iterates over a clone of
 // node.pendingChanges, because the group may call finishChanges during a proposal. That call can remove any change from
 // the slice, including the one being proposed.
-func (node *Node) proposePending() {
+func (node *Node) proposePendingChanges() {
 	for _, c := range slices.Clone(node.pendingChanges) {
 		if c.index != 0 {
 			continue
@@ -448,7 +448,7 @@ func (node *Node) proposePending() {
 }
 
 // proposeChange proposes a change and sets its index, which stays 0 if nothing changed.
-func (node *Node) proposeChange(c *pendingChange) error {
+func (node *Node) proposeChange(c *pendingMetaChange) error {
 	var failed error
 	err := node.group.Propose(func(index uint64) (entry []byte) {
 		if failed = c.do(node.meta.StateMachine); failed != nil {
@@ -468,7 +468,7 @@ func (node *Node) proposeChange(c *pendingChange) error {
 // finishChanges completes the changes that were proposed at or before the given log index. Their waiting callers
 // receive err.
 func (node *Node) finishChanges(index uint64, err error) {
-	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingChange) bool {
+	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingMetaChange) bool {
 		if c.index == 0 || c.index > index {
 			return false
 		}
@@ -478,7 +478,7 @@ func (node *Node) finishChanges(index uint64, err error) {
 	if len(node.pendingChanges) > 0 {
 		// Propose the remaining changes later. This function runs in a state machine callback, and such a callback must
 		// not call back into the Raft group.
-		node.driver.events.Push(node.proposePending)
+		node.driver.events.Push(node.proposePendingChanges)
 	}
 }
 
@@ -529,7 +529,7 @@ func (node *Node) publishState() {
 		list, others := node.listMembers(), node.listAdmittedServers()
 		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
 		// three servers could not survive the loss of one.
-		if !node.self.MetaUsable && (hasEnoughVoters(node.self.ClusterSize, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
+		if !node.self.MetaUsable && (hasEnoughVoters(node.self.ClusterSize, list) || isMetaUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
 			node.self.MetaUsable = true
 			node.markMetaUsable()
 		}

@@ -439,7 +439,9 @@ func TestChangeFinishesDuringAProposal(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		node, calls := n.nodes["A"], 0
 		earlier := make(chan error, 1)
-		n.failOnError(node.Call(func() { node.pendingChanges = append(node.pendingChanges, &pendingChange{index: 1, result: earlier}) }))
+		n.failOnError(node.Call(func() {
+			node.pendingChanges = append(node.pendingChanges, &pendingMetaChange{index: 1, result: earlier})
+		}))
 		n.failOnError(node.CommitMetaChange(func(sm *meta.StateMachine) error {
 			calls++
 			node.finishChanges(1, nil)

@@ -16,14 +16,14 @@ import (
 // yet. Any goroutine may use it.
 type Placer struct {
 	mu                sync.Mutex // guards the fields below
-	pending           map[meta.Key]placement
+	pending           map[meta.Key]recentPlacement
 	lastPlacementInfo map[string]PlacementInfo // each server's last announced PlacementInfo, by server name
 
 	savedPlacementInfo map[string]PlacementInfo // as last written to disk; owned by the goroutine that calls SavePlacementInfo
 }
 
-// placement records the servers that were chosen for a stream that is being created.
-type placement struct {
+// recentPlacement records the servers that were chosen for a stream that is being created.
+type recentPlacement struct {
 	servers []string // the first server creates the stream
 	needs   placementNeeds
 	expires time.Time
@@ -72,9 +72,9 @@ func (p *Placer) ChooseServers(st *State, k meta.Key, c *api.StreamConfig, clien
 	first := max(slices.IndexFunc(chosen, st.isOnline), 0)
 	chosen[0], chosen[first] = chosen[first], chosen[0]
 	if p.pending == nil {
-		p.pending = make(map[meta.Key]placement)
+		p.pending = make(map[meta.Key]recentPlacement)
 	}
-	p.pending[k] = placement{chosen, placementNeedsOf(c), now.Add(placementTTL)}
+	p.pending[k] = recentPlacement{chosen, placementNeedsOf(c), now.Add(placementTTL)}
 	return chosen, nil
 }
 
@@ -144,16 +144,16 @@ func (p *Placer) countLedStreamsLocked(st *State, server string) (n int) {
 }
 
 // IsPresent reports whether a server is present: it has announced itself recently and is not shutting down.
-func (s *State) IsPresent(server string) bool { return s.findPresent(server) != nil }
+func (s *State) IsPresent(server string) bool { return s.findPresentPeer(server) != nil }
 
 // isOnline reports whether a server is present and not in lame duck mode. [JC-12]
 func (s *State) isOnline(server string) bool {
-	peer := s.findPresent(server)
+	peer := s.findPresentPeer(server)
 	return peer != nil && !peer.Place.Draining
 }
 
-// findPresent returns the announcement of the named server, or nil if the server is not present.
-func (s *State) findPresent(server string) *Peer {
+// findPresentPeer returns the announcement of the named server, or nil if the server is not present.
+func (s *State) findPresentPeer(server string) *Peer {
 	for i := range s.Present {
 		if s.Present[i].Server == server {
 			return &s.Present[i]
@@ -187,10 +187,10 @@ func (s *State) CheckPreferredLeader(ownName, preferredServer string) *api.Error
 	return nil
 }
 
-// RespondsForLeaderless reports whether this server must respond to requests for a stream that has no leader. Of the
-// present servers that have a replica, the one whose name sorts first responds. If no such server is present, the
+// RespondsForLeaderlessStream reports whether this server must respond to requests for a stream that has no leader. Of
+// the present servers that have a replica, the one whose name sorts first responds. If no such server is present, the
 // meta leader responds.
-func (s *State) RespondsForLeaderless(own string, members []string) bool {
+func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 	// Present is sorted by name, except that this server is last.
 	for _, peer := range s.Present {
 		if peer.Server < own && slices.Contains(members, peer.Server) {

@@ -159,7 +159,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	r.assignMu.Lock()
 	defer r.assignMu.Unlock()
 	if q.Record.Recreates != "" {
-		return r.assignRecreated(q)
+		return r.assignRecreatedStream(q)
 	}
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Record.TombstoneID != nil && *q.Record.TombstoneID != old.ID {
 		// A stream of this name was deleted after the request was made. The deleted stream may be the very one that
@@ -172,7 +172,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 			return api.ErrStreamNotFound // the requesting server has not applied the deletion yet
 		}
 		if older, ok := r.Streams.FindSuperseded(q.Account, config, q.Record.Created); ok {
-			return r.assignFromDisk(q, older)
+			return r.assignRecoveredStream(q, older)
 		}
 	}
 	if a := r.Streams.GetLive(q.Account, q.Stream); a != nil {
@@ -202,9 +202,9 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Record) }))
 }
 
-// assignRecreated replaces the assignment of a memory stream whose data was lost with that of a new, empty stream. It
-// fails if the old stream has been deleted or moved in the meantime. [JC-59]
-func (r *Registrar) assignRecreated(q *assignRequest) *api.Error {
+// assignRecreatedStream replaces the assignment of a memory stream whose data was lost with that of a new, empty
+// stream. It fails if the old stream has been deleted or moved in the meantime. [JC-59]
+func (r *Registrar) assignRecreatedStream(q *assignRequest) *api.Error {
 	switch a := r.Streams.GetLive(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
@@ -231,9 +231,9 @@ func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error 
 	return errOutdated
 }
 
-// assignFromDisk assigns a stream that a server found on its disk. The stream replaces the older assignments that
-// conflict with it.
-func (r *Registrar) assignFromDisk(q *assignRequest, older []*meta.Assignment) *api.Error {
+// assignRecoveredStream assigns a stream that a server found on its disk. The stream replaces the older assignments
+// that conflict with it.
+func (r *Registrar) assignRecoveredStream(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	if r.Streams.GetLive(k.Account, k.Stream) == nil && r.BlockedByMigration(k, q.Record.ID) {
 		return api.ErrClusterNotAvail

@@ -31,18 +31,18 @@ func (s *State) SupportsProvisionalAssignment(servers []string) bool {
 		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
 
-// ConfirmCreated makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It fails if
-// the stream with the given ID was withdrawn or deleted.
-func (r *Registrar) ConfirmCreated(k meta.Key, id string) *api.Error {
+// ConfirmStreamCreated makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It
+// fails if the stream with the given ID was withdrawn or deleted.
+func (r *Registrar) ConfirmStreamCreated(k meta.Key, id string) *api.Error {
 	if a := r.Streams.GetLive(k.Account, k.Stream); a != nil && a.ID == id && !a.Forming {
 		return nil
 	}
 	return r.requestResolveProvisional(&resolveProvisionalRequest{Account: k.Account, Stream: k.Stream, ID: id})
 }
 
-// DeleteHalfCreated deletes the half-created stream with the given ID. It does nothing once ConfirmCreated has recorded that the
-// creation is complete.
-func (r *Registrar) DeleteHalfCreated(k meta.Key, id string) *api.Error {
+// DeleteHalfCreatedStream deletes the half-created stream with the given ID. It does nothing once ConfirmStreamCreated
+// has recorded that the creation is complete.
+func (r *Registrar) DeleteHalfCreatedStream(k meta.Key, id string) *api.Error {
 	return r.requestResolveProvisional(&resolveProvisionalRequest{Account: k.Account, Stream: k.Stream, ID: id, Withdraw: true})
 }
 

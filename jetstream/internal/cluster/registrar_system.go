@@ -145,9 +145,9 @@ func (r *Registrar) replaceUnknownServers(st *State, a *meta.Assignment) []strin
 	return a.Members
 }
 
-// DeleteAll unassigns all streams of an account, and returns their number. Each server removes the files of its
-// replicas when it applies the change. [JC-63]
-func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
+// DeleteAccountStreams unassigns all streams of an account, and returns their number. Each server removes the files of
+// its replicas when it applies the change. [JC-63]
+func (r *Registrar) DeleteAccountStreams(account string) (deleted int, err *api.Error) {
 	for k, a := range r.Streams.All() {
 		if k.Account != account {
 			continue

@@ -42,15 +42,15 @@ func TestFormingEndsOnce(t *testing.T) {
 			}
 		}
 		put("1")
-		expect("withdraw", r.DeleteHalfCreated(k, "1"), nil, "")
-		expect("confirm too late", r.ConfirmCreated(k, "1"), api.ErrStreamNotFound, "")
+		expect("withdraw", r.DeleteHalfCreatedStream(k, "1"), nil, "")
+		expect("confirm too late", r.ConfirmStreamCreated(k, "1"), api.ErrStreamNotFound, "")
 		put("2")
-		expect("withdraw the predecessor", r.DeleteHalfCreated(k, "1"), nil, "2")
-		expect("confirm the predecessor", r.ConfirmCreated(k, "1"), api.ErrStreamNotFound, "2")
-		expect("confirm", r.ConfirmCreated(k, "2"), nil, "2")
-		expect("withdraw too late", r.DeleteHalfCreated(k, "2"), nil, "2")
+		expect("withdraw the predecessor", r.DeleteHalfCreatedStream(k, "1"), nil, "2")
+		expect("confirm the predecessor", r.ConfirmStreamCreated(k, "1"), api.ErrStreamNotFound, "2")
+		expect("confirm", r.ConfirmStreamCreated(k, "2"), nil, "2")
+		expect("withdraw too late", r.DeleteHalfCreatedStream(k, "2"), nil, "2")
 		put("2")
-		expect("withdraw after an outdated change", r.DeleteHalfCreated(k, "2"), nil, "2")
+		expect("withdraw after an outdated change", r.DeleteHalfCreatedStream(k, "2"), nil, "2")
 	})
 }
 

@@ -12,9 +12,9 @@ import (
 // new name, the server has been renamed, and its assignments are updated. A rename to the name of another member is
 // refused, because the assignments of the two servers could no longer be told apart. [JC-37]
 
-// findDisk returns the membership record for a disk ID, ignoring the records of the server's former names. It returns
-// the zero value if there is none.
-func (ms Memberships) findDisk(disk uint64) meta.Membership {
+// findByDiskID returns the membership record for a disk ID, ignoring the records of the server's former names. It
+// returns the zero value if there is none.
+func (ms Memberships) findByDiskID(disk uint64) meta.Membership {
 	for _, r := range ms {
 		if r.Disk == disk && r.RenamedTo == "" {
 			return r
@@ -32,12 +32,12 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 		if now.Disk == 0 || ms.checkName(server, now.Disk, false) != nil {
 			continue
 		}
-		if now.Removed = ms.findDisk(now.Disk).Removed; now != old {
+		if now.Removed = ms.findByDiskID(now.Disk).Removed; now != old {
 			records = append(records, now)
 		}
 		// A new disk has taken the name of a removed server. Keep the old disk's removal on record, under a name that
 		// no server can have.
-		if old.Removed && old.Disk != now.Disk && !present.hasDisk(old.Disk) {
+		if old.Removed && old.Disk != now.Disk && !present.hasDiskID(old.Disk) {
 			records = append(records, meta.Membership{Server: fmt.Sprintf("%s (disk %x)", server, old.Disk), Disk: old.Disk, Removed: true})
 		}
 		for _, r := range ms {
@@ -49,13 +49,13 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 	return records
 }
 
-func (ms Memberships) hasDisk(disk uint64) bool { return ms.findDisk(disk).Server != "" }
+func (ms Memberships) hasDiskID(disk uint64) bool { return ms.findByDiskID(disk).Server != "" }
 
 // checkName returns an error if a member has been renamed to another member's name. The disk argument identifies the
 // member, and server is its new name. hasStreams tells whether streams are still assigned to that name. If none are,
 // the name of a removed or renamed member may be reused.
 func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) error {
-	own, other := ms.findDisk(disk), ms[server]
+	own, other := ms.findByDiskID(disk), ms[server]
 	if own.Server == "" || other.Server == "" || other.Disk == disk || !hasStreams && (other.Removed || other.RenamedTo != "") {
 		return nil
 	}
@@ -78,8 +78,8 @@ func (node *Node) IsFormerName(server string) (yes bool) {
 	return yes
 }
 
-// isAssigned reports whether any stream is assigned to the named server.
-func (node *Node) isAssigned(server string) (yes bool) {
+// hasAssignedStreams reports whether any stream is assigned to the named server.
+func (node *Node) hasAssignedStreams(server string) (yes bool) {
 	if node.meta != nil {
 		node.meta.Each(func(_ meta.Key, st *meta.Record) { yes = yes || slices.Contains(st.Members, server) })
 	}

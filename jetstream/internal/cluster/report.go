@@ -39,21 +39,21 @@ func (s *State) DescribeMetaGroup(own, cluster string) *api.MetaGroup {
 		}
 		r := &api.Replica{Name: name, Offline: !s.isOnline(name), Peer: PeerID(name)}
 		r.Current = !r.Offline && (s.Leads || name == s.Leader)
-		if peer := s.findPresent(name); peer != nil {
+		if peer := s.findPresentPeer(name); peer != nil {
 			r.Active = time.Since(peer.ReceivedAt)
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
-	for _, name := range s.listDroppedByRescue() {
+	for _, name := range s.listServersDroppedByRescue() {
 		g.Replicas = append(g.Replicas, &api.Replica{Name: name, Offline: true, Peer: PeerID(name)})
 	}
 	return g
 }
 
-// listDroppedByRescue returns the offline servers that `midge js rescue` has dropped from the meta group, except those already
-// removed by an operator. These servers may still have streams assigned to them. They must be reported, because the
-// nats command can remove only a server that is listed in the meta group.
-func (s *State) listDroppedByRescue() []string {
+// listServersDroppedByRescue returns the offline servers that `midge js rescue` has dropped from the meta group, except
+// those already removed by an operator. These servers may still have streams assigned to them. They must be reported,
+// because the nats command can remove only a server that is listed in the meta group.
+func (s *State) listServersDroppedByRescue() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Memberships)), func(server string) bool {
 		m := s.Memberships[server]
 		return m.Removed || m.RenamedTo != "" || s.IsPresent(server) || slices.Contains(s.Members, server)
@@ -96,7 +96,7 @@ func (s *State) AppendLostReplicas(replicas []*api.Replica, a *meta.Assignment) 
 // MissingReplicaReason returns the reason why the named server lacks its replica of a stream, or "" if no reason is
 // known.
 func (s *State) MissingReplicaReason(server string, k meta.Key) string {
-	peer := s.findPresent(server)
+	peer := s.findPresentPeer(server)
 	if peer == nil {
 		return "the server is offline"
 	}

@@ -7,7 +7,7 @@ import (
 
 // IsDiskFull reports whether a server has announced that its disk is full.
 func (s *State) IsDiskFull(server string) bool {
-	peer := s.findPresent(server)
+	peer := s.findPresentPeer(server)
 	return peer != nil && peer.Place.DiskFull
 }
 

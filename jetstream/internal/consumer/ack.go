@@ -76,7 +76,7 @@ func (c *Consumer) handleAck(m *Message) {
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
 		if undelivered {
-			c.confirmIfRemoved(t.StreamSeq, m.Reply)
+			c.confirmAckIfMessageRemoved(t.StreamSeq, m.Reply)
 			return
 		}
 		c.ack(t)
@@ -86,7 +86,7 @@ func (c *Consumer) handleAck(m *Message) {
 		c.extendAckWait(t)
 	case bytes.HasPrefix(p, ackTerm):
 		if undelivered {
-			c.confirmIfRemoved(t.StreamSeq, m.Reply)
+			c.confirmAckIfMessageRemoved(t.StreamSeq, m.Reply)
 			return
 		}
 		c.handleTerm(t, string(bytes.TrimSpace(p[len(ackTerm):])))
@@ -106,10 +106,10 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 }
 
-// confirmIfRemoved handles the acknowledgement of an undelivered message. It confirms the acknowledgement only if the
-// message was removed from the stream. A message that still exists will be delivered later, so the client gets no
-// confirmation for it.
-func (c *Consumer) confirmIfRemoved(seq uint64, reply []byte) {
+// confirmAckIfMessageRemoved handles the acknowledgement of an undelivered message. It confirms the acknowledgement
+// only if the message was removed from the stream. A message that still exists will be delivered later, so the client
+// gets no confirmation for it.
+func (c *Consumer) confirmAckIfMessageRemoved(seq uint64, reply []byte) {
 	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
 		c.stream.ConfirmAck(reply)
 	}
@@ -144,7 +144,7 @@ func (c *Consumer) ack(t AckTokens) {
 		}
 	}
 	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
-		c.ackNotPending(t.StreamSeq)
+		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
@@ -163,11 +163,11 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 }
 
-// ackNotPending handles the acknowledgement of a message that is not pending. For example, the message may have reached
-// max_deliver, or a reset may have skipped it. The consumer still releases the message, because a work queue stream
-// must not keep processed messages. On an interest stream, it does not release messages before its start sequence:
-// those belong to other consumers.
-func (c *Consumer) ackNotPending(seq uint64) {
+// handleAckForNonPending handles the acknowledgement of a message that is not pending. For example, the message may
+// have reached max_deliver, or a reset may have skipped it. The consumer still releases the message, because a work
+// queue stream must not keep processed messages. On an interest stream, it does not release messages before its start
+// sequence: those belong to other consumers.
+func (c *Consumer) handleAckForNonPending(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
 		return
@@ -246,7 +246,7 @@ func (c *Consumer) handleTerm(t AckTokens, reason string) {
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
 		c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq})
-		c.ackNotPending(t.StreamSeq)
+		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
 	c.Terminate(t.StreamSeq, reason)

@@ -192,7 +192,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 
 // restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restartDeliveryAt(seq uint64) {
-	c.resetBefore(seq)
+	c.resetToStartAt(seq)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
 	c.redelivery.stop(c)
 	c.redelivery = redeliveryState{}

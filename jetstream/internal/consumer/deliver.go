@@ -64,7 +64,7 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 		d, ok := c.loadNext()
 		if !ok {
 			if !c.replay.isRecordHeld {
-				c.handleDrained()
+				c.handleNoMoreMessages()
 			}
 			return false
 		}
@@ -189,8 +189,8 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}
 }
 
-// advance moves the consumer past a message on its first delivery.
-func (c *Consumer) advance(d delivery) {
+// advancePastDelivery moves the consumer past a message on its first delivery.
+func (c *Consumer) advancePastDelivery(d delivery) {
 	if d.count != 1 {
 		return
 	}
@@ -246,8 +246,8 @@ func (c *Consumer) MatchesSubject(subj []byte) bool {
 	return false
 }
 
-// handleDrained is called when there is nothing more to deliver for now.
-func (c *Consumer) handleDrained() {
+// handleNoMoreMessages is called when there is nothing more to deliver for now.
+func (c *Consumer) handleNoMoreMessages() {
 	if c.cfg.Push() {
 		c.push.requestAcks()
 		return

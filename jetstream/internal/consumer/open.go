@@ -19,7 +19,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 	if err := c.configureAndOpenState(cfg); err != nil {
 		return nil, err
 	}
-	if err := c.saveInitialState(stateBefore(c.startSeq)); err != nil {
+	if err := c.saveInitialState(stateStartingAt(c.startSeq)); err != nil {
 		return nil, err
 	}
 	c.nextSeq = c.startSeq
@@ -35,7 +35,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	}
 	st := c.state.State()
 	if st.Delivered.Stream == 0 && c.startSeq > 1 {
-		c.resetBefore(c.startSeq)
+		c.resetToStartAt(c.startSeq)
 	}
 	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.startSeq-1)) {
 		c.propose(StateChange{Kind: Reset, State: &clamped})
@@ -63,13 +63,13 @@ func (c *Consumer) configureAndOpenState(cfg *api.ConsumerConfig) error {
 	return c.openState()
 }
 
-// resetBefore resets the state so that all messages before seq count as delivered and acknowledged.
-func (c *Consumer) resetBefore(seq uint64) {
-	c.propose(StateChange{Kind: Reset, State: stateBefore(seq)})
+// resetToStartAt resets the state so that all messages before seq count as delivered and acknowledged.
+func (c *Consumer) resetToStartAt(seq uint64) {
+	c.propose(StateChange{Kind: Reset, State: stateStartingAt(seq)})
 }
 
-// stateBefore returns the initial state of a consumer whose first message is at seq.
-func stateBefore(seq uint64) *store.ConsumerState {
+// stateStartingAt returns the initial state of a consumer whose first message is at seq.
+func stateStartingAt(seq uint64) *store.ConsumerState {
 	before := store.SeqPair{Stream: seq - 1}
 	return &store.ConsumerState{Delivered: before, AckFloor: before}
 }

@@ -27,9 +27,9 @@ func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idleTimer) }
 // lowestPriority is the lowest priority that a pull can have; the highest is 0.
 const lowestPriority = 9
 
-// rank returns the sort key of a pull request under the prioritized policy; a lower rank is served first. A request
-// whose body is empty or just a number has no group, and ranks after all others.
-func (p *waitingPull) rank() int {
+// priorityRank returns the sort key of a pull request under the prioritized policy; a lower rank is served first. A
+// request whose body is empty or just a number has no group, and ranks after all others.
+func (p *waitingPull) priorityRank() int {
 	if p.Group == "" {
 		return lowestPriority + 1
 	}

@@ -213,7 +213,7 @@ func (q *pullQueue) nextToServe(c *Consumer) int {
 		if c.cfg.PriorityPolicy != api.PriorityPrioritized {
 			return i
 		}
-		if best < 0 || p.rank() < q.list[best].rank() {
+		if best < 0 || p.priorityRank() < q.list[best].priorityRank() {
 			best = i
 		}
 	}
@@ -251,7 +251,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 	q.pin.pinIfNew(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
-	c.advance(d)
+	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)
 	p.msgsLeft--
 	p.delivered++

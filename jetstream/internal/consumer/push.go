@@ -95,7 +95,7 @@ func (p *pushState) sendIdleHeartbeat() {
 		return
 	}
 	stalled := ""
-	if p.isWindowFull() || p.responsesAreAcks() {
+	if p.isWindowFull() || p.flowResponsesAreAcks() {
 		stalled = p.flowReplySubject
 	}
 	p.c.sendHeartbeat(p.subject, stalled)
@@ -110,16 +110,16 @@ func (p *pushState) isWindowFull() bool {
 	return p.c.cfg.FlowControl && p.unconfirmedBytes >= p.windowBytes
 }
 
-// responsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.
+// flowResponsesAreAcks reports whether the consumer's ack policy treats flow control responses as acknowledgements.
 // [J-106]
-func (p *pushState) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
+func (p *pushState) flowResponsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
 // requestAcks sends a flow control request to get the pending messages acknowledged. It applies only to the ack policy
 // that treats flow control responses as acknowledgements. Normally a delivery triggers the request. But the next
 // delivery may not come for a long time, or may itself be waiting for those acknowledgements.
 func (p *pushState) requestAcks() {
 	st := p.c.state.State()
-	if p.responsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
+	if p.flowResponsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
 		p.sendFlowRequest()
 	}
 }
@@ -177,7 +177,7 @@ func (p *pushState) send(d delivery) bool {
 		return false
 	}
 	c.redelivery.dequeueDelivered(d.seq)
-	c.advance(d)
+	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)
 	p.armHeartbeat()
 	if c.cfg.FlowControl {
@@ -190,7 +190,7 @@ func (p *pushState) send(d delivery) bool {
 // is due.
 func (p *pushState) countSent(size int) {
 	p.unconfirmedBytes += size
-	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
+	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
 		p.sendFlowRequest()
 	}
 }

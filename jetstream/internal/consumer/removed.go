@@ -29,8 +29,8 @@ func (c *Consumer) UnackedSeqs(limit uint64) (list []uint64) {
 	return list
 }
 
-// isCoveredBy reports whether the given filter matches every subject that the consumer's own filters match.
-func (c *Consumer) isCoveredBy(filter string) bool {
+// filtersAreSubsetOf reports whether the given filter matches every subject that the consumer's own filters match.
+func (c *Consumer) filtersAreSubsetOf(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
@@ -41,7 +41,7 @@ func (c *Consumer) UpdateAfterPurge(filter string, firstMatchSeq, firstSeq uint6
 	c.InvalidatePendingCount()
 	c.SkipDeletedMessages()
 	switch {
-	case filter == "" || c.isCoveredBy(filter):
+	case filter == "" || c.filtersAreSubsetOf(filter):
 		c.dropRemovedFromPending(firstMatchSeq)
 	case filtersOverlap(filtersOrAll(c.cfg), filter):
 		c.dropRemovedFromPending(firstSeq)

@@ -78,24 +78,26 @@ type LifecyclePublisher struct {
 	Publisher *core.Publisher
 }
 
-// MayHaveEvents reports whether a stored message with the header block hdr may have lifecycle events.
-func (r *LifecyclePublisher) MayHaveEvents(hdr []byte) bool {
-	return bytes.Contains(hdr, lifecycleHeaderPrefix) || r.isHidden() && trace.Wanted(hdr, true)
+// MayBeLifecycleTraced reports whether a stored message with the header block hdr may have lifecycle events.
+func (r *LifecyclePublisher) MayBeLifecycleTraced(hdr []byte) bool {
+	return bytes.Contains(hdr, lifecycleHeaderPrefix) || r.isHiddenFromTraces() && trace.Wanted(hdr, true)
 }
 
-// isHidden reports whether outsiders must not learn what happens to the account's messages. [D-11]
-func (r *LifecyclePublisher) isHidden() bool { return r.Account.OutsiderView() != trace.ViewFull }
+// isHiddenFromTraces reports whether outsiders must not learn what happens to the account's messages. [D-11]
+func (r *LifecyclePublisher) isHiddenFromTraces() bool {
+	return r.Account.OutsiderView() != trace.ViewFull
+}
 
 // Report exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
 // the fields of l that describe the stream and the message.
 func (r *LifecyclePublisher) Report(m *store.Record, l trace.Life) {
 	l.Account, l.Stream, l.Subject, l.Seq = r.Account.Name(), r.Stream, string(m.Subject), m.Seq
-	r.export(m, l)
+	r.exportSpan(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
 	if len(dest) == 0 || !r.Account.HasInterest(dest) {
 		return
 	}
-	if r.isHidden() && len(protocol.HeaderValue(m.Header, InsiderHeader)) == 0 {
+	if r.isHiddenFromTraces() && len(protocol.HeaderValue(m.Header, InsiderHeader)) == 0 {
 		return
 	}
 	block := r.Broker.Server()

@@ -21,10 +21,11 @@ func ParentSpanToStore(r *trace.Recorder, stored *trace.JetStreamEvent) string {
 	return a.String()
 }
 
-// export exports a lifecycle event of the message m as a span, if the message's own trace was exported. [otel.md 10]
-func (r *LifecyclePublisher) export(m *store.Record, l trace.Life) {
+// exportSpan exports a lifecycle event of the message m as a span, if the message's own trace was exported. [otel.md
+// 10]
+func (r *LifecyclePublisher) exportSpan(m *store.Record, l trace.Life) {
 	stored, ok := trace.ParseAnnouncement(string(protocol.HeaderValue(m.Header, trace.ParentHeader)))
-	if !ok && r.isHidden() {
+	if !ok && r.isHiddenFromTraces() {
 		// A domain that hides its inside stores none of its span ids, so the parent is the publisher's span. [D-9]
 		stored.SpanContext, ok = trace.SampledContext(m.Header)
 	}

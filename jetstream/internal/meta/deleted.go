@@ -17,12 +17,12 @@ func appendBounded(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
-// inheritDeletions returns a copy of rec whose DeletedIDs are carried over from old. The old argument is the record
-// that rec replaces, and may be nil.
+// inheritDeletionHistory returns a copy of rec whose DeletedIDs are carried over from old. The old argument is the
+// record that rec replaces, and may be nil.
 //
 // If old describes the same stream and its Forming flag is cleared, the flag is cleared in the copy too. This is needed
 // because rec may be based on an outdated record.
-func (rec *Record) inheritDeletions(old *Record) *Record {
+func (rec *Record) inheritDeletionHistory(old *Record) *Record {
 	next := *rec
 	if next.DeletedIDs = nil; old == nil {
 		return &next
@@ -35,9 +35,9 @@ func (rec *Record) inheritDeletions(old *Record) *Record {
 	return &next
 }
 
-// MarkDissolved records that the stream's Raft group has been dissolved, and that its last member has every message
-// that was ever acknowledged.
-func (rec *Record) MarkDissolved() {
+// MarkRaftGroupDissolved records that the stream's Raft group has been dissolved, and that its last member has every
+// message that was ever acknowledged.
+func (rec *Record) MarkRaftGroupDissolved() {
 	rec.DissolvedGroups = appendBounded(rec.DissolvedGroups, rec.Group)
 }
 
@@ -52,9 +52,9 @@ func (rec *Record) IsReplicaObsolete(group, server string) bool {
 // real stream, because stream names contain no slash.
 const purgeName = "account/purged"
 
-// IsPurge reports whether the record is the tombstone of an account's purge. In such a record, the field Deleted holds
-// the time of the purge.
-func (rec *Record) IsPurge() bool { return rec.ID == purgeName }
+// IsAccountPurge reports whether the record is the tombstone of an account's purge. In such a record, the field Deleted
+// holds the time of the purge.
+func (rec *Record) IsAccountPurge() bool { return rec.ID == purgeName }
 
 // RecordPurge records that an account was purged. Only the leader may call it.
 func (sm *StateMachine) RecordPurge(account string) error {

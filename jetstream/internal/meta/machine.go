@@ -21,7 +21,7 @@ func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 
 // applyRecords calls writeToStore, which must add records to the store and pass each of them to onRecord. applyRecords
 // updates sm.records from those records, and returns the changes that they contain.
-func (sm *StateMachine) applyRecords(writeToStore func(onRecord func(*store.Record)) error) (list []change, err error) {
+func (sm *StateMachine) applyRecords(writeToStore func(onRecord func(*store.Record)) error) (list []recordChange, err error) {
 	var bad error
 	err = writeToStore(func(r *store.Record) {
 		c, err := parseChange(r)
@@ -39,7 +39,7 @@ func (sm *StateMachine) applyRecords(writeToStore func(onRecord func(*store.Reco
 	return list, err
 }
 
-func (sm *StateMachine) reportChanges(list []change) {
+func (sm *StateMachine) reportChanges(list []recordChange) {
 	for _, c := range list {
 		sm.onCommitted(c.key, c.record)
 	}

@@ -103,18 +103,18 @@ type Options struct {
 type StateMachine struct {
 	store       *file.Store
 	onCommitted func(Key, *Record)
-	sender      catchup.Sender
-	receiver    catchup.Receiver
+	sender      catchup.SnapshotSender
+	receiver    catchup.SnapshotReceiver
 	records     map[Key]*Record // including tombstones
 
-	leads       bool       // this server is the meta leader
-	staged      []change   // the leader's changes that are not proposed yet
-	uncommitted []proposal // proposed, not committed yet
-	fatalErr    error      // a fatal error, which is returned when the next entry is applied or committed
+	leads       bool           // this server is the meta leader
+	staged      []recordChange // the leader's changes that are not proposed yet
+	uncommitted []proposal     // proposed, not committed yet
+	fatalErr    error          // a fatal error, which is returned when the next entry is applied or committed
 }
 
-// change is a new record for a stream.
-type change struct {
+// recordChange is a new record for a stream.
+type recordChange struct {
 	key    Key
 	record *Record
 }
@@ -122,7 +122,7 @@ type change struct {
 // proposal holds the changes that the leader has proposed in the Raft log entry at index.
 type proposal struct {
 	index   uint64
-	changes []change
+	changes []recordChange
 }
 
 // storeIdentity is the identity of the meta store, the same for all replicas.
@@ -169,7 +169,7 @@ func (sm *StateMachine) loadAll() error {
 	}
 }
 
-func parseChange(r *store.Record) (c change, err error) {
+func parseChange(r *store.Record) (c recordChange, err error) {
 	k, ok := parseKey(r.Subject)
 	if !ok {
 		return c, fmt.Errorf("read the meta store: %q at %d is not the name of a stream", r.Subject, r.Seq)
@@ -178,7 +178,7 @@ func parseChange(r *store.Record) (c change, err error) {
 	if err := json.Unmarshal(r.Payload, rec); err != nil {
 		return c, fmt.Errorf("read the meta store: %q at %d is no stream: %w", r.Subject, r.Seq, err)
 	}
-	return change{k, rec}, nil
+	return recordChange{k, rec}, nil
 }
 
 // Get returns the record of a live stream, or nil if there is none. On the leader, the result includes changes that
@@ -211,7 +211,7 @@ var ErrNotLeader = errors.New("this server is not the meta leader")
 
 // Put adds or changes a stream. Only the leader may call it.
 func (sm *StateMachine) Put(k Key, rec *Record) error {
-	return sm.stageRecord(k, rec.inheritDeletions(sm.records[k]))
+	return sm.stageRecord(k, rec.inheritDeletionHistory(sm.records[k]))
 }
 
 // Replace deletes a stream and assigns another of the same name in one change, so that no server sees the name
@@ -221,7 +221,7 @@ func (sm *StateMachine) Replace(k Key, rec *Record) error {
 	if old != nil {
 		old = &Record{ID: old.ID, DeletedIDs: old.DeletedIDs, Deleted: time.Now().UTC()}
 	}
-	return sm.stageRecord(k, rec.inheritDeletions(cmp.Or(old, sm.records[k])))
+	return sm.stageRecord(k, rec.inheritDeletionHistory(cmp.Or(old, sm.records[k])))
 }
 
 // stageRecord stores a record, and adds it to the changes that are proposed next.
@@ -241,7 +241,7 @@ func (sm *StateMachine) stageRecord(k Key, rec *Record) error {
 		return fmt.Errorf("assign stream %s: %w", k.Stream, errors.Join(err, recs[0].Err))
 	}
 	sm.records[k] = rec
-	sm.staged = append(sm.staged, change{k, rec})
+	sm.staged = append(sm.staged, recordChange{k, rec})
 	return nil
 }
 

@@ -418,7 +418,7 @@ func (si *streamImport) installCopy(fingerprint string) error {
 	if err := fs.SyncDir(path.Dir(target)); err != nil {
 		return err
 	}
-	return si.imp.saveRecord(ref, fingerprint)
+	return si.imp.saveImportRecord(ref, fingerprint)
 }
 
 // countMessages counts the original's messages and bytes for a dry run, without copying them.

@@ -34,9 +34,9 @@ func (imp *importer) accountDir(name string) string {
 	return path.Join(dir, layout.AccountDir(names, name))
 }
 
-// findRecord returns the import record of a stream, or nil if there is none, and the name of the file for that
+// findImportRecord returns the import record of a stream, or nil if there is none, and the name of the file for that
 // record. Streams whose names differ only in case get separate records, even on a case-insensitive file system.
-func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name string, err error) {
+func (imp *importer) findImportRecord(ref natsstore.Ref) (rec *importRecord, name string, err error) {
 	dir, full := path.Join(imp.Dir, importedDir), ref.Account+"/"+ref.Name
 	for _, name = range []string{layout.FileName(full), layout.DistinctFileName(full)} {
 		m, err := metafile.Read(imp.FS, dir, name)
@@ -59,14 +59,14 @@ func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name stri
 
 // IsMigrated reports whether midge has migrated the nats-server stream ref in the store directory dir.
 func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
-	rec, _, err := (&importer{Options: Options{FS: disk, Dir: dir}}).findRecord(ref)
+	rec, _, err := (&importer{Options: Options{FS: disk, Dir: dir}}).findImportRecord(ref)
 	return err == nil && rec != nil
 }
 
 // checkAlreadyMigrated reports whether an earlier run has already migrated the stream, and if so updates r. It returns
 // errStreamExists if midge has a different stream with that name. fingerprint is the original's current fingerprint.
 func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string, r *Result) (bool, error) {
-	rec, _, err := imp.findRecord(ref)
+	rec, _, err := imp.findImportRecord(ref)
 	if err != nil {
 		return false, err
 	}
@@ -90,7 +90,7 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 	}
 	// The stream was migrated, but a crash occurred before its import record was written.
 	r.Before = true
-	return true, imp.saveRecord(ref, fingerprint)
+	return true, imp.saveImportRecord(ref, fingerprint)
 }
 
 // changedOriginalWarning returns a warning for the operator: nats-server has written to the stream since it was
@@ -120,8 +120,8 @@ func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, e
 	return "", false, fmt.Errorf("no directory in %s is free for stream %s: other files have all its possible names", parent, ref.Name)
 }
 
-// saveRecord writes the import record that marks a stream as migrated.
-func (imp *importer) saveRecord(ref natsstore.Ref, fingerprint string) error {
+// saveImportRecord writes the import record that marks a stream as migrated.
+func (imp *importer) saveImportRecord(ref natsstore.Ref, fingerprint string) error {
 	if imp.DryRun {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (imp *importer) saveRecord(ref natsstore.Ref, fingerprint string) error {
 	if err != nil {
 		return err
 	}
-	_, name, err := imp.findRecord(ref)
+	_, name, err := imp.findImportRecord(ref)
 	if err != nil {
 		return err
 	}

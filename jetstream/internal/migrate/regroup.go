@@ -37,7 +37,7 @@ type ClusterMigratorOptions struct {
 	// Reconcile reconciles this server's replica of a stream with its assignment.
 	Reconcile func(k meta.Key)
 	// Ready reports whether this server has finished loading its streams. By then, each of them has been passed to
-	// WithholdIfWaiting.
+	// HoldReplicaUntilAssigned.
 	Ready func() bool
 	// HasReplicaUpTo reports whether this server's new replica of a stream is complete at least up to lastSeq.
 	HasReplicaUpTo func(k meta.Key, lastSeq uint64) bool
@@ -76,10 +76,10 @@ func NewClusterMigrator(opt ClusterMigratorOptions) *ClusterMigrator {
 	return p
 }
 
-// WithholdIfWaiting reports whether a stream on disk must not be served. That is the case for a migrated replica that
-// is waiting for the other replicas or has been quarantined. The ClusterMigrator starts tracking each replica that it
-// holds back.
-func (p *ClusterMigrator) WithholdIfWaiting(account, dir string, m *layout.StreamFileMeta) bool {
+// HoldReplicaUntilAssigned reports whether a stream on disk must not be served. That is the case for a migrated replica
+// that is waiting for the other replicas or has been quarantined. The ClusterMigrator starts tracking each replica that
+// it holds back.
+func (p *ClusterMigrator) HoldReplicaUntilAssigned(account, dir string, m *layout.StreamFileMeta) bool {
 	if m.Migrated == nil {
 		return false
 	}
@@ -150,16 +150,16 @@ func (p *ClusterMigrator) BlocksStreamCreation(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.awaitedStreams == nil {
-		return anyServerHasWaiting(p.opt.State())
+		return anyServerHasWaitingReplicas(p.opt.State())
 	}
 	a, ok := p.awaitedStreams[k]
 	return ok && a.id != id
 }
 
-// HasWaiting reports whether this server has a migrated replica of the stream that is still waiting to be served or
-// replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is assigned,
+// HasWaitingReplica reports whether this server has a migrated replica of the stream that is still waiting to be served
+// or replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is assigned,
 // Run also retries a failed bootstrap.
-func (p *ClusterMigrator) HasWaiting(k meta.Key) bool {
+func (p *ClusterMigrator) HasWaitingReplica(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting[k] != nil
@@ -198,12 +198,12 @@ func (p *ClusterMigrator) Run(stop <-chan struct{}) {
 		for _, c := range p.waitingReplicas() {
 			p.reconcile(c)
 		}
-		p.removeReplaced()
+		p.removeReplacedReplicas()
 		if st.Leads {
 			p.bootstrapReadyStreams(st)
 			return
 		}
-		p.setAwaited(nil)
+		p.setAwaitedStreams(nil)
 		p.waitingSince = time.Time{}
 	})
 }
@@ -251,9 +251,9 @@ func (p *ClusterMigrator) logUnservedReplica(c *MigratedReplica, why string) {
 	}
 }
 
-// removeReplaced deletes the quarantined replicas that are no longer needed. A replica is no longer needed once the
-// stream's new replica on this server has all its messages.
-func (p *ClusterMigrator) removeReplaced() {
+// removeReplacedReplicas deletes the quarantined replicas that are no longer needed. A replica is no longer needed once
+// the stream's new replica on this server has all its messages.
+func (p *ClusterMigrator) removeReplacedReplicas() {
 	p.mu.Lock()
 	list := slices.Clone(p.quarantined)
 	p.mu.Unlock()

@@ -27,8 +27,8 @@ const (
 // bootstrapReadyStreams bootstraps each waiting stream once a majority of its replicas has been reported. It also
 // orders servers to quarantine their replicas of deleted streams. It runs on the meta leader.
 func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
-	if !anyServerHasWaiting(st) {
-		p.setAwaited(map[meta.Key]awaitedStream{})
+	if !anyServerHasWaitingReplicas(st) {
+		p.setAwaitedStreams(map[meta.Key]awaitedStream{})
 		p.waitingSince = time.Time{}
 		return
 	}
@@ -36,7 +36,7 @@ func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 		p.waitingSince = time.Now()
 	}
 	offers, whole := p.collectReplicaReports(st)
-	newest, missing := newestMeta(offers)
+	newest, missing := findServerWithNewestMeta(offers)
 	streams, now := chooseReplicas(offers), make(map[meta.Key]awaitedStream)
 	var ids []string
 	for id, c := range streams {
@@ -48,7 +48,7 @@ func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 		now[c.key()] = awaitedStream{c.ID, why}
 	}
 	if whole || p.knowsAwaitedStreams() {
-		p.setAwaited(now)
+		p.setAwaitedStreams(now)
 	}
 	p.logAwaitedStreams(now)
 	if missing > 0 {
@@ -60,17 +60,17 @@ func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 		return
 	}
 	p.bootstrapStreams(streams, assigned, newest)
-	p.quarantineDeleted(offers, assigned)
+	p.quarantineDeletedStreams(offers, assigned)
 }
 
-// anyServerHasWaiting reports whether any server that is present has waiting migrated replicas.
-func anyServerHasWaiting(st *cluster.State) bool {
+// anyServerHasWaitingReplicas reports whether any server that is present has waiting migrated replicas.
+func anyServerHasWaitingReplicas(st *cluster.State) bool {
 	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.PendingMigrations > 0 })
 }
 
-// setAwaited replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
+// setAwaitedStreams replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
 // unknown on this server.
-func (p *ClusterMigrator) setAwaited(now map[meta.Key]awaitedStream) {
+func (p *ClusterMigrator) setAwaitedStreams(now map[meta.Key]awaitedStream) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.awaitedStreams = now
@@ -150,9 +150,9 @@ func (p *ClusterMigrator) bootstrapStreams(streams map[string]*replicaChoice, as
 	}
 }
 
-// quarantineDeleted orders servers to quarantine their replicas of streams that the nats-server cluster had
+// quarantineDeletedStreams orders servers to quarantine their replicas of streams that the nats-server cluster had
 // deleted.
-func (p *ClusterMigrator) quarantineDeleted(offers []replicaReport, assigned map[string]bool) {
+func (p *ClusterMigrator) quarantineDeletedStreams(offers []replicaReport, assigned map[string]bool) {
 	for _, o := range offers {
 		for i := range o.Replicas {
 			if !assigned[o.Replicas[i].ID] {

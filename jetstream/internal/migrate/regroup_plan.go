@@ -21,8 +21,8 @@ type MigratedReplica struct {
 
 func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, Stream: c.Stream} }
 
-// countIntact returns the replica's last sequence minus the number of messages that it has lost to damage.
-func (c *MigratedReplica) countIntact() uint64 { return c.Last - min(c.Missing, c.Last) }
+// countIntactMessages returns the replica's last sequence minus the number of messages that it has lost to damage.
+func (c *MigratedReplica) countIntactMessages() uint64 { return c.Last - min(c.Missing, c.Last) }
 
 // replicaReport is a server's report to the meta leader. It lists the server's waiting migrated replicas, and tells how
 // recent the server's state of the nats-server meta group is.
@@ -42,10 +42,10 @@ func (o *replicaReport) compareMeta(x *replicaReport) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestMeta returns the server that reports the newest state of the nats-server meta group. That choice is final only
-// once a majority of the group has reported; missing is the number of reports still needed. If no server reports any
-// meta state, newestMeta returns "" and 0.
-func newestMeta(offers []replicaReport) (server string, missing int) {
+// findServerWithNewestMeta returns the server that reports the newest state of the nats-server meta group. That choice
+// is final only once a majority of the group has reported; missing is the number of reports still needed. If no server
+// reports any meta state, findServerWithNewestMeta returns "" and 0.
+func findServerWithNewestMeta(offers []replicaReport) (server string, missing int) {
 	var best replicaReport
 	states := 0
 	for _, o := range offers {
@@ -95,7 +95,7 @@ func chooseReplicas(offers []replicaReport) map[string]*replicaChoice {
 		})
 		// If the replica with the newest log has lost messages, prefer the replica that has the most intact messages.
 		if list[0].Missing > 0 {
-			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countIntact(), a.countIntact()) })
+			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countIntactMessages(), a.countIntactMessages()) })
 		}
 		best := &replicaChoice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {

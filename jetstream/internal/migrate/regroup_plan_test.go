@@ -33,13 +33,13 @@ func TestNewestLogIsChosen(t *testing.T) {
 // state.
 func TestNewestMetaNeedsAMajority(t *testing.T) {
 	states := []replicaReport{{Server: "N1", Term: 2, Index: 50, MetaGroupSize: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, MetaGroupSize: 5}}
-	if server, missing := newestMeta(states); server != "N3" || missing != 1 {
+	if server, missing := findServerWithNewestMeta(states); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta(append(states, replicaReport{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" || missing != 0 {
+	if server, missing := findServerWithNewestMeta(append(states, replicaReport{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" || missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta([]replicaReport{{Server: "N1"}}); server != "" || missing != 0 {
+	if server, missing := findServerWithNewestMeta([]replicaReport{{Server: "N1"}}); server != "" || missing != 0 {
 		t.Errorf("without any meta state: that of %q, %d are missing", server, missing)
 	}
 }

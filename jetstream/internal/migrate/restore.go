@@ -39,8 +39,8 @@ const maxTarExcessBytes = 16 << 20
 // minMessageBytes is a lower bound for the accounted size of a stored message.
 const minMessageBytes = 16
 
-// restore holds the state of one call of Restore.
-type restore struct {
+// streamRestorer holds the state of one call of Restore.
+type streamRestorer struct {
 	stream              *stream.Stream
 	config              *api.StreamConfig
 	limits              RestoreLimits
@@ -54,9 +54,9 @@ type restore struct {
 // at the end, because an archive may contain messages that a later part of it marks as deleted. For the same reason
 // the storage limits may be exceeded temporarily, so the caller must check them again afterwards.
 func Restore(s *stream.Stream, archive io.Reader, limits RestoreLimits, pool *backup.MemoryPool) error {
-	share := pool.NewShare()
+	share := pool.NewReservation()
 	defer share.Release()
-	r := &restore{stream: s, config: s.Config(), limits: limits}
+	r := &streamRestorer{stream: s, config: s.Config(), limits: limits}
 	if err := s.BeginRestore(); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func Restore(s *stream.Stream, archive io.Reader, limits RestoreLimits, pool *ba
 		Message:           r.addMessage,
 		CountStored:       func() uint64 { return s.Messages.State().Messages },
 		CheckMessageCount: func(messages uint64) error { return limits.AdmitBytes(int64(messages) * minMessageBytes) },
-		Deleted:           s.RemoveRestored,
+		Deleted:           s.RemoveRestoredMessage,
 		ApplyIndex:        r.removeDeletedMessages,
 		Consumer:          r.queueConsumer,
 		Config:            parseConsumerConfig,
@@ -80,7 +80,7 @@ func Restore(s *stream.Stream, archive io.Reader, limits RestoreLimits, pool *ba
 }
 
 // queueConsumer validates a consumer from the archive and queues it, to be added once the messages are stored.
-func (r *restore) queueConsumer(c *backup.Consumer) error {
+func (r *streamRestorer) queueConsumer(c *backup.Consumer) error {
 	if c.Config == nil || !api.ValidName(c.Name) {
 		return backup.ErrMalformed
 	}
@@ -106,7 +106,7 @@ func (r *restore) queueConsumer(c *backup.Consumer) error {
 
 // finishRestore applies the stream's limits, adds the consumers and source positions, and commits the result. lastSeq
 // is the last sequence of the archived stream.
-func (r *restore) finishRestore(lastSeq uint64) error {
+func (r *streamRestorer) finishRestore(lastSeq uint64) error {
 	s := r.stream
 	if err := s.EndRestore(lastSeq); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (r *restore) finishRestore(lastSeq uint64) error {
 
 // checkDiscardNew returns an error if the restored stream exceeds max_msgs or max_bytes. That can happen only with
 // the discard policy "new", which forbids removing old messages to meet the limits.
-func (r *restore) checkDiscardNew() error {
+func (r *streamRestorer) checkDiscardNew() error {
 	const remedy = "%w: raise %s to %d in the configuration that is restored"
 	switch c, have := r.config, r.stream.Messages.State(); {
 	case c.Discard != api.DiscardNew:
@@ -145,7 +145,7 @@ func (r *restore) checkDiscardNew() error {
 }
 
 // removeDeletedMessages removes the messages that the archive's index does not list as live.
-func (r *restore) removeDeletedMessages(live func(seq uint64, time int64) bool) error {
+func (r *streamRestorer) removeDeletedMessages(live func(seq uint64, time int64) bool) error {
 	s := r.stream
 	var rec store.Record
 	for seq := uint64(1); ; seq++ {
@@ -158,7 +158,7 @@ func (r *restore) removeDeletedMessages(live func(seq uint64, time int64) bool) 
 		}
 		seq = at
 		if !live(rec.Seq, rec.Time) {
-			if err := s.RemoveRestored(seq); err != nil {
+			if err := s.RemoveRestoredMessage(seq); err != nil {
 				return err
 			}
 		}
@@ -166,7 +166,7 @@ func (r *restore) removeDeletedMessages(live func(seq uint64, time int64) bool) 
 }
 
 // addMessage validates a message from the archive, checks it against the storage limits, and stores it.
-func (r *restore) addMessage(m *store.Record) error {
+func (r *streamRestorer) addMessage(m *store.Record) error {
 	if m.Seq > backup.MaxSeq || !subject.Valid(string(m.Subject)) {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
 	}
@@ -186,7 +186,7 @@ func (r *restore) addMessage(m *store.Record) error {
 }
 
 // addNATSConsumer adds a consumer from an archive that nats-server wrote.
-func (r *restore) addNATSConsumer(meta *layout.ConsumerMeta, state *store.ConsumerState) error {
+func (r *streamRestorer) addNATSConsumer(meta *layout.ConsumerMeta, state *store.ConsumerState) error {
 	if meta.Created.Year() < 2 {
 		meta.Created = r.stream.Created
 	}

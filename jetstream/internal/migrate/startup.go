@@ -88,22 +88,22 @@ func (s *StartupMigrator) Run(stop, standBy <-chan struct{}) bool {
 	}
 	s.problems.Store(&left)
 	if len(taken) > 0 {
-		s.broker.Go("jetstream originals", func() { s.watchOriginals(taken, stop) })
+		s.broker.Go("jetstream originals", func() { s.watchNATSStoreForChanges(taken, stop) })
 	}
 	return !stopped
 }
 
-// firstCheckDelay is how long watchOriginals waits before its first check. The delay doubles after each check, and the
-// checks end when it reaches maxCheckDelay.
+// firstCheckDelay is how long watchNATSStoreForChanges waits before its first check. The delay doubles after each
+// check, and the checks end when it reaches maxCheckDelay.
 const (
 	firstCheckDelay = 15 * time.Second
 	maxCheckDelay   = time.Hour
 )
 
-// watchOriginals periodically checks whether a nats-server is still writing to the files that were migrated. If so, it
-// logs an error and reports a health problem. The check before the migration can miss a running nats-server: it sees
-// none on another host, and none on macOS.
-func (s *StartupMigrator) watchOriginals(taken []Result, stop <-chan struct{}) {
+// watchNATSStoreForChanges periodically checks whether a nats-server is still writing to the files that were migrated.
+// If so, it logs an error and reports a health problem. The check before the migration can miss a running nats-server:
+// it sees none on another host, and none on macOS.
+func (s *StartupMigrator) watchNATSStoreForChanges(taken []Result, stop <-chan struct{}) {
 	root, _ := s.options.natsStoreDir()
 	for wait := firstCheckDelay; wait < maxCheckDelay && len(taken) > 0; wait *= 2 {
 		select {

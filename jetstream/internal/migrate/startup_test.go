@@ -25,7 +25,7 @@ func TestWritesToOriginalsAreReported(t *testing.T) {
 	s := NewStartupMigrator(core.New(new(group.Group), &log), Options{Originals: root})
 	taken := []Result{{Account: "A", Stream: "ORDERS", fingerprint: before}, {Account: "A", Stream: "REMOVED", fingerprint: before}}
 	delete(root, "A/streams/ORDERS/msgs/20.blk")
-	synctest.Test(t, func(*testing.T) { s.watchOriginals(taken, nil) })
+	synctest.Test(t, func(*testing.T) { s.watchNATSStoreForChanges(taken, nil) })
 	lines := log.Lines()
 	if left := s.HealthProblems(); len(left) != 1 || left[0].Stream != "ORDERS" || len(lines) != 1 || !strings.Contains(lines[0], "a nats-server still writes") {
 		t.Errorf("monitoring shows %+v, the log %q", left, lines)

@@ -252,9 +252,9 @@ func (g *Group) writePersistentState() {
 	}
 }
 
-// clearUnusableIfComplete marks the state machine's data as usable again. It does so once a snapshot is fully installed
-// and the log continues from that snapshot.
-func (g *Group) clearUnusableIfComplete() {
+// markUsableIfSnapshotComplete marks the state machine's data as usable again. It does so once a snapshot is fully
+// installed and the log continues from that snapshot.
+func (g *Group) markUsableIfSnapshotComplete() {
 	if g.saved.unusable && !g.catchUp.needed && g.machineIndex <= g.log.Last().Index {
 		g.saved.unusable = false
 		g.writePersistentState()
@@ -287,7 +287,7 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 	}
 	c.fetching, c.needed, c.installed = false, false, true
 	g.machineIndex = c.position.Index
-	g.clearUnusableIfComplete()
+	g.markUsableIfSnapshotComplete()
 	waiting := g.deferredApplies
 	g.deferredApplies = nil
 	for _, m := range waiting {
@@ -298,8 +298,8 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 	g.reportSnapshotInstalled()
 }
 
-// RetryPendingCalls repeats the calls to the state machine that returned ErrPending.
-func (g *Group) RetryPendingCalls() {
+// RetryStateMachineCalls repeats the calls to the state machine that returned ErrPending.
+func (g *Group) RetryStateMachineCalls() {
 	list := g.retries
 	g.retries = nil
 	for _, again := range list {

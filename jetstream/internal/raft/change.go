@@ -33,15 +33,15 @@ func (g *Group) SetDesiredServers(servers []string) {
 // IsJoint reports whether the group is in a joint configuration, in which both the old and the new voters need a majority.
 func (g *Group) IsJoint() bool { return g.members.isJoint() }
 
-// isGrowing reports whether the group has fewer members than desired servers, or still has learners.
-func (g *Group) isGrowing() bool {
+// isAddingMembers reports whether the group has fewer members than desired servers, or still has learners.
+func (g *Group) isAddingMembers() bool {
 	return len(g.members.list) < len(g.desiredServers) || g.members.countVoters() < len(g.members.list)
 }
 
 // advanceMembership proposes the next membership change that is needed to reach the set of servers passed to
 // SetDesiredServers.
 func (g *Group) advanceMembership() {
-	if len(g.desiredServers) == 0 || g.members.isJoint() || g.applied < g.proposedChangeIndex || g.successor != 0 || !g.votersHaveLastChange() {
+	if len(g.desiredServers) == 0 || g.members.isJoint() || g.applied < g.proposedChangeIndex || g.successor != 0 || !g.votersHaveLastConfChange() {
 		return
 	}
 	if g.advanceObservers() {
@@ -52,7 +52,7 @@ func (g *Group) advanceMembership() {
 	absent := false // whether a server that should become a voter is not responding
 	for _, server := range g.desiredServers {
 		disk, here := g.host.diskOf(server)
-		m := g.members.findOnDisk(server, disk)
+		m := g.members.findByServerAndDiskID(server, disk)
 		switch {
 		case m != nil:
 		case here:
@@ -114,10 +114,10 @@ func (g *Group) leaveJointConfig() {
 	}
 }
 
-// votersHaveLastChange reports whether all reachable voters have the last membership change in their logs. The next
+// votersHaveLastConfChange reports whether all reachable voters have the last membership change in their logs. The next
 // change must wait until they do. If it did not wait, the next change or a lost disk might leave the group unable to
 // elect a leader.
-func (g *Group) votersHaveLastChange() bool {
+func (g *Group) votersHaveLastConfChange() bool {
 	at := g.log.LastCompacted().Index
 	if n := len(g.changes); n > 0 {
 		at = g.changes[n-1].index
@@ -274,13 +274,13 @@ func (g *Group) TransferLeadership(server string) error {
 	g.unquiesce()
 	g.successor, g.transferTicksLeft, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
 	g.scheduleWork()
-	g.transferIfIdle()
+	g.transferLeadershipIfIdle()
 	return nil
 }
 
-// transferIfIdle carries out a pending leadership transfer, provided that all proposals are committed and all read
-// index requests from before TransferLeadership are confirmed.
-func (g *Group) transferIfIdle() {
+// transferLeadershipIfIdle carries out a pending leadership transfer, provided that all proposals are committed and all
+// read index requests from before TransferLeadership are confirmed.
+func (g *Group) transferLeadershipIfIdle() {
 	if g.successor != 0 && g.leads && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
 		g.callRaft(func() error {
 			g.node.TransferLeader(g.successor)

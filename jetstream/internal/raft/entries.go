@@ -88,7 +88,7 @@ func (g *Group) processReady() {
 				g.send(m)
 			}
 		}
-		g.transferIfIdle()
+		g.transferLeadershipIfIdle()
 	}
 }
 
@@ -233,7 +233,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		g.uncommittedBytes -= g.uncommittedSizes[0]
 		g.uncommittedSizes = g.uncommittedSizes[1:]
 		g.machineIndex = index
-		g.reportTiming(index)
+		g.reportCommitTiming(index)
 		return g.machine.Committed(index)
 	case index <= g.machineIndex:
 		if r, ok := g.machine.(Replayer); ok {
@@ -318,7 +318,7 @@ func (g *Group) compactableIndex() uint64 {
 		index = g.snapshotSentIndex
 	}
 	for i := range g.members.list {
-		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.canReach(m) && !g.isFull(m) {
+		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.canReach(m) && !g.isMemberDiskFull(m) {
 			index = min(index, g.matchIndex(m.ID))
 		}
 	}

@@ -54,21 +54,21 @@ const (
 	maxFrameBytes = maxEntryBytes + 2*frameFlushBytes
 )
 
-// partKind is the type of a framePart, which is one message within a frame.
-type partKind uint8
+// framePartKind is the type of a framePart, which is one message within a frame.
+type framePartKind uint8
 
 const (
-	partMessage          partKind = 1 + iota // an etcd/raft message
-	partQuiesce                              // the leader quiesces the group and stops sending heartbeats
-	partRemoved                              // the receiver was removed from the group
-	partSnapshotRequest                      // requests a part of a snapshot
-	partSnapshot                             // the response to partSnapshotRequest, with snapshot data
-	partVerifyPosition                       // asks the receiver whether its journal still contains a position
-	partPositionVerified                     // the positive response to partVerifyPosition
-	partDroppedByRescue                      // a rescue has dropped the receiver from the group; its data may differ (rescue.go)
-	partCheckMembership                      // asks whether the sender is still a member; no response means yes
-	partRecovering                           // the sender may have lost entries, and asks where the receiver's log ends
-	partLogEnd                               // the response to partRecovering
+	partMessage          framePartKind = 1 + iota // an etcd/raft message
+	partQuiesce                                   // the leader quiesces the group and stops sending heartbeats
+	partRemoved                                   // the receiver was removed from the group
+	partSnapshotRequest                           // requests a part of a snapshot
+	partSnapshot                                  // the response to partSnapshotRequest, with snapshot data
+	partVerifyPosition                            // asks the receiver whether its journal still contains a position
+	partPositionVerified                          // the positive response to partVerifyPosition
+	partDroppedByRescue                           // a rescue has dropped the receiver from the group; its data may differ (rescue.go)
+	partCheckMembership                           // asks whether the sender is still a member; no response means yes
+	partRecovering                                // the sender may have lost entries, and asks where the receiver's log ends
+	partLogEnd                                    // the response to partRecovering
 )
 
 // Flags of a message.
@@ -102,7 +102,7 @@ func readJournalPosition(v *store.Varints) (m journalPosition) {
 
 // framePart is one message within a frame. Which fields are used depends on its kind.
 type framePart struct {
-	kind        partKind
+	kind        framePartKind
 	group       string
 	to, from    uint64              // member IDs
 	message     *pb.Message         // for partMessage
@@ -152,7 +152,7 @@ func appendPart(b []byte, p *framePart) []byte {
 }
 
 func readPart(v *store.Varints) (p framePart, err error) {
-	p.kind = partKind(v.Byte())
+	p.kind = framePartKind(v.Byte())
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
 		p.positionToVerify = readJournalPosition(v)
 		return p, checkPart(v, true)

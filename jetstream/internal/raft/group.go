@@ -65,7 +65,7 @@ type Group struct {
 	transferTicksLeft      int    // ticks until the leadership transfer times out
 	lastReadBeforeTransfer uint64 // the last read index request before the transfer
 
-	timed []timedEntry // the uncommitted entries that were passed to TimeEntry, oldest first
+	timed []entryCommitTiming // the uncommitted entries that were passed to TimeEntry, oldest first
 
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
@@ -75,7 +75,7 @@ type Group struct {
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
 	unknownSender     Member // the last sender that is too new to be in this replica's membership
 
-	recovery         *recovery // nil unless this member is recovering
+	recovery         *logRecovery // nil unless this member is recovering
 	catchUp          catchUp
 	retries          []func()          // calls to the state machine that returned ErrPending
 	snapshotRequests []snapshotRequest // requests that wait until the leader has no uncommitted entries
@@ -234,7 +234,7 @@ func (g *Group) start() error {
 	base := g.log.LastCompacted()
 	g.applied, g.lastIndex, g.members = base.Index, g.log.Last().Index, g.saved.members
 	if g.saved.recovering {
-		g.recovery = &recovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
+		g.recovery = &logRecovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}
 	if g.saved.unusable {
 		g.machineIndex = 0

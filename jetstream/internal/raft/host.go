@@ -61,7 +61,7 @@ type Host struct {
 	selfSeqIsStale       bool              // groups have written records that self.seq does not count yet
 	mayHaveLostPower     bool              // the power may have failed after this server acknowledged unsynced entries
 
-	namesByDisk  map[uint64]string // server names by disk ID; see SetDiskName
+	namesByDisk  map[uint64]string // server names by disk ID; see SetServerNameForDisk
 	namesChanged bool              // the groups have yet to apply a change of server names
 
 	groups            []*Group // sorted by name
@@ -110,13 +110,13 @@ func (b *Batch) CanWriteInline() bool {
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
-	if err := h.startRun(); err != nil {
+	if err := h.recordServerRun(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
 	return h, nil
 }
 
-func (h *Host) startRun() error {
+func (h *Host) recordServerRun() error {
 	j := h.opt.Journal
 	own, err := j.Create(diskLogName)
 	if err != nil {
@@ -275,7 +275,7 @@ func (h *Host) ContactNewMembers() {
 	}
 	for _, g := range h.awake {
 		// An extra tick cannot cause an election, or the loss of a quorum, while the leader is the only voter.
-		if g.err == nil && g.leads && g.isGrowing() && g.members.countVoters() == 1 && !g.members.isJoint() {
+		if g.err == nil && g.leads && g.isAddingMembers() && g.members.countVoters() == 1 && !g.members.isJoint() {
 			g.node.Tick()
 			g.scheduleWork()
 		}
@@ -312,7 +312,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 		}
 		switch {
 		case x.kind == partVerifyPosition:
-			if !h.containsPosition(x.positionToVerify) {
+			if !h.journalContainsPosition(x.positionToVerify) {
 				h.failAllGroups(ErrJournalReverted)
 				return nil
 			}
@@ -355,7 +355,7 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 	switch {
 	case g == nil || g.err != nil:
 	case g.id == x.to:
-		g.receivePart(p, x)
+		g.receiveFramePart(p, x)
 	case x.kind == partCheckMembership && x.to == x.from: // a request sent by AskIfRemoved
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
@@ -378,7 +378,7 @@ func (h *Host) Work() *Batch {
 		g := h.dirty[0]
 		h.dirty = h.dirty[1:]
 		g.dirty = false
-		if g.processReady(); g.leads && g.isGrowing() {
+		if g.processReady(); g.leads && g.isAddingMembers() {
 			// Add members without waiting for a tick, because a client may be waiting for a new stream.
 			g.advanceMembership()
 		}

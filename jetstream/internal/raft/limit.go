@@ -13,9 +13,9 @@ type SpaceLimiter interface {
 	IsFull(server string) bool
 }
 
-// limitEntries truncates a MsgApp before the first new entry that the state machine does not accept. It returns false
-// if this leaves no entries, in which case the message must be dropped.
-func (g *Group) limitEntries(m *pb.Message) bool {
+// truncateToAcceptedEntries truncates a MsgApp before the first new entry that the state machine does not accept. It
+// returns false if this leaves no entries, in which case the message must be dropped.
+func (g *Group) truncateToAcceptedEntries(m *pb.Message) bool {
 	l, ok := g.machine.(SpaceLimiter)
 	if !ok {
 		return true
@@ -32,8 +32,8 @@ func (g *Group) limitEntries(m *pb.Message) bool {
 	return true
 }
 
-// isFull reports whether a member's server is known to be short of space.
-func (g *Group) isFull(m *Member) bool {
+// isMemberDiskFull reports whether a member's server is known to be short of space.
+func (g *Group) isMemberDiskFull(m *Member) bool {
 	l, ok := g.machine.(SpaceLimiter)
 	return ok && l.IsFull(m.Server)
 }

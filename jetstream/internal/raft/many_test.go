@@ -107,7 +107,7 @@ func TestFailoverOfManyGroups(t *testing.T) {
 }
 
 // countParts returns how many parts of a kind are in frames.
-func countParts(t *testing.T, frames [][]byte, kind partKind) (n int) {
+func countParts(t *testing.T, frames [][]byte, kind framePartKind) (n int) {
 	t.Helper()
 	for _, frame := range frames {
 		for v := (store.Varints{Rest: frame[frameHeaderBytes:]}); len(v.Rest) > 0; {

@@ -107,8 +107,8 @@ func (m *members) find(id uint64) *Member {
 	return nil
 }
 
-// findOnDisk returns the member with the given server name and disk ID, or nil if there is none.
-func (m *members) findOnDisk(server string, disk uint64) *Member {
+// findByServerAndDiskID returns the member with the given server name and disk ID, or nil if there is none.
+func (m *members) findByServerAndDiskID(server string, disk uint64) *Member {
 	for i := range m.list {
 		if x := &m.list[i]; x.Server == server && x.Disk == disk {
 			return x

@@ -29,7 +29,7 @@ func (g *Group) isObserver(m *Member) bool {
 func (g *Group) advanceObservers() bool {
 	for _, server := range g.desiredObservers {
 		disk, here := g.host.diskOf(server)
-		switch m := g.members.findOnDisk(server, disk); {
+		switch m := g.members.findByServerAndDiskID(server, disk); {
 		case !here:
 		case m == nil && len(g.members.list) < maxMembers:
 			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})

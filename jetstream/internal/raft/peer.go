@@ -81,9 +81,9 @@ func (h *Host) readIdentity(b []byte) error {
 	return nil
 }
 
-// containsPosition reports whether this server's journal still contains everything up to position m, which another
-// server has recorded for it.
-func (h *Host) containsPosition(m journalPosition) bool {
+// journalContainsPosition reports whether this server's journal still contains everything up to position m, which
+// another server has recorded for it.
+func (h *Host) journalContainsPosition(m journalPosition) bool {
 	if m.disk != h.self.disk {
 		// The position belongs to an earlier disk of this server, so it says nothing about this journal.
 		return true

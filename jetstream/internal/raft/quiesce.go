@@ -28,7 +28,7 @@ func (g *Group) tick() {
 		})
 	}
 	g.serveSnapshotRequests()
-	g.clearUnusableIfComplete()
+	g.markUsableIfSnapshotComplete()
 	g.tickCatchUp()
 	g.campaignSoon()
 	if g.host.ticks%electionTicks == 0 && g.err == nil {
@@ -209,8 +209,8 @@ func (g *Group) campaignSoon() {
 	}
 }
 
-// receivePart handles a message of any kind that another member has sent to this group.
-func (g *Group) receivePart(p *peer, x *framePart) {
+// receiveFramePart handles a message of any kind that another member has sent to this group.
+func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	if m := g.members.find(x.from); m != nil && (m.Server != p.name || m.Disk != p.disk) {
 		return
 	} else if m == nil {
@@ -259,7 +259,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	}
 	switch m.GetType() {
 	case pb.MsgApp:
-		if !g.limitEntries(m) {
+		if !g.truncateToAcceptedEntries(m) {
 			return
 		}
 	case pb.MsgSnap:

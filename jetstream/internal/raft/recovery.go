@@ -36,8 +36,8 @@ const (
 	recoveryTimeoutTicks = 600 // how long to wait for responses from all members before settling for a majority
 )
 
-// recovery is the state of a member that may have lost entries in a power failure.
-type recovery struct {
+// logRecovery is the state of a member that may have lost entries in a power failure.
+type logRecovery struct {
 	termAtFailure uint64            // this member's term when it may have lost entries
 	ticks         int               // ticks since recovery began
 	logEnds       map[uint64]logEnd // where the other members' logs end, by member ID

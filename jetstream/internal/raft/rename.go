@@ -11,12 +11,12 @@ func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(se
 // whether it is an existing member under a new name.
 func (h *Host) AddPeer(server string) { h.peer(server) }
 
-// SetDiskName records the current name of the server that has the given disk. The groups use that name from the next
-// tick on. The name is replaced if a differently named server later reports the same disk ID.
+// SetServerNameForDisk records the current name of the server that has the given disk. The groups use that name from
+// the next tick on. The name is replaced if a differently named server later reports the same disk ID.
 //
 // The logs keep only the name under which a member was added. So after a restart, only this call can tell the host that
 // an offline or lost member was renamed.
-func (h *Host) SetDiskName(disk uint64, server string) {
+func (h *Host) SetServerNameForDisk(disk uint64, server string) {
 	if h.namesByDisk[disk] != server {
 		h.namesByDisk[disk], h.namesChanged = server, true
 	}

@@ -137,7 +137,7 @@ func (g *Group) lacksMajority() bool {
 			if m.Role&role == 0 {
 				continue
 			}
-			if all++; g.host.isLost(m) {
+			if all++; g.host.isMemberLost(m) {
 				lost++
 			}
 		}
@@ -148,8 +148,9 @@ func (g *Group) lacksMajority() bool {
 	return false
 }
 
-// isLost reports whether a member's server has been silent for memberLostTicks, or no longer has the member's disk.
-func (h *Host) isLost(m *Member) bool {
+// isMemberLost reports whether a member's server has been silent for memberLostTicks, or no longer has the member's
+// disk.
+func (h *Host) isMemberLost(m *Member) bool {
 	if m.Server == h.opt.Server {
 		return m.Disk != h.self.disk
 	}

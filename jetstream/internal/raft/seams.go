@@ -31,9 +31,9 @@ type StateMachine interface {
 	// transfer was left unfinished.
 	InstallSnapshot(index uint64, part []byte, first bool) (request []byte, err error)
 	// Snapshot and InstallSnapshot may run in the background, and return ErrPending meanwhile. Once the result is
-	// ready, Group.RetryPendingCalls repeats the call with the same arguments. The exception is Snapshot's call for the
-	// first part: the retry passes an empty request instead of nil. Snapshot must then use the snapshot from the first
-	// call, not take a new one.
+	// ready, Group.RetryStateMachineCalls repeats the call with the same arguments. The exception is Snapshot's call
+	// for the first part: the retry passes an empty request instead of nil. Snapshot must then use the snapshot from
+	// the first call, not take a new one.
 
 	// GroupEnded is called when the group has ended on this server, with the reason.
 	GroupEnded(err error)

@@ -249,7 +249,7 @@ func (w *world) healthy() bool {
 				return false
 			}
 			g := s.host.Group(groupName(i))
-			m := g.members.findOnDisk(name, s.host.self.disk)
+			m := g.members.findByServerAndDiskID(name, s.host.self.disk)
 			if m == nil || m.Role != Voter || g.recovery != nil || len(g.members.list) != len(want) || g.catchUp.needed || list != nil && !slices.Equal(list, g.members.list) {
 				return false
 			}
@@ -355,7 +355,7 @@ func (w *world) restoreBackup(s *server) error {
 			return err
 		}
 		i := slices.IndexFunc(other.peerPositions, func(m journalPosition) bool { return m.disk == old.self.disk })
-		if i < 0 || old.containsPosition(other.peerPositions[i]) {
+		if i < 0 || old.journalContainsPosition(other.peerPositions[i]) {
 			return nil
 		}
 	}
@@ -523,7 +523,7 @@ func (w *world) step() error {
 		err = s.host.opt.Journal.Maintain()
 	case k < 950:
 		for _, g := range slices.Clone(s.host.groups) {
-			g.RetryPendingCalls()
+			g.RetryStateMachineCalls()
 		}
 	case w.faultsPaused:
 	case k < 954:

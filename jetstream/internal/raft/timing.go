@@ -7,9 +7,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// timedEntry records how one of the leader's entries gets committed. Only entries with traced messages are timed.
-// [D-30]
-type timedEntry struct {
+// entryCommitTiming records how one of the leader's entries gets committed. Only entries with traced messages are
+// timed. [D-30]
+type entryCommitTiming struct {
 	index              uint64
 	written, committed time.Time
 	majority           []string
@@ -20,7 +20,7 @@ type timedEntry struct {
 // Propose. The report says when this server had written the entry, when a majority had, and which servers formed that
 // majority, fastest first. It is made just before StateMachine.Committed, or never if leadership is lost first.
 func (g *Group) TimeEntry(index uint64, report func(written, committed time.Time, majority []string)) {
-	g.timed = append(g.timed, timedEntry{index: index, report: report})
+	g.timed = append(g.timed, entryCommitTiming{index: index, report: report})
 }
 
 // recordAckTiming updates the timed entries after etcd/raft has processed m. The leader acknowledges its own writes
@@ -48,8 +48,8 @@ func (g *Group) recordAckTiming(m *pb.Message) {
 	}
 }
 
-// reportTiming reports on the committed entry at index, if it is timed.
-func (g *Group) reportTiming(index uint64) {
+// reportCommitTiming reports on the committed entry at index, if it is timed.
+func (g *Group) reportCommitTiming(index uint64) {
 	if len(g.timed) == 0 || g.timed[0].index != index {
 		return
 	}

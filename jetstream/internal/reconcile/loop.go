@@ -54,11 +54,11 @@ type Loop struct {
 
 	mu       sync.Mutex // guards the fields below, and the fields of each account
 	running  bool
-	accounts map[string]*accountWork // the accounts with queued or out-of-sync streams, by name
+	accounts map[string]*accountReconcileState // the accounts with queued or out-of-sync streams, by name
 }
 
-// accountWork is the reconciliation state of one account's streams.
-type accountWork struct {
+// accountReconcileState is the reconciliation state of one account's streams.
+type accountReconcileState struct {
 	queue             []string        // the names of the streams to reconcile next
 	queued            map[string]bool // the names in queue, as a set
 	changeQueued      bool            // the queue contains a stream that was queued by Add rather than Retry
@@ -101,9 +101,9 @@ func (l *Loop) enqueue(k meta.Key, changed bool) {
 	a := l.accounts[k.Account]
 	if a == nil {
 		if l.accounts == nil {
-			l.accounts = make(map[string]*accountWork)
+			l.accounts = make(map[string]*accountReconcileState)
 		}
-		a = &accountWork{queued: make(map[string]bool), outOfSync: make(map[string]Status)}
+		a = &accountReconcileState{queued: make(map[string]bool), outOfSync: make(map[string]Status)}
 		l.accounts[k.Account] = a
 	}
 	a.push(k.Stream)
@@ -111,20 +111,20 @@ func (l *Loop) enqueue(k meta.Key, changed bool) {
 	l.wakeLocked(k.Account, a)
 }
 
-func (a *accountWork) push(stream string) {
+func (a *accountReconcileState) push(stream string) {
 	if !a.queued[stream] {
 		a.queued[stream], a.queue = true, append(a.queue, stream)
 	}
 }
 
-func (a *accountWork) stopTimer() {
+func (a *accountReconcileState) stopTimer() {
 	if a.timer != nil {
 		a.timer.Stop()
 		a.timer = nil
 	}
 }
 
-func (l *Loop) wakeLocked(name string, a *accountWork) {
+func (l *Loop) wakeLocked(name string, a *accountReconcileState) {
 	if l.running && !a.hasGoroutine && len(a.queue) > 0 {
 		a.hasGoroutine = true
 		l.Go("jetstream reconcile", func() { l.reconcileQueued(name, a) })
@@ -132,7 +132,7 @@ func (l *Loop) wakeLocked(name string, a *accountWork) {
 }
 
 // reconcileQueued reconciles an account's queued streams until there are none.
-func (l *Loop) reconcileQueued(name string, a *accountWork) {
+func (l *Loop) reconcileQueued(name string, a *accountReconcileState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.running && len(a.queue) > 0 {
@@ -154,7 +154,7 @@ func (l *Loop) reconcileQueued(name string, a *accountWork) {
 
 // recordResult stores the result of reconciling a stream. If the stream is out of sync and its State has changed, record
 // resets the retry delay, so that the stream is retried soon.
-func (a *accountWork) recordResult(k meta.Key, r Result) {
+func (a *accountReconcileState) recordResult(k meta.Key, r Result) {
 	old, known := a.outOfSync[k.Stream]
 	switch {
 	case r.State == InSync:
@@ -169,7 +169,7 @@ func (a *accountWork) recordResult(k meta.Key, r Result) {
 }
 
 // scheduleLocked starts the retry timer for an account's out-of-sync streams, unless the timer is already running.
-func (l *Loop) scheduleLocked(name string, a *accountWork) {
+func (l *Loop) scheduleLocked(name string, a *accountReconcileState) {
 	if len(a.outOfSync) == 0 {
 		a.stopTimer()
 	}

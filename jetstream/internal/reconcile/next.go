@@ -161,7 +161,7 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 	assigned := slices.Contains(want.Members, have.Server)
 	switch {
 	case have.Replica != nil:
-		return nextForReplica(want, have, assigned)
+		return nextStepForReplica(want, have, assigned)
 	// The stream went offline because it was assigned to a former name of this server. It is now assigned to the
 	// current name.
 	case have.OfflineID == want.ID && want.BootstrapServer == have.Server:
@@ -173,13 +173,13 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 	case !have.AccountLoaded:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
 	case have.ID != "":
-		return nextForUnreplicated(want, have)
+		return nextStepForUnreplicatedStream(want, have)
 	}
-	return nextForMissing(want, have)
+	return nextStepForMissingStream(want, have)
 }
 
-// nextForMissing returns the next step for a stream that is assigned to this server but is not open.
-func nextForMissing(want *meta.Assignment, have *LocalState) Step {
+// nextStepForMissingStream returns the next step for a stream that is assigned to this server but is not open.
+func nextStepForMissingStream(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.HasMigratedReplica && (want.Group == "" || want.BootstrapServer == have.Server):
 		return Step{} // package migrate opens the stream
@@ -203,8 +203,8 @@ func nextForMissing(want *meta.Assignment, have *LocalState) Step {
 	return Step{Recreate, "it was in memory and has ended"}
 }
 
-// nextForUnreplicated returns the next step for an open stream that has no Raft group.
-func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
+// nextStepForUnreplicatedStream returns the next step for an open stream that has no Raft group.
+func nextStepForUnreplicatedStream(want *meta.Assignment, have *LocalState) Step {
 	switch {
 	case have.ID != want.ID:
 		// The name is assigned to another stream. Wait until the meta leader has rejected the stream that is open here.
@@ -217,8 +217,8 @@ func nextForUnreplicated(want *meta.Assignment, have *LocalState) Step {
 	return Step{Wait, "it is open without a group, which another server bootstraps"}
 }
 
-// nextForReplica is NextStep for an open replica.
-func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step {
+// nextStepForReplica is NextStep for an open replica.
+func nextStepForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step {
 	r := have.Replica
 	switch {
 	// The name is now assigned to another stream, and this replica has no leader. That happens when the other replicas
@@ -227,7 +227,7 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 		return Step{ReplaceReplica, "another stream has taken its name"}
 	// The assignment no longer has a group, but the replica still does: finish dissolving the group.
 	case want.Group == "" && assigned:
-		return nextForLeader(want, have)
+		return nextStepForLeader(want, have)
 	case r.Removed && !r.DroppedByRescue && !assigned:
 		return Step{Delete, "its replica was removed from the group and is still open"}
 	case want.Group == "" && want.ID != have.ID && !r.Removed:
@@ -249,11 +249,11 @@ func nextForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
 	}
-	return nextForLeader(want, have)
+	return nextStepForLeader(want, have)
 }
 
-// nextForLeader returns the next step for a stream whose Raft group this server leads.
-func nextForLeader(want *meta.Assignment, have *LocalState) Step {
+// nextStepForLeader returns the next step for a stream whose Raft group this server leads.
+func nextStepForLeader(want *meta.Assignment, have *LocalState) Step {
 	r := have.Replica
 	single := want.StreamConfig.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})
 	switch {

@@ -120,9 +120,9 @@ func (rep *Replica) warn(format string, v ...any) {
 	s.Env.Log.Warnf("JetStream stream '%s > %s': %s", s.Env.Account.Name(), s.Name, fmt.Sprintf(format, v...))
 }
 
-// CompareWithFollowers makes the followers compare their totals (catchup.ReplicaTotals) with those of this replica, to
-// detect a replica that has diverged. It does nothing unless this replica leads.
-func (rep *Replica) CompareWithFollowers() {
+// CompareTotalsWithFollowers makes the followers compare their totals (catchup.ReplicaTotals) with those of this
+// replica, to detect a replica that has diverged. It does nothing unless this replica leads.
+func (rep *Replica) CompareTotalsWithFollowers() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
 		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
 	}

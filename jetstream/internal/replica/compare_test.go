@@ -36,7 +36,7 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 			<-time.After(10 * time.Second) // all replicas have joined
 			compare := func() {
 				for _, rep := range x.replicas {
-					rep.CompareWithFollowers()
+					rep.CompareTotalsWithFollowers()
 				}
 				for range 20 {
 					<-time.After(time.Second)

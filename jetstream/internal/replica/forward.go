@@ -11,16 +11,16 @@ import (
 // This file contains the code for leadership transfers that both the outgoing leader and its successor use. See
 // transfer.go for the protocol.
 
-// newForwarding returns the state for a new leadership transfer. Each buffer is limited to half the size of the
-// stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
-func (rep *Replica) newForwarding(id uint64, isLeader bool) *transferState {
+// newLeaderTransferState returns the state for a new leadership transfer. Each buffer is limited to half the size of
+// the stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
+func (rep *Replica) newLeaderTransferState(id uint64, isLeader bool) *leaderTransferState {
 	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &transferState{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
+	return &leaderTransferState{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
 // closePublishGate makes the leader hold publishes back instead of storing them. It returns the leader's term, or 0 if
 // this replica does not lead. It runs on the stream's goroutine.
-func (rep *Replica) closePublishGate(r *transferState) (term uint64) {
+func (rep *Replica) closePublishGate(r *leaderTransferState) (term uint64) {
 	if rep.streamTerm != 0 {
 		rep.gate.withLock(func() { rep.gate.forwarding = r })
 		rep.machine.SetPublishInterceptor(rep.gate.intercept)
@@ -31,7 +31,7 @@ func (rep *Replica) closePublishGate(r *transferState) (term uint64) {
 // openPublishGate stops holding publishes back at the end of a leadership transfer. It passes the held publishes to
 // callback or, if callback is nil, returns them. The callback runs on the stream's goroutine and under the gate's lock,
 // before the stream processes any later publish.
-func (rep *Replica) openPublishGate(r *transferState, callback func(held []catchup.PendingPublish)) (held []catchup.PendingPublish) {
+func (rep *Replica) openPublishGate(r *leaderTransferState, callback func(held []catchup.PendingPublish)) (held []catchup.PendingPublish) {
 	rep.runBetweenTurnsAndWait(func() {
 		rep.gate.withLock(func() {
 			if rep.gate.forwarding = nil; callback != nil {
@@ -55,7 +55,7 @@ func (rep *Replica) removeIdlePublishGate() {
 }
 
 // unsubscribe removes the subscriptions that were kept for a leadership transfer.
-func (rep *Replica) unsubscribe(r *transferState) {
+func (rep *Replica) unsubscribe(r *leaderTransferState) {
 	var subs []*core.Subscription
 	rep.gate.withLock(func() { subs, r.subs = r.subs, nil })
 	for _, sub := range subs {
@@ -63,16 +63,16 @@ func (rep *Replica) unsubscribe(r *transferState) {
 	}
 }
 
-// sendForwardingStep sends a step of the forwarding protocol to the other server of a leadership transfer, and reports whether
-// that server accepted the step.
-func (rep *Replica) sendForwardingStep(server string, step *catchup.ForwardingMessage) bool {
+// sendTransferMessage sends a step of the forwarding protocol to the other server of a leadership transfer, and reports
+// whether that server accepted the step.
+func (rep *Replica) sendTransferMessage(server string, step *catchup.LeaderTransferMessage) bool {
 	var a catchup.Response
 	return rep.opt.SendRequest(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
 }
 
-// serveForwarding handles a step of the forwarding protocol from the other server of a leadership transfer, and
+// handleTransferMessage handles a step of the forwarding protocol from the other server of a leadership transfer, and
 // reports whether this replica accepts the step. It does not block.
-func (rep *Replica) serveForwarding(step *catchup.ForwardingMessage) bool {
+func (rep *Replica) handleTransferMessage(step *catchup.LeaderTransferMessage) bool {
 	if step.Step == catchup.StepAnnounceTransfer {
 		return rep.beginIncomingTransfer(step)
 	}

@@ -14,22 +14,22 @@ import (
 // stream's subjects, so the successor may receive a publish twice: forwarded by the former leader, and directly. The
 // gate drops the duplicate that was received directly.
 type publishGate struct {
-	mu         sync.Mutex         // guards the fields below, and the mutable fields of *forwarding
-	forwarding *transferState     // the transfer in progress, or nil if publishes are not held back
-	duplicates []*duplicateFilter // one for each recent transfer whose duplicates may still arrive
+	mu         sync.Mutex           // guards the fields below, and the mutable fields of *forwarding
+	forwarding *leaderTransferState // the transfer in progress, or nil if publishes are not held back
+	duplicates []*duplicateFilter   // one for each recent transfer whose duplicates may still arrive
 }
 
-// transferState is this replica's state in one leadership transfer.
-type transferState struct {
+// leaderTransferState is this replica's state in one leadership transfer.
+type leaderTransferState struct {
 	id               uint64        // identifies the transfer to both replicas
 	isOutgoingLeader bool          // whether this replica is the outgoing leader, rather than the successor
 	leaderDecided    chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
 	stepReceived     chan struct{} // signaled when a protocol step arrives from the other replica
 
-	held      publishBuffer          // the publishes that this replica has received and held back
-	forwarded publishBuffer          // on the successor: the publishes that the leader has forwarded
-	step      catchup.ForwardingStep // the last protocol step received from the other replica
-	subs      []*core.Subscription   // subscriptions to the stream's subjects, kept while this replica does not lead
+	held      publishBuffer              // the publishes that this replica has received and held back
+	forwarded publishBuffer              // on the successor: the publishes that the leader has forwarded
+	step      catchup.LeaderTransferStep // the last protocol step received from the other replica
+	subs      []*core.Subscription       // subscriptions to the stream's subjects, kept while this replica does not lead
 }
 
 // publishBuffer stores publishes in order of arrival. When it is full, further publishes are dropped, as they are

@@ -23,7 +23,7 @@ const (
 // runIncomingTransfer runs the successor's side of a leadership transfer. It holds publishes back until two things have
 // happened: this replica leads, and the former leader has forwarded its own held publishes. It then queues the
 // forwarded publishes for the stream, followed by those held here.
-func (rep *Replica) runIncomingTransfer(r *transferState, from *catchup.ForwardingMessage) {
+func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.LeaderTransferMessage) {
 	broker := rep.Stream.Env.Broker
 	// Publishes may already be in flight to this server, for other subscribers to the stream's subjects. The leader may
 	// have stored those publishes, so they must not be stored here. Wait for them to arrive, and then discard everything
@@ -34,7 +34,7 @@ func (rep *Replica) runIncomingTransfer(r *transferState, from *catchup.Forwardi
 		rep.subscribe(r)
 	})
 	broker.AwaitRoutes(routeTimeout)
-	if rep.sendForwardingStep(from.Leader, &catchup.ForwardingMessage{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwardedPublishes(r) {
+	if rep.sendTransferMessage(from.Leader, &catchup.LeaderTransferMessage{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwardedPublishes(r) {
 		rep.awaitSignal(r.leaderDecided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
@@ -67,7 +67,7 @@ func (g *publishGate) isSuccessor() (yes bool) {
 // awaitForwardedPublishes waits until the leader has forwarded all publishes that it held back, and reports whether
 // that succeeded. The timeout applies to each protocol step separately, because the number of steps depends on how much
 // was published.
-func (rep *Replica) awaitForwardedPublishes(r *transferState) bool {
+func (rep *Replica) awaitForwardedPublishes(r *leaderTransferState) bool {
 	step := catchup.StepMorePublishes
 	for step == catchup.StepMorePublishes && rep.awaitSignal(r.stepReceived, time.After(forwardTimeout)) {
 		rep.gate.withLock(func() { step = r.step })
@@ -77,7 +77,7 @@ func (rep *Replica) awaitForwardedPublishes(r *transferState) bool {
 
 // subscribe subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
 // goroutine.
-func (rep *Replica) subscribe(r *transferState) {
+func (rep *Replica) subscribe(r *leaderTransferState) {
 	if rep.streamTerm != 0 {
 		return
 	}
@@ -102,7 +102,7 @@ func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 
 // beginIncomingTransfer handles StepAnnounceTransfer by starting the successor's side of a leadership transfer. It returns false if
 // the stream is not running yet, or if another transfer is in progress.
-func (rep *Replica) beginIncomingTransfer(from *catchup.ForwardingMessage) bool {
+func (rep *Replica) beginIncomingTransfer(from *catchup.LeaderTransferMessage) bool {
 	if !rep.hasFollowed.Load() {
 		return false
 	}
@@ -111,7 +111,7 @@ func (rep *Replica) beginIncomingTransfer(from *catchup.ForwardingMessage) bool 
 	default:
 		return false
 	}
-	r := rep.newForwarding(from.ID, false)
+	r := rep.newLeaderTransferState(from.ID, false)
 	rep.gate.withLock(func() { rep.gate.forwarding = r })
 	// Queue this first, so that the gate is installed before the stream learns that it leads.
 	rep.Stream.RunBetweenTurns(false, func() { rep.machine.SetPublishInterceptor(rep.gate.intercept) })

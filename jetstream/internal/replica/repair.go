@@ -9,7 +9,7 @@ import (
 
 // enableRepairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
 func (rep *Replica) enableRepairFromPeers() {
-	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, SendRequest: rep.opt.SendRequest}
+	fetcher := &catchup.MessageFetcher{Group: rep.opt.Group, Servers: rep.otherServers, SendRequest: rep.opt.SendRequest}
 	rep.Stream.FileStore().RepairFrom(func(seq uint64, into *store.Record) error {
 		err := fetcher.Fetch(seq, into)
 		if err == nil {
@@ -72,7 +72,7 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 		return rep.serveTotalsComparison(q)
 	}
 	if rep != nil && q.Forwarding != nil {
-		return &catchup.Response{Accepted: rep.serveForwarding(q.Forwarding)}
+		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding)}
 	}
 	if rep != nil && q.Pulls != nil {
 		return &catchup.Response{PullReplySubjects: rep.pulls.serve(q.Pulls)}

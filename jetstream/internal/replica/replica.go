@@ -91,14 +91,14 @@ type Replica struct {
 	diverged atomic.Bool
 
 	// Owned by the goroutine of the groups.
-	group          *raft.Group              // nil while the group is not open on this server
-	term           uint64                   // the term in which this replica leads, 0 if it follows
-	desiredServers []string                 // servers that should have a replica
-	err            error                    // why the replica has failed
-	results        map[string]*streamResult // pending and finished calls of runOnStreamAsync, by requestKey
-	stall          commitStall              // how long this leader has been unable to commit
-	continuedAlone bool                     // the group's only rescue was by BecomeOnlyMember, which loses no data
-	hasLeft        bool                     // set once LeaveGroup has run
+	group          *raft.Group                 // nil while the group is not open on this server
+	term           uint64                      // the term in which this replica leads, 0 if it follows
+	desiredServers []string                    // servers that should have a replica
+	err            error                       // why the replica has failed
+	results        map[string]*asyncCallResult // pending and finished calls of runOnStreamAsync, by requestKey
+	stall          commitStall                 // how long this leader has been unable to commit
+	continuedAlone bool                        // the group's only rescue was by BecomeOnlyMember, which loses no data
+	hasLeft        bool                        // set once LeaveGroup has run
 
 	confirmingCreate bool // a call of Options.ConfirmCreated is in progress
 
@@ -128,7 +128,7 @@ type Leadership struct {
 
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
-	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*streamResult)}
+	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*asyncCallResult)}
 	rep.leadership.Store(&Leadership{Since: time.Now().UTC()})
 	rep.unsavedBytes.Store(1)
 	rep.enableRepairFromPeers()
@@ -215,7 +215,7 @@ func (rep *Replica) Maintain() {
 	rep.ServeIfReady()
 	rep.logFetchedMessages()
 	rep.resolveTotalsMismatch()
-	rep.serveDirectIfCurrent()
+	rep.serveDirectGetsIfCurrent()
 	rep.resendPullsIfDue()
 	rep.askIfRemoved()
 }

@@ -42,7 +42,7 @@ func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 		last = began
 		for _, rep := range r.All() {
 			if due {
-				rep.CompareWithFollowers()
+				rep.CompareTotalsWithFollowers()
 			}
 			if err := rep.saveIfChanged(); err != nil {
 				rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)

@@ -15,16 +15,17 @@ func (rep *Replica) IsCurrentThrough(seq uint64) bool {
 	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= seq
 }
 
-// serveDirectIfCurrent makes the replica start serving direct gets, if it is current and does not serve them yet.
-func (rep *Replica) serveDirectIfCurrent() {
+// serveDirectGetsIfCurrent makes the replica start serving direct gets, if it is current and does not serve them yet.
+func (rep *Replica) serveDirectGetsIfCurrent() {
 	if !rep.servesDirect.Load() {
-		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(false) })
+		rep.opt.Groups.Enqueue(func() { rep.beginServingDirectGets(false) })
 	}
 }
 
-// beginServingDirect makes a follower serve direct gets, provided that it is current. Set wasLeader if the follower has
-// just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine. [JC-46]
-func (rep *Replica) beginServingDirect(wasLeader bool) {
+// beginServingDirectGets makes a follower serve direct gets, provided that it is current. Set wasLeader if the follower
+// has just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine.
+// [JC-46]
+func (rep *Replica) beginServingDirectGets(wasLeader bool) {
 	if rep.group == nil || rep.term != 0 || !wasLeader && !rep.group.IsCurrent() {
 		return
 	}
@@ -44,7 +45,7 @@ func (rep *Replica) ServeIfReady() {
 }
 
 func (rep *Replica) serveIfReady() {
-	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirmCreated() {
+	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirmStreamCreated() {
 		return
 	}
 	rep.servingDeferred.Store(false)
@@ -78,10 +79,11 @@ func (rep *Replica) awaitsSecondReplica() bool {
 	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.NeverHadMessages()
 }
 
-// confirmCreated reports whether the stream is known to have formed. A stream has formed once a second replica has
-// joined its group. If the meta group has not recorded this yet, confirmCreated requests that in the background. It
-// sends no request during a joint configuration, because the group then still needs its first member to elect a leader.
-func (rep *Replica) confirmCreated() bool {
+// confirmStreamCreated reports whether the stream is known to have formed. A stream has formed once a second replica
+// has joined its group. If the meta group has not recorded this yet, confirmStreamCreated requests that in the
+// background. It sends no request during a joint configuration, because the group then still needs its first member to
+// elect a leader.
+func (rep *Replica) confirmStreamCreated() bool {
 	confirm := rep.opt.ConfirmCreated
 	if confirm == nil || !rep.NeverHadMessages() {
 		return true

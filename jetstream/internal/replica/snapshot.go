@@ -10,8 +10,8 @@ import (
 
 // This file takes and installs Raft snapshots on the stream's goroutine, without blocking the Raft groups.
 
-// streamResult is the result of a function that runOnStreamAsync has queued for the stream's goroutine.
-type streamResult struct {
+// asyncCallResult is the result of a function that runOnStreamAsync has queued for the stream's goroutine.
+type asyncCallResult struct {
 	data []byte
 	err  error
 	done bool
@@ -56,14 +56,14 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 		delete(rep.results, key)
 		return a.data, a.err
 	}
-	a := new(streamResult)
+	a := new(asyncCallResult)
 	rep.results[key] = a
 	rep.queueOnStream(false, func() error {
 		data, err := f()
 		rep.opt.Groups.Enqueue(func() {
 			a.data, a.err, a.done = data, err, true
 			if rep.group != nil {
-				rep.group.RetryPendingCalls()
+				rep.group.RetryStateMachineCalls()
 			}
 		})
 		return nil

@@ -39,7 +39,7 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 	}
 	// Start serving direct gets as soon as the replica is current. Waiting for the next call of Maintain could be too
 	// late: the leader may be lost by then, and a replica without a leader does not count as current.
-	rep.serveDirectIfCurrent()
+	rep.serveDirectGetsIfCurrent()
 	return rep.err
 }
 
@@ -88,7 +88,7 @@ func (rep *Replica) Follow(leader string) {
 		rep.servesDirect.Store(false)
 		// Let a former leader serve direct gets right away, without the usual check that it is current. That check
 		// needs a leader, and there may be none.
-		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) })
+		rep.opt.Groups.Enqueue(func() { rep.beginServingDirectGets(true) })
 	}
 	rep.term = 0
 	rep.servingDeferred.Store(false)

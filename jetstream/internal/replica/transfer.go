@@ -94,15 +94,15 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		result <- nil
 		return
 	}
-	r, successor := rep.newForwarding(rand.Uint64(), true), rep.chooseSuccessor(server)
+	r, successor := rep.newLeaderTransferState(rand.Uint64(), true), rep.chooseSuccessor(server)
 	term := uint64(0)
 	if successor != "" {
 		rep.runBetweenTurnsAndWait(func() { term = rep.closePublishGate(r) })
 	}
-	if term == 0 || !rep.sendForwardingStep(successor, &catchup.ForwardingMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
+	if term == 0 || !rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
 		// Publishes cannot be forwarded, for example because the successor runs an earlier version. Transfer leadership
 		// without forwarding them.
-		rep.resumeStoring(r, term)
+		rep.resumeStoringPublishes(r, term)
 		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
 		_ = rep.Stream.Inspect(func() {})
 		result <- rep.startRaftTransfer(server)
@@ -114,8 +114,8 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	}
 	stays := false
 	if rep.runBetweenTurnsAndWait(func() { stays = rep.streamTerm == term }); stays {
-		rep.resumeStoring(r, term)
-		rep.sendForwardingStep(successor, &catchup.ForwardingMessage{Step: catchup.StepCancel, ID: r.id})
+		rep.resumeStoringPublishes(r, term)
+		rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepCancel, ID: r.id})
 		return
 	}
 	rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
@@ -165,9 +165,9 @@ func (rep *Replica) startRaftTransfer(server string) error {
 	}
 }
 
-// resumeStoring stops holding publishes back. If this replica still leads in the given term, the held publishes are
-// requeued for the local stream; otherwise they are dropped.
-func (rep *Replica) resumeStoring(r *transferState, term uint64) {
+// resumeStoringPublishes stops holding publishes back. If this replica still leads in the given term, the held
+// publishes are requeued for the local stream; otherwise they are dropped.
+func (rep *Replica) resumeStoringPublishes(r *leaderTransferState, term uint64) {
 	rep.openPublishGate(r, func(held []catchup.PendingPublish) {
 		if term != 0 && rep.streamTerm == term {
 			rep.machine.RequeuePublishes(held)
@@ -182,11 +182,11 @@ func (rep *Replica) forwardHeldPublishes(successor string, id uint64, held []cat
 		for size := 0; n < len(held) && size < forwardChunkBytes; n++ {
 			size += held[n].Size()
 		}
-		step := &catchup.ForwardingMessage{Step: catchup.StepMorePublishes, ID: id, Publishes: held[:n]}
+		step := &catchup.LeaderTransferMessage{Step: catchup.StepMorePublishes, ID: id, Publishes: held[:n]}
 		if held = held[n:]; len(held) == 0 {
 			step.Step = catchup.StepLastPublishes
 		}
-		if !rep.sendForwardingStep(successor, step) || len(held) == 0 {
+		if !rep.sendTransferMessage(successor, step) || len(held) == 0 {
 			return
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // transferWith transfers leadership from the first server to the second. It calls step before each request of the
 // protocol that forwards held publishes (see transfer.go), and drops the request if step returns false.
-func (x *trio) transferWith(step func(s catchup.ForwardingStep) bool) {
+func (x *trio) transferWith(step func(s catchup.LeaderTransferStep) bool) {
 	x.t.Helper()
 	x.watchRequests(func(_ string, q *catchup.Request) bool { return q.Forwarding == nil || step(q.Forwarding.Step) })
 	if err := x.replicas[0].TransferLeadership("N1"); err != nil {
@@ -45,7 +45,7 @@ func (x *trio) expectStored(want ...string) {
 // reaches the successor late. Each is stored once, in order. [JC-40]
 func TestForwardingStoresEachPublishOnce(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.transferWith(func(s catchup.ForwardingStep) bool {
+		x.transferWith(func(s catchup.LeaderTransferStep) bool {
 			switch s {
 			case catchup.StepAnnounceTransfer:
 				x.send(0, "s.x", "", "leader")
@@ -74,7 +74,7 @@ func TestSlowForwardingLosesNothing(t *testing.T) {
 			b.stream.Env.MaxBufferedBytes = 16 * forwardChunkBytes
 		}
 		large := strings.Repeat("x", forwardChunkBytes)
-		x.transferWith(func(s catchup.ForwardingStep) bool {
+		x.transferWith(func(s catchup.LeaderTransferStep) bool {
 			switch s {
 			case catchup.StepAnnounceTransfer:
 				for range 3 {
@@ -98,7 +98,7 @@ func TestSlowForwardingLosesNothing(t *testing.T) {
 // held back, and still transfers leadership. [JC-96]
 func TestTransferToAnEarlierVersion(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.transferWith(func(catchup.ForwardingStep) bool {
+		x.transferWith(func(catchup.LeaderTransferStep) bool {
 			x.send(0, "s.x", "", "held")
 			synctest.Wait()
 			return false
@@ -115,7 +115,7 @@ func TestTransferToAnEarlierVersion(t *testing.T) {
 func TestLeaderStoresHeldPublishesAfterFailedTransfer(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.setDropFilter(func(to string) bool { return to == "N1" })
-		x.transferWith(func(s catchup.ForwardingStep) bool {
+		x.transferWith(func(s catchup.LeaderTransferStep) bool {
 			if s == catchup.StepReady {
 				x.send(0, "s.x", "", "held")
 				x.send(1, "s.x", "", "held")
@@ -125,7 +125,7 @@ func TestLeaderStoresHeldPublishesAfterFailedTransfer(t *testing.T) {
 		<-time.After(5 * time.Second)
 		x.setDropFilter(nil)
 		x.expectStored("held")
-		x.transferWith(func(catchup.ForwardingStep) bool { return true })
+		x.transferWith(func(catchup.LeaderTransferStep) bool { return true })
 		x.expectStored("held")
 	})
 }
@@ -134,7 +134,7 @@ func TestLeaderStoresHeldPublishesAfterFailedTransfer(t *testing.T) {
 // publishes are duplicates. It drops them all, and goes on to store new publishes.
 func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.transferWith(func(s catchup.ForwardingStep) bool {
+		x.transferWith(func(s catchup.LeaderTransferStep) bool {
 			if s == catchup.StepReady {
 				x.send(1, "s.x", "", "held")
 			}

@@ -110,9 +110,9 @@ func NewEndpoint(opt Options) *Endpoint {
 
 // RaftReceiver receives the messages of other servers' Raft groups.
 type RaftReceiver interface {
-	// Receive queues a message, and retains the slice. If deferred is true, the message stays queued until the caller
-	// calls the Work method of the embedded core.Worker.
-	Receive(message []byte, deferred bool) error
+	// Receive queues a message, and retains the slice. If deferProcessing is true, the message stays queued until the
+	// caller calls the Work method of the embedded core.Worker.
+	Receive(message []byte, deferProcessing bool) error
 	core.Worker
 }
 

@@ -117,9 +117,9 @@ func (r *ConsumerCleaner) saveLocked() {
 	}
 }
 
-// addUser records that a mirror or source uses the consumer e. If onDisk is true, the local stream will be recovered
-// after a restart and will still need the consumer, so any pending deletion of the consumer is canceled.
-func (r *ConsumerCleaner) addUser(e *originConsumer, onDisk bool) {
+// addReference records that a mirror or source uses the consumer e. If onDisk is true, the local stream will be
+// recovered after a restart and will still need the consumer, so any pending deletion of the consumer is canceled.
+func (r *ConsumerCleaner) addReference(e *originConsumer, onDisk bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loadLocked()
@@ -140,16 +140,16 @@ func (r *ConsumerCleaner) scheduleDeletion(e *originConsumer) {
 	}
 	if len(r.deletions) >= maxPendingDeletions {
 		if i := slices.IndexFunc(r.deletions, func(e *originConsumer) bool { return r.userCounts[e.key()] == 0 }); i >= 0 {
-			r.giveUpLocked(i, "there are too many")
+			r.abandonDeletionLocked(i, "there are too many")
 		}
 	}
 	r.deletions = append(r.deletions, e)
 	r.saveLocked()
 }
 
-// removeUser records that a mirror or source has stopped using a consumer, and reports whether the consumer has no
+// removeReference records that a mirror or source has stopped using a consumer, and reports whether the consumer has no
 // users left.
-func (r *ConsumerCleaner) removeUser(e *originConsumer) bool {
+func (r *ConsumerCleaner) removeReference(e *originConsumer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := e.key()
@@ -170,7 +170,7 @@ func (r *ConsumerCleaner) removeLocked(i int) {
 	r.saveLocked()
 }
 
-func (r *ConsumerCleaner) giveUpLocked(i int, why string) {
+func (r *ConsumerCleaner) abandonDeletionLocked(i int, why string) {
 	e := r.deletions[i]
 	r.log.Warnf("JetStream account %q: consumer %s of stream %q (%s) is not deleted, %s. If nobody uses it, delete it by hand: it keeps messages", r.account.Name(), e.Name, e.Stream, e.API, why)
 	r.removeLocked(i)
@@ -223,12 +223,12 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 		r.removeLocked(i)
 	case a.Error != nil:
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
-		r.giveUpLocked(i, "another client created it")
+		r.abandonDeletionLocked(i, "another client created it")
 	// The consumer has a subscriber. The subscriber may be just the removed source, whose unsubscribe has not reached
 	// the origin yet, so check several times before giving up.
 	case a.PushBound:
 		if e.numBoundResponses++; e.numBoundResponses >= maxBoundResponses {
-			r.giveUpLocked(i, "another client uses it")
+			r.abandonDeletionLocked(i, "another client uses it")
 		}
 	default:
 		r.sendRequest(e, "DELETE")

@@ -95,8 +95,8 @@ func (src *Source) endPurgeCheck() {
 	src.purgeCheck.request = originRequest{}
 }
 
-// compareSubjects handles the origin's STREAM.INFO response during the check for missed purges.
-func (src *Source) compareSubjects(body []byte) {
+// compareSubjectsWithOrigin handles the origin's STREAM.INFO response during the check for missed purges.
+func (src *Source) compareSubjectsWithOrigin(body []byte) {
 	var is streamInfoResponse
 	if err := json.Unmarshal(body, &is); err != nil {
 		return

@@ -30,7 +30,7 @@ func (src *Source) Handle(it *Message) {
 	case it.IsResponse && it.Attempt == src.request.id:
 		src.handleResponse(it.Header, it.Payload)
 	case it.IsResponse && it.Attempt == src.purgeCheck.request.id:
-		src.compareSubjects(it.Payload)
+		src.compareSubjectsWithOrigin(it.Payload)
 	case !it.IsResponse && it.Attempt == src.deliverSubID:
 		src.markOriginAlive()
 		if bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" 100")) {

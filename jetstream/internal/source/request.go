@@ -159,7 +159,7 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	if !src.legacyOrigin {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
 		// A mirror does not state which stream identity it expects. It may continue with an origin that was restored from a
-		// backup, and such an origin has a new identity. See findMismatch.
+		// backup, and such an origin has a new identity. See checkOriginResponse.
 		if !src.isMirror {
 			header = append(header, src.identity...)
 		}
@@ -269,7 +269,7 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.endRequest()
 	identity := string(protocol.HeaderValue(header, api.StreamIdentityHeader))
 	if r.Error == nil {
-		r.Error = src.findMismatch(identity, &r)
+		r.Error = src.checkOriginResponse(identity, &r)
 	}
 	if r.Error != nil {
 		src.handleErrorResponse(r.Error)
@@ -304,9 +304,9 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.serveDirectGetsIfReady()
 }
 
-// findMismatch checks the consumer and the origin stream described in the response r. It returns an error if sourcing
-// cannot continue with them.
-func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
+// checkOriginResponse checks the consumer and the origin stream described in the response r. It returns an error if
+// sourcing cannot continue with them.
+func (src *Source) checkOriginResponse(identity string, r *originResponse) *api.Error {
 	if src.config.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
 		if src.isMirror {
 			return api.ErrMirrorConsumerRequiresAckFC

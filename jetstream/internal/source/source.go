@@ -128,7 +128,7 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 	// the origin.
 	src.durableMayExist = src.identity != ""
 	if cfg.Consumer == nil {
-		env.ConsumerCleaner.addUser(src.originConsumer(), !env.InMemory)
+		env.ConsumerCleaner.addReference(src.originConsumer(), !env.InMemory)
 	}
 	return src, nil
 }
@@ -241,7 +241,7 @@ func (src *Source) ResetToStoredPosition() {
 // deletion, so that the origin stops retaining messages for this mirror or source.
 func (src *Source) Stop() {
 	src.ScheduleConsumerDeletion()
-	if src.config.Consumer == nil && src.env.ConsumerCleaner.removeUser(src.originConsumer()) && src.durable {
+	if src.config.Consumer == nil && src.env.ConsumerCleaner.removeReference(src.originConsumer()) && src.durable {
 		src.sendRequest("CONSUMER.DELETE."+src.config.Name+"."+src.consumerName, nil, nil) // best effort
 	}
 	src.endSourcing()
@@ -251,7 +251,7 @@ func (src *Source) Stop() {
 // continue with it.
 func (src *Source) StopLocally() {
 	if src.config.Consumer == nil {
-		src.env.ConsumerCleaner.removeUser(src.originConsumer())
+		src.env.ConsumerCleaner.removeReference(src.originConsumer())
 	}
 	src.endSourcing()
 }

@@ -37,7 +37,7 @@ type batchStaging struct {
 
 // handleAtomicBatch handles one message of an atomic batch.
 func (s *Stream) handleAtomicBatch(p *incomingMessage) {
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	if why := s.checkBatchMessage(p); why != nil {
 		s.refusePublish(p, &publishRefusal{err: why})
 		return
@@ -75,7 +75,7 @@ func (s *Stream) handleAtomicBatch(p *incomingMessage) {
 	s.stageMessage(b, p)
 	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
-		s.queueReply(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
+		s.queueReply(p, &postCommitEffect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
 		return
 	}
 	s.commitBatch(b, p)
@@ -217,7 +217,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 		s.dedupe.lastID = string(b.msgs[i].headers.MsgID)
 		s.dedupe.add(s.dedupe.lastID, r.Seq, s.clock.Now())
 		if previous != nil && !s.lacksInterest(r.Subject) {
-			s.effects = append(s.effects, effect{kind: effectRepublish, record: r, seq: previous[i]})
+			s.effects = append(s.effects, postCommitEffect{kind: effectRepublish, record: r, seq: previous[i]})
 		}
 		s.setMessageTimers(r)
 	}
@@ -229,7 +229,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
-	ack := effect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
+	ack := postCommitEffect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
 	s.queueReply(p, &ack, trace.Outcome{
 		Subject: string(last.subject), StreamDetail: trace.StreamDetail{Seq: s.lastSeq},
 	})

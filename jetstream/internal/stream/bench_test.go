@@ -192,7 +192,7 @@ func (b *bench) turn(a action) {
 	a.do(b)
 	b.client.EndBatch()
 	s := b.stream
-	s.input = s.inbox.takeAll(s.reusableInput())
+	s.input = s.inbox.takeAll(s.reusableTurnInput())
 	s.runTurn()
 	s.publisher.EndBatch()
 }

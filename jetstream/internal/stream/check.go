@@ -112,7 +112,7 @@ func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
 	// The recorded usage may be stale, so update it and check again before refusing. An atomic batch skips this,
 	// because checkBatch has just updated the usage.
 	if why != nil && s.batchStaging == nil {
-		s.appendAccepted()
+		s.appendAcceptedMessages()
 		s.updateUsage() // the append may have evicted messages
 		if why = s.checkLimits(cfg, size); why != nil && s.freesMQTTStorage(p) {
 			why = s.checkLimits(cfg, size-mqttHeadroomBytes)
@@ -139,7 +139,7 @@ func (s *Stream) checkHeaders(p *incomingMessage, c *api.StreamConfig) *publishR
 			return &publishRefusal{err: api.ErrMessageTTLDisabled}
 		}
 	}
-	if why := s.checkExpected(p); why != nil {
+	if why := s.checkExpectedHeaders(p); why != nil {
 		return why
 	}
 	if h.HasScheduleHeaders() {
@@ -159,7 +159,7 @@ func (s *Stream) checkHeaders(p *incomingMessage, c *api.StreamConfig) *publishR
 	if h.ExpectedLastID != nil {
 		// First append the accepted messages to the store. The store may refuse the last of them, and that would change the
 		// stream's last message ID.
-		s.appendAccepted()
+		s.appendAcceptedMessages()
 		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
 			return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
@@ -168,17 +168,17 @@ func (s *Stream) checkHeaders(p *incomingMessage, c *api.StreamConfig) *publishR
 		return why
 	}
 	if c.AllowMsgCounter {
-		return s.addIncrement(p)
+		return s.applyCounterIncrement(p)
 	}
 	return nil
 }
 
-// checkExpected checks the headers in which a publisher states the expected last sequence of the stream or of a
+// checkExpectedHeaders checks the headers in which a publisher states the expected last sequence of the stream or of a
 // subject. [J-24]
-func (s *Stream) checkExpected(p *incomingMessage) *publishRefusal {
+func (s *Stream) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 	h := &p.headers
 	if h.ExpectedLastSubjectSeq != nil {
-		s.appendAccepted()
+		s.appendAcceptedMessages()
 		if s.batchStaging != nil && (s.batchStaging.subjects[string(p.subject)] || s.batchStaging.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
 			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
@@ -195,7 +195,7 @@ func (s *Stream) checkExpected(p *incomingMessage) *publishRefusal {
 	if h.ExpectedLastSeq == nil {
 		return nil
 	}
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	last := s.lastSeq
 	if s.batchStaging != nil {
 		last += s.batchStaging.numMessages

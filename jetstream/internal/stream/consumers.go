@@ -132,9 +132,9 @@ func (s *Stream) SortedConsumers() []*consumer.Consumer {
 	return slices.SortedFunc(maps.Values(s.consumers), func(a, b *consumer.Consumer) int { return cmp.Compare(a.Name(), b.Name()) })
 }
 
-// Backlog returns the total number of messages that the consumers have yet to deliver or to get acknowledged. It
-// leaves out direct consumers, which feed other streams. Call it on the stream's goroutine.
-func (s *Stream) Backlog() (waiting uint64) {
+// ConsumerBacklog returns the total number of messages that the consumers have yet to deliver or to get acknowledged.
+// It leaves out direct consumers, which feed other streams. Call it on the stream's goroutine.
+func (s *Stream) ConsumerBacklog() (waiting uint64) {
 	for _, c := range s.consumers {
 		if !c.Config().Direct {
 			waiting += c.Backlog()
@@ -152,7 +152,7 @@ func (s *Stream) Propose(state store.Consumer, ch consumer.StateChange) (count u
 // ConfirmAck implements consumer.Stream.
 func (s *Stream) ConfirmAck(reply []byte) {
 	s.mustCommit = true
-	s.effects = append(s.effects, effect{kind: effectEmpty, reply: reply})
+	s.effects = append(s.effects, postCommitEffect{kind: effectEmpty, reply: reply})
 }
 
 // LastSeq implements consumer.Stream.
@@ -195,7 +195,7 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 		early = early || c.NextSeq() > before.LastSeq+1
 	}
 	if early {
-		s.removeBeforeStart(recs)
+		s.removeBeforeConsumerStart(recs)
 	}
 	s.setExpiryTimer()
 }

@@ -12,9 +12,9 @@ import (
 
 const counterSourcesHeader = "Nats-Counter-Sources"
 
-// addIncrement adds the value of a message's Nats-Incr header to the counter on its subject, and makes the new total
-// the message's payload.
-func (s *Stream) addIncrement(p *incomingMessage) *publishRefusal {
+// applyCounterIncrement adds the value of a message's Nats-Incr header to the counter on its subject, and makes the new
+// total the message's payload.
+func (s *Stream) applyCounterIncrement(p *incomingMessage) *publishRefusal {
 	if p.headers.Increment == nil {
 		return &publishRefusal{err: api.ErrMessageIncrMissing}
 	}
@@ -37,7 +37,7 @@ func (s *Stream) addIncrement(p *incomingMessage) *publishRefusal {
 // readCounter returns the current value of a subject's counter and the Nats-Counter-Sources header of its last
 // message. Each new message of the counter must copy that header. [ADR-49]
 func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	switch missing := s.Messages.LastFor(subj, 0, &s.scratch); {
 	// The last message exists but cannot be read. Treating the counter as 0 would acknowledge a wrong value.
 	case store.ReadFailure(missing) != nil:

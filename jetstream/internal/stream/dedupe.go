@@ -18,7 +18,7 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 		return 0, false
 	}
 	// The original message may still be queued for the store. Append it now, so that it has its final sequence.
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	return s.dedupe.findSeq(id, s.clock.Now())
 }
 

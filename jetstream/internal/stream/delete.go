@@ -21,9 +21,9 @@ func (s *Stream) DeleteReplicatedConsumers() error {
 			s.DeleteConsumers()
 		}
 		for i := first; i < len(s.effects); i++ {
-			s.finishEffect(&s.effects[i], nil)
+			s.runPostCommitEffect(&s.effects[i], nil)
 		}
-		s.effects = append(slices.Delete(s.effects, first, len(s.effects)), effect{fn: func(error) { close(committed) }})
+		s.effects = append(slices.Delete(s.effects, first, len(s.effects)), postCommitEffect{fn: func(error) { close(committed) }})
 		close(notified)
 	}})
 	if !ok {

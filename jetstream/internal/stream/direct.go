@@ -45,7 +45,7 @@ type DirectGet struct {
 // Serve responds to the direct get. It returns false, and sends nothing, if this replica has not reached the position
 // that the request requires. [J-18] [JC-83] [jetstream-api.md 7]
 func (g *DirectGet) Serve(p *core.Publisher) bool {
-	if g.requiresPosition() {
+	if g.requiresMinPosition() {
 		if g.installCountAtStart = g.Stream.SnapshotInstallCount(); !g.Stream.HasReached(g.MinPosition) {
 			return false
 		}
@@ -66,8 +66,8 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 	return true
 }
 
-// requiresPosition reports whether the response must reflect an earlier write by the same client (see MinPosition).
-func (g *DirectGet) requiresPosition() bool { return g.MinPosition != core.Position{} }
+// requiresMinPosition reports whether the response must reflect an earlier write by the same client (see MinPosition).
+func (g *DirectGet) requiresMinPosition() bool { return g.MinPosition != core.Position{} }
 
 // parse decodes the request into q. It returns the status line for an invalid request, or "".
 func (g *DirectGet) parse(q *api.MsgGetRequest) string {
@@ -114,7 +114,7 @@ func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + 
 // publish sends one message of the response. A snapshot installation that started after Serve began may have made the
 // read incomplete. In that case, publish refuses the request if it must see the client's own writes.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
-	if g.requiresPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
+	if g.requiresMinPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
 		g.Refuse(p)
 		return
 	}

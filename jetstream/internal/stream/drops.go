@@ -47,7 +47,7 @@ func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck) {
 
 // recordFailedCommit records that the publishes which e would have acknowledged were not committed. They are counted in
 // the drop statistics, and a trace shows traceText as the stream's error.
-func (s *Stream) recordFailedCommit(e *effect, traceText string, why drops.Reason) {
+func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why drops.Reason) {
 	e.traced.fail(traceText, why)
 	if e.numPublishes == 0 {
 		return

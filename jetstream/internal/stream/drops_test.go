@@ -39,7 +39,7 @@ func TestStepDownLeavesProposedMessagesUnconfirmed(t *testing.T) {
 	if err := b.stepDownAndElect(true); err != nil {
 		t.Fatal(err)
 	}
-	old.input = old.inbox.takeAll(old.reusableInput())
+	old.input = old.inbox.takeAll(old.reusableTurnInput())
 	old.runTurn()
 	if got := r.Summarize().StreamDrops; !slices.Equal(got, []string{"stream_unconfirmed"}) {
 		t.Errorf("the trace has the drops %v", got)
@@ -54,7 +54,7 @@ func TestFailedCommitCountsItsPublishes(t *testing.T) {
 		for range 3 {
 			b.stream.processPublish(&inboxItem{subject: []byte("a")})
 		}
-		b.stream.appendAccepted()
+		b.stream.appendAcceptedMessages()
 		b.stream.handleCommitFailure(err)
 		b.expectDropped(t, why, 3)
 		b.stop()

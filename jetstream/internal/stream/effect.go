@@ -12,11 +12,11 @@ import (
 // ErrStreamGone is returned if a stream stops before it can run a function that was queued for it.
 var ErrStreamGone = errors.New("stream is gone")
 
-// effect is an output of a turn, such as an acknowledgement or a callback. It is sent or run once the turn is
+// postCommitEffect is an output of a turn, such as an acknowledgement or a callback. It is sent or run once the turn is
 // durable, and never earlier. [J-60]
-type effect struct {
+type postCommitEffect struct {
 	reply []byte // reply subject, or empty if no reply is sent
-	kind  effectKind
+	kind  postCommitEffectKind
 
 	// The fields below describe the result of a publish.
 	numPublishes int32  // number of published messages that count as dropped if the commit fails
@@ -32,25 +32,26 @@ type effect struct {
 	fn      func(err error)  // if not nil, called with the result of the commit
 }
 
-// effectKind selects which kind of response or other message is sent after a commit.
-type effectKind uint8
+// postCommitEffectKind selects which kind of response or other message is sent after a commit.
+type postCommitEffectKind uint8
 
 const (
-	effectNothing   effectKind = iota // no message; only calls fn and finishes the trace
-	effectStored                      // publish acknowledgement
-	effectDuplicate                   // publish acknowledgement for a duplicate
-	effectIgnored                     // publish acknowledgement with the sequence 0, for a message that no consumer wants
-	effectRefused                     // error response with effect.err
-	effectEmpty                       // empty reply, such as the confirmation of a consumer's ack
-	effectRepublish                   // republishes effect.record
-	effectMessage                     // sends effect.message
+	effectNothing   postCommitEffectKind = iota // no message; only calls fn and finishes the trace
+	effectStored                                // publish acknowledgement
+	effectDuplicate                             // publish acknowledgement for a duplicate
+	effectIgnored                               // publish acknowledgement with the sequence 0, for a message that no consumer wants
+	effectRefused                               // error response with postCommitEffect.err
+	effectEmpty                                 // empty reply, such as the confirmation of a consumer's ack
+	effectRepublish                             // republishes postCommitEffect.record
+	effectMessage                               // sends postCommitEffect.message
 )
 
 // outgoingMessage is an outgoing message, held until the changes it depends on are committed.
 type outgoingMessage struct{ to, reply, deliverSubject, header, payload []byte }
 
-// waitingTurn is a processed batch of input (a turn) whose responses must wait until its Raft entry is committed.
-type waitingTurn struct {
+// turnAwaitingCommit is a processed batch of input (a turn) whose responses must wait until its Raft entry is
+// committed.
+type turnAwaitingCommit struct {
 	index     uint64
 	readIndex uint64 // the output also waits until Raft confirms this read index request; 0 if none
 	lastSeq   uint64 // the stream's last sequence after the turn
@@ -62,7 +63,7 @@ type waitingTurn struct {
 // turnBuffers holds the pending output of one turn and the records that this output refers to. Later turns reuse the
 // slices.
 type turnBuffers struct {
-	effects []effect
+	effects []postCommitEffect
 	recs    []store.Record
 }
 
@@ -71,15 +72,15 @@ const (
 	maxSpareEffects = 4096 // buffers with a larger capacity are freed instead of reused
 )
 
-// finishEffects sends the responses and other output for the input just processed. If its changes are not committed
-// yet, it queues the output instead.
-func (s *Stream) finishEffects() {
+// finishPostCommitEffects sends the responses and other output for the input just processed. If its changes are not
+// committed yet, it queues the output instead.
+func (s *Stream) finishPostCommitEffects() {
 	s.nextTiming = nil
 	if s.needsLeaderCheck && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
 	}
 	if s.needsLeaderCheck = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
-		s.waitingTurns = append(s.waitingTurns, waitingTurn{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.recs}})
+		s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.recs}})
 		next := turnBuffers{}
 		if n := len(s.spareBuffers); n > 0 {
 			next, s.spareBuffers = s.spareBuffers[n-1], s.spareBuffers[:n-1]
@@ -89,7 +90,7 @@ func (s *Stream) finishEffects() {
 	}
 	s.lastCommittedSeq = s.lastSeq
 	for i := range s.effects {
-		s.finishEffect(&s.effects[i], nil)
+		s.runPostCommitEffect(&s.effects[i], nil)
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]
@@ -137,7 +138,7 @@ func (s *Stream) finishWaitingTurns() {
 			return
 		}
 		for i := range o.effects {
-			s.finishEffect(&o.effects[i], nil)
+			s.runPostCommitEffect(&o.effects[i], nil)
 		}
 		s.lastCommittedSeq = o.lastSeq
 		s.inbox.recycle(o.chunks)
@@ -150,8 +151,9 @@ func (s *Stream) finishWaitingTurns() {
 	}
 }
 
-// finishEffect sends the response or runs the callback that e holds. err is the result of the commit that e waited for.
-func (s *Stream) finishEffect(e *effect, err error) {
+// runPostCommitEffect sends the response or runs the callback that e holds. err is the result of the commit that e
+// waited for.
+func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 	if e.fn != nil {
 		e.fn(err)
 	}
@@ -215,7 +217,7 @@ func (s *Stream) handleCommitFailure(err error) {
 		case e.kind == effectRepublish || e.kind == effectMessage || e.kind == effectIgnored:
 			e.kind = effectNothing
 		}
-		s.finishEffect(e, err)
+		s.runPostCommitEffect(e, err)
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]

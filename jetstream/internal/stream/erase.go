@@ -41,7 +41,7 @@ func (s *Stream) recordErasures(index uint64, changes []byte) {
 // recordOwnErasure is called when the leader erases a message. After the erasure is committed, it records the log index
 // for TakeErasureIndex.
 func (s *Stream) recordOwnErasure() {
-	s.effects = append(s.effects, effect{fn: func(err error) {
+	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 		if err == nil {
 			s.maintenance.erasures.index.Store(s.committed)
 		}
@@ -52,9 +52,9 @@ func (s *Stream) recordOwnErasure() {
 // previous call. Any goroutine may call it.
 func (s *Stream) TakeErasureIndex() uint64 { return s.maintenance.erasures.index.Swap(0) }
 
-// scheduleSweep makes maintenance clear the data of removed messages from the store's files, if the files have any. It
-// is called after a snapshot was installed.
-func (s *Stream) scheduleSweep() error {
+// scheduleErasureSweep makes maintenance clear the data of removed messages from the store's files, if the files have
+// any. It is called after a snapshot was installed.
+func (s *Stream) scheduleErasureSweep() error {
 	if !s.FileStore().HoldsRemoved() {
 		return nil
 	}

@@ -25,7 +25,7 @@ func (s *Stream) expireMessages() {
 		s.clock.Stop(&s.expiryTimer)
 		return
 	}
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	due, next := s.Messages.Expired(s.clock.Now(), maxExpiredPerTurn, nil)
 	before := s.Messages.State()
 	switch {
@@ -71,7 +71,7 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	s.recs = append(s.recs, store.Record{Time: s.nextTimestamp(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
 	s.pendingAcks = append(s.pendingAcks, pendingAck{})
 	s.lastSeq++
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 }
 
 // setExpiryTimer makes sure that the expiry timer fires within max_age.

@@ -34,7 +34,7 @@ func (s *Stream) isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, 
 
 // handleFastBatch handles one message of a fast batch. [J-102]
 func (s *Stream) handleFastBatch(p *incomingMessage) {
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
 	}
@@ -152,7 +152,7 @@ func (s *Stream) refuseFastMessage(p *incomingMessage, b *fastBatch, r *headers.
 	}
 	if r.FailOnGap && b.count == 0 && r.Seq == 1 {
 		s.closeFastBatch(b)
-		s.queueReply(p, &effect{kind: effectRefused, err: err, seq: why.seq}, why.outcome(cmp.Or(why.traceText, traceError(err))))
+		s.queueReply(p, &postCommitEffect{kind: effectRefused, err: err, seq: why.seq}, why.outcome(cmp.Or(why.traceText, traceError(err))))
 		return
 	}
 	s.queueTraceOutcome(p, why.outcome(traceError(err)))
@@ -182,7 +182,7 @@ func (s *Stream) storeFastMessageNow(p *incomingMessage) (uint64, *publishRefusa
 		return s.lastSeq, nil
 	}
 	s.acceptPublish(p)
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	if err := s.recs[len(s.recs)-1].Err; err != nil {
 		return 0, &publishRefusal{err: storeErrorToAPI(err)}
 	}
@@ -198,7 +198,7 @@ func (s *Stream) ackFastBatch(p *incomingMessage, seq uint64, b *fastBatch) {
 func (s *Stream) respondWhenDurable(p *incomingMessage, body string) {
 	s.mustCommit = true
 	reply := bytes.Clone(p.reply)
-	s.effects = append(s.effects, effect{fn: func(err error) {
+	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 		if err == nil {
 			s.acknowledge(reply, []byte(body))
 		}
@@ -209,5 +209,5 @@ func (s *Stream) respondWhenDurable(p *incomingMessage, body string) {
 func (s *Stream) endFastBatch(p *incomingMessage, b *fastBatch) {
 	s.closeFastBatch(b)
 	s.mustCommit = true
-	s.queueReply(p, &effect{kind: effectStored, seq: b.lastStreamSeq, batchID: b.id, batchSize: b.count}, trace.Outcome{})
+	s.queueReply(p, &postCommitEffect{kind: effectStored, seq: b.lastStreamSeq, batchID: b.id, batchSize: b.count}, trace.Outcome{})
 }

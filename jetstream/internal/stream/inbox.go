@@ -69,8 +69,8 @@ type inbox struct {
 	ready              chan struct{} // wakes the stream's goroutine
 	maxItems, maxBytes int           // limits for publishes; inboxLimitFactor raises them for other items
 
-	throttleOnce sync.Once // creates throttle, which most streams never need
-	throttle     *Throttle // slows down the publishers on this server
+	throttleOnce sync.Once        // creates throttle, which most streams never need
+	throttle     *PublishThrottle // slows down the publishers on this server
 
 	mu            sync.Mutex // guards the fields below
 	items         []inboxItem
@@ -119,10 +119,10 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 }
 
 // backlog returns how far the stream is behind its publishers. The second result is false once the inbox is closed.
-func (b *inbox) backlog() (Backlog, bool) {
+func (b *inbox) backlog() (InboxBacklog, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return Backlog{Received: b.receivedBytes, Queued: int64(b.queuedBytes), Limit: int64(b.maxBytes)}, !b.closed
+	return InboxBacklog{Received: b.receivedBytes, Queued: int64(b.queuedBytes), Limit: int64(b.maxBytes)}, !b.closed
 }
 
 // copyInto copies b to the front of mem. It returns the copy and the unused rest of mem.

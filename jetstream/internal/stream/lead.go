@@ -32,12 +32,12 @@ type leaderState struct {
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
-	metadataChanges  []metadataChange // pending changes to metadata, such as the configuration
-	effects          []effect         // responses and other output that wait for the next commit
-	waitingTurns     []waitingTurn    // processed batches whose Raft entries are not committed yet
-	nextTiming       *commitTiming    // timing of the next commit; nil unless a traced message waits for it
-	spareBuffers     []turnBuffers    // buffers of finished batches, for reuse
-	lastCommittedSeq uint64           // sequence of the last committed message
+	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
+	effects          []postCommitEffect   // responses and other output that wait for the next commit
+	waitingTurns     []turnAwaitingCommit // processed batches whose Raft entries are not committed yet
+	nextTiming       *commitTiming        // timing of the next commit; nil unless a traced message waits for it
+	spareBuffers     []turnBuffers        // buffers of finished batches, for reuse
+	lastCommittedSeq uint64               // sequence of the last committed message
 
 	// A response to a read is correct only if this replica is still the leader. Either of two events proves that: the
 	// next entry is committed, or the Raft group confirms a read index request.
@@ -95,7 +95,7 @@ func (s *Stream) initLeaderState() {
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.flushTimer.Fire = func(int64) { s.flushNow() }
 	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
-	s.scheduleReloadTimer.Fire = func(int64) { s.appendAccepted(); s.schedulesChanged = true; s.reloadSchedules() }
+	s.scheduleReloadTimer.Fire = func(int64) { s.appendAcceptedMessages(); s.schedulesChanged = true; s.reloadSchedules() }
 	state := s.Messages.State()
 	s.hasStagedChanges = false
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
@@ -112,7 +112,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.unsubscribe()
 	// If the latest changes could not be proposed, their responses are still unsent. Add those responses to
 	// waitingTurns, so that the code below fails them with all the others.
-	s.waitingTurns = append(s.waitingTurns, waitingTurn{turnBuffers: turnBuffers{effects: s.effects}})
+	s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{turnBuffers: turnBuffers{effects: s.effects}})
 	// A follower applies only committed entries, so set committedIndex to the maximum: everything in its store counts
 	// as committed.
 	defer s.committedIndex.Store(math.MaxUint64)
@@ -126,7 +126,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 				e.traced.fail(ErrNotLeader.Error(), drops.StreamNoLeader)
 			}
 			e.kind = effectNothing
-			s.finishEffect(e, ErrNotLeader)
+			s.runPostCommitEffect(e, ErrNotLeader)
 		}
 	}
 	// Clear the queued output before ending the pull requests. Otherwise the status messages for those requests would

@@ -8,9 +8,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// acceptsDomain reports whether a message is meant for this stream's domain, and removes the header that says so. The MQTT
-// streams of all domains have the same subjects, but the state of a session belongs in only one of them.
-func (s *Stream) acceptsDomain(it *inboxItem) bool {
+// acceptsMQTTDomain reports whether a message is meant for this stream's domain, and removes the header that says so.
+// The MQTT streams of all domains have the same subjects, but the state of a session belongs in only one of them.
+//
+func (s *Stream) acceptsMQTTDomain(it *inboxItem) bool {
 	domain := protocol.HeaderValue(it.header, protocol.IfDomainHeader)
 	if domain == nil {
 		return true

@@ -47,7 +47,7 @@ type pendingAck struct {
 // copies the message into the inbox. [T-39]
 func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
-	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsDomain(&it) {
+	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsMQTTDomain(&it) {
 		return false
 	}
 	if r := m.Trace; r != nil {
@@ -122,7 +122,7 @@ func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 		if !unwanted && p.item != nil && p.item.traced.recorder.AsksForRoom() {
 			// The trace reports whether the message would fit. Append the messages accepted before it first, because
 			// they may use up the remaining space.
-			s.appendAccepted()
+			s.appendAcceptedMessages()
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
 			}
@@ -130,7 +130,7 @@ func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 		s.queueTraceOutcome(p, o)
 	case unwanted && string(protocol.HeaderValue(p.header, protocol.IfWantedHeader)) == "true":
 		s.needsLeaderCheck = true // a newer leader may have a consumer for the message
-		s.queueReply(p, &effect{kind: effectIgnored}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
+		s.queueReply(p, &postCommitEffect{kind: effectIgnored}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 	case unwanted:
 		s.skipWithoutInterest(p)
 	default:
@@ -141,7 +141,7 @@ func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 // refusePublish queues the response to a message that is not stored: an error, or the acknowledgement of a duplicate.
 func (s *Stream) refusePublish(p *incomingMessage, why *publishRefusal) {
 	s.countRefused(p, why.err)
-	e := effect{kind: effectRefused, err: why.err, seq: why.seq}
+	e := postCommitEffect{kind: effectRefused, err: why.err, seq: why.seq}
 	text := why.traceText
 	if why.err == nil {
 		e.kind = effectDuplicate
@@ -153,17 +153,18 @@ func (s *Stream) refusePublish(p *incomingMessage, why *publishRefusal) {
 
 // queueReply queues e, the response to message p, until the next commit. If the message has an unfinished trace,
 // sending e also completes that trace with outcome o.
-func (s *Stream) queueReply(p *incomingMessage, e *effect, o trace.Outcome) {
+func (s *Stream) queueReply(p *incomingMessage, e *postCommitEffect, o trace.Outcome) {
 	s.needsLeaderCheck = s.needsLeaderCheck || e.kind == effectRefused
 	if p.item != nil && p.item.traced != nil {
 		e.traced, p.item.traced.outcome = p.item.traced, o
 		p.item = nil
 	}
-	s.queueEffect(e, p.reply)
+	s.queuePostCommitEffect(e, p.reply)
 }
 
-// queueEffect queues e until the next commit. It is then sent to reply, unless the stream sends no acknowledgements.
-func (s *Stream) queueEffect(e *effect, reply []byte) {
+// queuePostCommitEffect queues e until the next commit. It is then sent to reply, unless the stream sends no
+// acknowledgements.
+func (s *Stream) queuePostCommitEffect(e *postCommitEffect, reply []byte) {
 	if !s.Config().NoAck {
 		e.reply = reply
 	}
@@ -174,7 +175,7 @@ func (s *Stream) queueEffect(e *effect, reply []byte) {
 func (s *Stream) queueTraceOutcome(p *incomingMessage, o trace.Outcome) {
 	if p.item != nil && p.item.traced != nil {
 		p.item.traced.outcome = o
-		s.effects = append(s.effects, effect{traced: p.item.traced})
+		s.effects = append(s.effects, postCommitEffect{traced: p.item.traced})
 		p.item = nil
 	}
 }
@@ -182,7 +183,7 @@ func (s *Stream) queueTraceOutcome(p *incomingMessage, o trace.Outcome) {
 // skipWithoutInterest assigns a sequence to a message that no consumer is interested in, and acknowledges the message without
 // storing it. [J-27]
 func (s *Stream) skipWithoutInterest(p *incomingMessage) {
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	s.countNoInterest(p)
 	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
@@ -200,12 +201,12 @@ func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 	if s.isReplicated() {
 		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataMsgID, ID: msgIDRecord{ID: s.dedupe.lastID, Seq: s.lastSeq, At: s.clock.Now()}})
 	}
-	s.queueReply(p, &effect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{
+	s.queueReply(p, &postCommitEffect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{
 		Subject: string(p.subject), NoInterest: true, Drop: drops.StreamNoInterest.String(), StreamDetail: trace.StreamDetail{Seq: s.lastSeq},
 	})
 }
 
-// acceptPublish queues a message that has passed all checks. appendAccepted later appends it to the store.
+// acceptPublish queues a message that has passed all checks. appendAcceptedMessages later appends it to the store.
 func (s *Stream) acceptPublish(p *incomingMessage) {
 	s.raiseToMarkerTTL(p)
 	s.mustCommit = true
@@ -255,8 +256,8 @@ func (s *Stream) storedHeader(p *incomingMessage) []byte {
 	return hdr
 }
 
-// appendAccepted appends all accepted messages to the store in one call.
-func (s *Stream) appendAccepted() {
+// appendAcceptedMessages appends all accepted messages to the store in one call.
+func (s *Stream) appendAcceptedMessages() {
 	if s.numAppended == len(s.recs) {
 		return
 	}
@@ -268,7 +269,7 @@ func (s *Stream) appendAccepted() {
 	for i := range recs {
 		s.queueAppendResponse(&recs[i], &owners[i], err)
 		if previous != nil && recs[i].Err == nil {
-			s.effects = append(s.effects, effect{kind: effectRepublish, record: &recs[i], seq: previous[i]})
+			s.effects = append(s.effects, postCommitEffect{kind: effectRepublish, record: &recs[i], seq: previous[i]})
 		}
 	}
 	s.lastSeq = s.Messages.State().LastSeq
@@ -291,7 +292,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 			s.Env.Host.RecordRefusal(r.Err)
 		}
 		p := incomingMessage{reply: o.reply, item: o.item}
-		s.queueReply(&p, &effect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{
+		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{
 			Subject: string(r.Subject), Error: r.Err.Error(), Drop: events.StoreDropReason(r.Err).String(),
 		})
 		return
@@ -300,7 +301,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 	if o.msgID != "" {
 		s.dedupe.setSeq(o.msgID, r.Seq)
 	}
-	e := effect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
+	e := postCommitEffect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
 	if o.item != nil {
 		e.numPublishes, e.record = 1, r
 	}
@@ -308,7 +309,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 		e.traced = o.item.traced
 		e.traced.outcome.Subject, e.traced.outcome.Seq = string(r.Subject), r.Seq
 	}
-	s.queueEffect(&e, o.reply)
+	s.queuePostCommitEffect(&e, o.reply)
 	s.setMessageTimers(r)
 }
 

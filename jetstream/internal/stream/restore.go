@@ -96,8 +96,8 @@ func (s *Stream) startSegmentAfterGap(nextSeq uint64) error {
 	return f.EndSegment()
 }
 
-// RemoveRestored removes a restored message that the backup marks as deleted.
-func (s *Stream) RemoveRestored(seq uint64) error {
+// RemoveRestoredMessage removes a restored message that the backup marks as deleted.
+func (s *Stream) RemoveRestoredMessage(seq uint64) error {
 	_, err := s.storeForWrite().Remove(seq, false)
 	s.updateUsage()
 	return err

@@ -47,9 +47,9 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 	}
 }
 
-// removeBeforeStart removes newly appended messages from an interest stream if they precede the start sequence of every
-// consumer. No consumer would ever acknowledge such messages.
-func (s *Stream) removeBeforeStart(recs []store.Record) {
+// removeBeforeConsumerStart removes newly appended messages from an interest stream if they precede the start sequence
+// of every consumer. No consumer would ever acknowledge such messages.
+func (s *Stream) removeBeforeConsumerStart(recs []store.Record) {
 	if s.Config().Retention != api.InterestRetention || s.mustKeepAllMessages() {
 		return
 	}

@@ -105,7 +105,7 @@ func (s *Stream) checkScheduleCancel(p *incomingMessage) *api.Error {
 	if h.Scheduler == nil || string(h.ScheduleNext) != "purge" || name == string(p.subject) || !subject.ValidLiteral(name) {
 		return api.ErrMessageSchedulesSchedulerInvalid
 	}
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	if s.Messages.LastFor(name, 0, &s.scratch) == nil && protocol.HeaderValue(s.scratch.Header, "Nats-Schedule") == nil {
 		return api.ErrMessageSchedulesSchedulerInvalid
 	}
@@ -281,7 +281,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.setScheduleTimer(sc, next)
 	}
 	s.acceptPublish(&p)
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 }
 
 // retryIfUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one

@@ -57,7 +57,7 @@ func (s *Stream) sendLater(subj, reply, shownSubj, header, payload []byte) bool 
 		return false
 	}
 	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload)}
-	s.effects = append(s.effects, effect{kind: effectMessage, message: m})
+	s.effects = append(s.effects, postCommitEffect{kind: effectMessage, message: m})
 	return true
 }
 
@@ -72,7 +72,7 @@ func (s *Stream) Advise(subj, typ string, body func(events.Advisory) any) {
 		}
 	}
 	if s.hasUncommitted() {
-		s.effects = append(s.effects, effect{fn: publish})
+		s.effects = append(s.effects, postCommitEffect{fn: publish})
 		return
 	}
 	publish(nil)

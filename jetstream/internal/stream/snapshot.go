@@ -78,7 +78,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	s := sm.stream
 	if first {
 		s.unsubscribe()
-		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.Receiver{}, false, false
+		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.SnapshotReceiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
 		if err = s.FileStore().BeginSnapshot(); err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
@@ -102,7 +102,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if err != nil || request != nil {
 		return append([]byte{partStore}, request...), err
 	}
-	if err := s.scheduleSweep(); err != nil {
+	if err := s.scheduleErasureSweep(); err != nil {
 		return nil, err
 	}
 	// Save a checkpoint with the message ids. They cannot be recovered from the store if their messages were removed.

@@ -125,15 +125,15 @@ func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
 	return s.checkSpace(p) == nil
 }
 
-// appendSourced appends the mirrored or sourced message that was just queued, and reports whether the store accepted
-// it.
-func (s *Stream) appendSourced() bool {
-	s.appendAccepted()
+// appendSourcedMessage appends the mirrored or sourced message that was just queued, and reports whether the store
+// accepted it.
+func (s *Stream) appendSourcedMessage() bool {
+	s.appendAcceptedMessages()
 	return s.recs[len(s.recs)-1].Err == nil
 }
 
-// storeWaitingSourced stores mirrored and sourced messages that were waiting for space.
-func (s *Stream) storeWaitingSourced() {
+// storeQueuedSourceMessages stores mirrored and sourced messages that were waiting for space.
+func (s *Stream) storeQueuedSourceMessages() {
 	for _, src := range s.sources {
 		src.StoreQueuedMessages()
 	}
@@ -151,7 +151,7 @@ func (s *Stream) StoreMirrored(m store.Record) bool {
 		Seq: m.Seq, Time: m.Time, TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
 	})
 	s.pendingAcks = append(s.pendingAcks, pendingAck{})
-	if !s.appendSourced() {
+	if !s.appendSourcedMessage() {
 		return false
 	}
 	s.TraceMessage(events.Mirror, &s.recs[len(s.recs)-1], "", 0)
@@ -180,7 +180,7 @@ func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload [
 		s.acceptPublish(&p)
 	}
 	if accepted {
-		if !s.appendSourced() {
+		if !s.appendSourcedMessage() {
 			return false
 		}
 		s.TraceMessage(events.Source, &s.recs[len(s.recs)-1], "", 0)
@@ -202,7 +202,9 @@ func (s *Stream) RemoveState(name string) { s.removeStoredState(name) }
 func (s *Stream) RequireCommit() { s.mustCommit = true }
 
 // AfterTurn implements source.Stream. It calls fn after the stream's next commit, with the result of that commit.
-func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, effect{fn: fn}) }
+func (s *Stream) AfterTurn(fn func(err error)) {
+	s.effects = append(s.effects, postCommitEffect{fn: fn})
+}
 
 // ReceiveFrom implements source.Stream. It queues a message from the origin of src in the stream's inbox.
 func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {

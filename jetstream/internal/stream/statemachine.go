@@ -23,7 +23,7 @@ type StateMachine struct {
 	servesDirect bool // this replica may serve direct gets while it is a follower
 
 	// Used while sending a snapshot to another replica.
-	snapshotSender   catchup.Sender
+	snapshotSender   catchup.SnapshotSender
 	firstStorePart   []byte           // the first part of the store's snapshot
 	snapshotMetadata []metadataChange // the snapshot's configuration, consumer metadata and message ids
 
@@ -31,7 +31,7 @@ type StateMachine struct {
 	comparedIndex uint64     // index of the last entry that asked followers to compare their totals
 
 	// Used while receiving a snapshot.
-	snapshotReceiver catchup.Receiver
+	snapshotReceiver catchup.SnapshotReceiver
 	storePartBegun   bool // the first part of the store's snapshot has been received
 }
 

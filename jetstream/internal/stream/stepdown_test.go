@@ -20,7 +20,7 @@ func TestQueuedPublishAfterStepDown(t *testing.T) {
 		if err := oldLeader.stopLeading(oldLeader.Messages.(*file.Store).Rollback); err != nil {
 			t.Fatal(err)
 		}
-		oldLeader.input = oldLeader.inbox.takeAll(oldLeader.reusableInput())
+		oldLeader.input = oldLeader.inbox.takeAll(oldLeader.reusableTurnInput())
 		oldLeader.runTurn()
 		b.stream = b.follower()
 		if err := b.lead(); err != nil {

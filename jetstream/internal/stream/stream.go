@@ -119,12 +119,12 @@ func (s *Stream) runTurns() {
 	}
 	s.endTurn()
 	for s.awaitWork() && s.haltErr == nil {
-		s.runGroupEvents()
+		s.runRaftEvents()
 		if s.mustDelayTurn() {
-			s.yieldToGroup()
+			s.yieldToRaftEvents()
 			continue
 		}
-		s.input = s.inbox.take(s.reusableInput(), s.turnByteLimit())
+		s.input = s.inbox.take(s.reusableTurnInput(), s.turnByteLimit())
 		s.runTurn()
 		s.runConsumerDeliveries(deliveryBudget)
 		s.commitDeliveries()
@@ -134,10 +134,10 @@ func (s *Stream) runTurns() {
 		return
 	}
 	// Process the items that were queued before the inbox was closed.
-	s.input = s.inbox.takeAll(s.reusableInput())
+	s.input = s.inbox.takeAll(s.reusableTurnInput())
 	s.runTurn()
 	if s.commit() {
-		s.finishEffects()
+		s.finishPostCommitEffects()
 	}
 	s.publisher.EndBatch()
 	if !s.deleting {
@@ -162,9 +162,9 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
-// reusableInput returns the buffers of the previous batch of input for reuse. It leaves out any buffer that an unsent
-// response still points to.
-func (s *Stream) reusableInput() turnInput {
+// reusableTurnInput returns the buffers of the previous batch of input for reuse. It leaves out any buffer that an
+// unsent response still points to.
+func (s *Stream) reusableTurnInput() turnInput {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return turnInput{}
 	}
@@ -210,13 +210,13 @@ func (s *Stream) Work() {
 // runInlineTurn implements Stream.Work: it processes the inbox on a client's goroutine. It is called with s.busy held,
 // and unlocks it.
 func (s *Stream) runInlineTurn() {
-	if !s.Messages.Quick() || !s.runGroupEventsInline() {
+	if !s.Messages.Quick() || !s.runRaftEventsInline() {
 		s.busy.Unlock()
 		s.inbox.signal()
 		return
 	}
 	var ok bool
-	if s.input, ok = s.inbox.takeUnlessWoken(s.reusableInput()); !ok {
+	if s.input, ok = s.inbox.takeUnlessWoken(s.reusableTurnInput()); !ok {
 		s.endTurn()
 		s.inbox.signal()
 		return
@@ -229,9 +229,9 @@ func (s *Stream) runInlineTurn() {
 	s.endTurn()
 }
 
-// runGroupEvents runs the callbacks that the stream's Raft group has queued. They take precedence over the items in the
+// runRaftEvents runs the callbacks that the stream's Raft group has queued. They take precedence over the items in the
 // inbox.
-func (s *Stream) runGroupEvents() {
+func (s *Stream) runRaftEvents() {
 	if s.groupEvents == nil {
 		return
 	}
@@ -240,9 +240,9 @@ func (s *Stream) runGroupEvents() {
 	}
 }
 
-// runGroupEventsInline runs the Raft group's queued callbacks on a client's goroutine. It skips them if the stream's
+// runRaftEventsInline runs the Raft group's queued callbacks on a client's goroutine. It skips them if the stream's
 // goroutine has already been woken to run them. It reports whether the caller may go on to process the inbox.
-func (s *Stream) runGroupEventsInline() bool {
+func (s *Stream) runRaftEventsInline() bool {
 	if s.groupEvents == nil {
 		return true
 	}
@@ -274,10 +274,10 @@ func (s *Stream) mustDelayTurn() bool {
 	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
-// yieldToGroup is called instead of processing input when a replicated stream has to wait for its Raft group. It does
-// not block: it unlocks s.busy, and the next event from the group wakes the stream. Until then the stream's timers and
-// consumers do not run.
-func (s *Stream) yieldToGroup() {
+// yieldToRaftEvents is called instead of processing input when a replicated stream has to wait for its Raft group. It
+// does not block: it unlocks s.busy, and the next event from the group wakes the stream. Until then the stream's timers
+// and consumers do not run.
+func (s *Stream) yieldToRaftEvents() {
 	s.publisher.EndBatch()
 	s.timerDeadline = 0
 	s.timer.Reset(lazyCommitDelay)
@@ -310,10 +310,10 @@ func (s *Stream) runTurn() {
 			s.publisher.EndBatch()
 			size = 0
 		}
-		s.handleItem(it)
+		s.handleInboxItem(it)
 	}
 	s.clock.FireDueTimers()
-	s.storeWaitingSourced()
+	s.storeQueuedSourceMessages()
 	s.commitTurn()
 }
 
@@ -323,17 +323,17 @@ const maxCommitBytes = 8 << 20
 
 // commitTurn commits the pending changes, and sends the responses that were waiting for the commit.
 func (s *Stream) commitTurn() {
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	if s.mustCommit && !s.commit() {
 		return
 	}
-	s.finishEffects()
+	s.finishPostCommitEffects()
 	clear(s.recs)
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 }
 
-// handleItem dispatches one item by its kind.
-func (s *Stream) handleItem(it *inboxItem) {
+// handleInboxItem dispatches one item by its kind.
+func (s *Stream) handleInboxItem(it *inboxItem) {
 	switch it.kind {
 	case itemPublish:
 		if it.traced != nil {
@@ -362,7 +362,7 @@ func (s *Stream) handleItem(it *inboxItem) {
 		return
 	}
 	// Append the accepted publishes first, so that this item sees them in the store.
-	s.appendAccepted()
+	s.appendAcceptedMessages()
 	switch it.kind {
 	case itemConsumer:
 		it.consumer.Handle(consumer.Message{Kind: it.messageKind, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
@@ -416,7 +416,7 @@ func (s *Stream) releaseIdleMemory() {
 		return
 	}
 	var quiet bool
-	if s.input, quiet = s.inbox.shrink(s.reusableInput()); quiet && len(s.effects) == 0 {
+	if s.input, quiet = s.inbox.shrink(s.reusableTurnInput()); quiet && len(s.effects) == 0 {
 		s.recs, s.pendingAcks, s.effects, s.spareBuffers, s.scratch = nil, nil, nil, nil, store.Record{}
 		s.publisher.Release()
 	}
@@ -470,7 +470,7 @@ func (s *Stream) RunThen(fn, onSuccess func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(inboxItem{kind: itemCall, call: func() {
 		fn()
-		s.effects = append(s.effects, effect{fn: func(err error) {
+		s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 			if err == nil && onSuccess != nil {
 				onSuccess()
 			}

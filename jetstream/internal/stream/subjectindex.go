@@ -15,7 +15,7 @@ import (
 // that server has a replica of the stream. It implements core.Streams. Any goroutine may use it.
 type SubjectIndex struct {
 	// NewThrottle creates the throttle for a stream. The field is immutable.
-	NewThrottle func(account, stream string) *Throttle
+	NewThrottle func(account, stream string) *PublishThrottle
 	// MayBeLedBy implements core.StreamInfo.MayBeLedBy for all streams. The field is immutable.
 	MayBeLedBy func(account, stream, server string) bool
 
@@ -33,7 +33,7 @@ type accountIndex struct {
 type indexEntry struct {
 	name     string
 	info     atomic.Pointer[core.StreamInfo]
-	throttle *Throttle
+	throttle *PublishThrottle
 	// lacksLeader reports whether the stream is known to have no leader. The field is immutable.
 	lacksLeader func() bool
 }

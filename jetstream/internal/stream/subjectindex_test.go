@@ -10,7 +10,7 @@ import (
 func TestSubjectIndex(t *testing.T) {
 	b := core.New(new(group.Group), nil)
 	acc := b.Account(core.GlobalAccount)
-	x := &SubjectIndex{NewThrottle: func(string, string) *Throttle { return NewThrottle(b, 1<<30, nil) }}
+	x := &SubjectIndex{NewThrottle: func(string, string) *PublishThrottle { return NewPublishThrottle(b, 1<<30, nil) }}
 	want := func(subject, stream string) {
 		t.Helper()
 		if got := x.Find(acc, []byte(subject)); got != stream {

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Backlog describes the inbox of a stream's leader. All sizes are in bytes.
-type Backlog struct {
+// InboxBacklog describes the inbox of a stream's leader. All sizes are in bytes.
+type InboxBacklog struct {
 	Server   string `json:"server,omitempty"` // name of the leader's server
 	Received int64  `json:"received"`         // all bytes received since the stream was opened on Server
 	Queued   int64  `json:"queued"`           // bytes that are in the inbox now
@@ -32,30 +32,30 @@ const (
 )
 
 // IsShort reports whether the queue is so short that publishers need not wait.
-func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
+func (b *InboxBacklog) IsShort() bool { return b.hasReached(b.Received) }
 
 // hasReached reports whether the stream has processed nearly all of the first n bytes that it received. For a waiting
 // publisher, n is the value of b.Received at the start of the wait. Waiting for a short queue instead could starve that
 // publisher, because other publishers can keep the queue long.
-func (b *Backlog) hasReached(n int64) bool {
+func (b *InboxBacklog) hasReached(n int64) bool {
 	return b.processedBytes()+b.Limit/queueDivisor >= n
 }
 
-func (b *Backlog) processedBytes() int64 { return b.Received - b.Queued }
+func (b *InboxBacklog) processedBytes() int64 { return b.Received - b.Queued }
 
 // ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help: the stream has stopped, or
 // its leader runs a version that does not report a backlog.
 var ErrNoBacklog = errors.New("the stream reports no backlog")
 
-// Throttle limits how far the publishers of one server get ahead of one stream. It implements
+// PublishThrottle limits how far the publishers of one server get ahead of one stream. It implements
 // core.Throttle. Any goroutine may use it.
-type Throttle struct {
+type PublishThrottle struct {
 	// Immutable after construction.
 	broker       *core.Broker
 	window       int64 // the limit for unconfirmedBytes; publishers wait when it is reached
-	fetchBacklog func() (Backlog, error)
+	fetchBacklog func() (InboxBacklog, error)
 
-	lastBacklog Backlog // the latest backlog fetched; owned by the polling goroutine
+	lastBacklog InboxBacklog // the latest backlog fetched; owned by the polling goroutine
 
 	mu               sync.Mutex    // guards the fields below
 	unconfirmedBytes int64         // bytes sent that the stream is not yet known to have processed
@@ -64,14 +64,14 @@ type Throttle struct {
 	retrySignal      chan struct{} // closed to wake waiting publishers; nil if there are none
 }
 
-// NewThrottle returns a throttle for a stream whose inbox holds up to maxBytes bytes. The fetch function gets the
-// backlog of the stream's leader, and may block for a few seconds.
-func NewThrottle(b *core.Broker, maxBytes int, fetch func() (Backlog, error)) *Throttle {
-	return &Throttle{broker: b, window: max(int64(maxBytes)/windowDivisor, 1), fetchBacklog: fetch}
+// NewPublishThrottle returns a throttle for a stream whose inbox holds up to maxBytes bytes. The fetch function gets
+// the backlog of the stream's leader, and may block for a few seconds.
+func NewPublishThrottle(b *core.Broker, maxBytes int, fetch func() (InboxBacklog, error)) *PublishThrottle {
+	return &PublishThrottle{broker: b, window: max(int64(maxBytes)/windowDivisor, 1), fetchBacklog: fetch}
 }
 
 // Add records that a message of the given size was sent to the stream, and reports whether its publisher has to wait.
-func (t *Throttle) Add(size int) (wait bool) {
+func (t *PublishThrottle) Add(size int) (wait bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.unconfirmedBytes += int64(size)
@@ -82,11 +82,13 @@ func (t *Throttle) Add(size int) (wait bool) {
 	return t.isWindowFullLocked()
 }
 
-func (t *Throttle) isPollDueLocked() bool    { return t.unconfirmedBytes > t.window/pollDivisor }
-func (t *Throttle) isWindowFullLocked() bool { return t.unconfirmedBytes >= t.window && !t.stalled }
+func (t *PublishThrottle) isPollDueLocked() bool { return t.unconfirmedBytes > t.window/pollDivisor }
+func (t *PublishThrottle) isWindowFullLocked() bool {
+	return t.unconfirmedBytes >= t.window && !t.stalled
+}
 
 // RetrySignal implements core.Throttle.
-func (t *Throttle) RetrySignal() <-chan struct{} {
+func (t *PublishThrottle) RetrySignal() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.isWindowFullLocked() {
@@ -100,7 +102,7 @@ func (t *Throttle) RetrySignal() <-chan struct{} {
 
 // pollBacklog polls the stream's backlog. Each time the stream has caught up, it lowers t.unconfirmedBytes and wakes
 // the waiting publishers. It runs on its own goroutine, and returns when few bytes are left unconfirmed.
-func (t *Throttle) pollBacklog() {
+func (t *PublishThrottle) pollBacklog() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for t.isPollDueLocked() {
@@ -119,8 +121,8 @@ func (t *Throttle) pollBacklog() {
 
 // awaitCatchUp waits until the stream has processed nearly all the bytes that it has received so far. It returns false
 // if the stream makes no progress, or has no leader, for stallTimeout.
-func (t *Throttle) awaitCatchUp() bool {
-	var goal *Backlog
+func (t *PublishThrottle) awaitCatchUp() bool {
+	var goal *InboxBacklog
 	for deadline := time.Now().Add(stallTimeout); time.Now().Before(deadline); <-time.After(backlogPollInterval) {
 		b, err := t.fetchBacklog()
 		if errors.Is(err, ErrNoBacklog) {

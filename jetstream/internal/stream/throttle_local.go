@@ -13,7 +13,7 @@ func (s *Stream) throttle(p *core.Publisher, size int) {
 	if b, _ := in.backlog(); b.IsShort() {
 		return
 	}
-	in.throttleOnce.Do(func() { in.throttle = NewThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog) })
+	in.throttleOnce.Do(func() { in.throttle = NewPublishThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog) })
 	if in.throttle.Add(size) {
 		p.Throttle(in.throttle)
 	}
@@ -21,7 +21,7 @@ func (s *Stream) throttle(p *core.Publisher, size int) {
 
 // InboxBacklog returns how far the stream is behind its publishers, or ErrNoBacklog if it has
 // stopped. Any goroutine may call it.
-func (s *Stream) InboxBacklog() (Backlog, error) {
+func (s *Stream) InboxBacklog() (InboxBacklog, error) {
 	b, open := s.inbox.backlog()
 	if !open {
 		return b, ErrNoBacklog

@@ -19,14 +19,14 @@ const (
 // fakeInbox simulates the inbox of a stream that processes a fixed number of bytes per second.
 type fakeInbox struct {
 	mu              sync.Mutex
-	backlog         Backlog
+	backlog         InboxBacklog
 	bytesPerSecond  int64
 	updatedAt       time.Time
 	peakQueuedBytes int64
 	err             error
 }
 
-func (in *fakeInbox) receive(size int64) (Backlog, error) {
+func (in *fakeInbox) receive(size int64) (InboxBacklog, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	b := &in.backlog
@@ -36,12 +36,12 @@ func (in *fakeInbox) receive(size int64) (Backlog, error) {
 	return *b, in.err
 }
 
-func (in *fakeInbox) newThrottle() *Throttle {
-	return NewThrottle(core.New(new(group.Group), nil), inboxLimit, func() (Backlog, error) { return in.receive(0) })
+func (in *fakeInbox) newThrottle() *PublishThrottle {
+	return NewPublishThrottle(core.New(new(group.Group), nil), inboxLimit, func() (InboxBacklog, error) { return in.receive(0) })
 }
 
 // publish sends size bytes as a connection does, and returns how long that takes.
-func (in *fakeInbox) publish(t *Throttle, size int) time.Duration {
+func (in *fakeInbox) publish(t *PublishThrottle, size int) time.Duration {
 	began := time.Now()
 	for range size / publishBytes {
 		_, _ = in.receive(publishBytes)

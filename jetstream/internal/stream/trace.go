@@ -54,10 +54,10 @@ func (t *storedTrace) addLifecycleHeaders(hdr []byte) []byte {
 // consumer, the consumer and deliveries arguments are zero.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
 	at := s.clock.Now() // the event keeps this time even if it is sent later
-	if s.hasLifecycle(m) && s.hasUncommitted() {
+	if s.hasLifecycleTracing(m) && s.hasUncommitted() {
 		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
 		kept.SetBody(m.Subject, m.Header, m.Payload)
-		s.effects = append(s.effects, effect{fn: func(err error) {
+		s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 			if err == nil {
 				s.reportLifecycle(what, at, &kept, consumer, deliveries)
 			}
@@ -68,9 +68,9 @@ func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, del
 }
 
 func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
-	if s.hasLifecycle(m) {
+	if s.hasLifecycleTracing(m) {
 		c := s.consumers[consumer]
-		s.lifecycle().Report(m, trace.Life{
+		s.lifecyclePublisher().Report(m, trace.Life{
 			Type: trace.LifeType(what), Time: time.Unix(0, at), Consumer: consumer, Deliveries: deliveries,
 			Acknowledged: c != nil && c.Config().AckPolicy != api.AckNone,
 		})
@@ -79,17 +79,17 @@ func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consume
 
 // reportRepublish reports that the committed message m was republished on subj. [J-91]
 func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
-	if s.hasLifecycle(m) {
-		s.lifecycle().Report(m, trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.Read()), To: string(subj)})
+	if s.hasLifecycleTracing(m) {
+		s.lifecyclePublisher().Report(m, trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.Read()), To: string(subj)})
 	}
 }
 
-// hasLifecycle reports whether the lifecycle of m is traced.
-func (s *Stream) hasLifecycle(m *store.Record) bool {
-	return s.Env.TraceLifecycle && s.lifecycle().MayHaveEvents(m.Header)
+// hasLifecycleTracing reports whether the lifecycle of m is traced.
+func (s *Stream) hasLifecycleTracing(m *store.Record) bool {
+	return s.Env.TraceLifecycle && s.lifecyclePublisher().MayBeLifecycleTraced(m.Header)
 }
 
-func (s *Stream) lifecycle() *events.LifecyclePublisher {
+func (s *Stream) lifecyclePublisher() *events.LifecyclePublisher {
 	return &events.LifecyclePublisher{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
 }
 
@@ -101,11 +101,11 @@ func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries ui
 		return
 	}
 	var m store.Record
-	if s.Messages.Load(seq, &m) != nil || !s.hasLifecycle(&m) {
+	if s.Messages.Load(seq, &m) != nil || !s.hasLifecycleTracing(&m) {
 		return
 	}
 	at := s.clock.Now()
-	s.effects = append(s.effects, effect{fn: func(err error) {
+	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 		if err == nil {
 			s.reportLifecycle(typ, at, &m, consumer, deliveries)
 		}

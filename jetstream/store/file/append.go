@@ -43,7 +43,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 		r := &recs[i]
 		size += int64(format.MessageOverhead + len(r.Subject) + len(r.Header) + len(r.Payload))
 	}
-	if err := s.prepareToStage(size); err != nil {
+	if err := s.ensureRoomForFrame(size); err != nil {
 		s.diskFull = s.diskFull || errors.Is(err, store.ErrFull)
 		return 0, err
 	}
@@ -230,7 +230,7 @@ func (s *Store) closeFrame(b []byte) {
 func (s *Store) Skip(next uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStage(batchReserveBytes); err != nil {
+	if err := s.ensureRoomForFrame(batchReserveBytes); err != nil {
 		return s.failBatch(err)
 	}
 	s.mu.Lock()
@@ -259,9 +259,9 @@ func (s *Store) setNextSeqLocked(next uint64) {
 	}
 }
 
-// prepareToStage makes sure that an active segment exists and has disk space for size more bytes. It may do I/O. If it
-// fails, the stream is unchanged. REQUIRES: wmu.
-func (s *Store) prepareToStage(size int64) error {
+// ensureRoomForFrame makes sure that an active segment exists and has disk space for size more bytes. It may do I/O. If
+// it fails, the stream is unchanged. REQUIRES: wmu.
+func (s *Store) ensureRoomForFrame(size int64) error {
 	if err := s.checkWritable(); err != nil {
 		return err
 	}

@@ -258,7 +258,7 @@ func (r *recoverer) attachSegments(table []*segment) error {
 		}
 		g := r.findCoveringSegment(t.id)
 		if g == nil && s.opt.Replicated && t.numLive > 0 {
-			r.createPlaceholder(t)
+			r.createPlaceholderSegment(t)
 			g = t
 		}
 		if g == nil {

@@ -61,7 +61,7 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 		if len(s.changedConsumers) == 0 && (applied == s.applied || s.active == nil) {
 			return nil
 		}
-		if err := s.prepareToStageNonMessage(); err != nil {
+		if err := s.ensureRoomForNonMessageFrame(); err != nil {
 			if errors.Is(err, store.ErrFull) {
 				return s.discardUnwrittenChanges(err)
 			}
@@ -179,12 +179,12 @@ func (s *Store) discardUnwrittenChanges(cause error) error {
 	defer s.mu.Unlock()
 	s.undoCount.Add(1)
 	before, limits := s.state, s.limits
-	s.recordUnsyncedPart()
+	s.recordUnsyncedRange()
 	s.retireAllFiles()
 	if err := s.reloadLocked(true); vfs.IsShortage(err) {
 		s.retireAllFiles()
 		s.state = before
-		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedPart has listed the ranges that still need a sync
+		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedRange has listed the ranges that still need a sync
 		s.brokenErr.Store(&err)
 		return wrapResourceShortage(cause)
 	} else if err != nil {

@@ -30,7 +30,7 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	if budget <= 0 {
 		budget = defaultMaintainBytes
 	}
-	s.releaseIfIdle()
+	s.releaseResourcesIfIdle()
 	if s.maintainCalls++; s.maintainCalls%repairRetryCalls == 0 {
 		s.mu.Lock()
 		s.lastRepairSegmentID = 0
@@ -239,7 +239,7 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 		return true, nil
 	}
 	if e.repair && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
-		c.appendFrame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see endAtDamage
+		c.appendFrame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see truncateLogAtDamage
 	}
 	s.mu.RLock()
 	snapshotAt := s.consumerSnapshotSeg
@@ -255,13 +255,13 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 				continue
 			}
 			if ok {
-				c.fetchMissing(e.seg, seq)
+				c.fetchMissingMessages(e.seg, seq)
 				ok = c.copyMessage(e.seg, frame, fr.Off)
 			}
 		case format.KindVoid:
 			var v format.Void
 			if v, ok = format.ParseVoid(frame.Body()); ok && v.Seq >= e.firstLiveSeq && !dead.isRemoved(v.Seq) {
-				c.fetchMissing(e.seg, v.Seq)
+				c.fetchMissingMessages(e.seg, v.Seq)
 				ok = c.copyVoid(e.seg, &v)
 			}
 		default:
@@ -271,7 +271,7 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 			return true, nil
 		}
 	}
-	c.fetchMissing(e.seg, math.MaxUint64)
+	c.fetchMissingMessages(e.seg, math.MaxUint64)
 	return false, nil
 }
 
@@ -417,7 +417,7 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	// later step fails.
 	err := s.opt.FS.SyncDir(s.opt.Dir)
 	s.dropPendingWrites(run)
-	c.inheritState(run)
+	c.inheritSegmentState(run)
 	c.finishRepairLocked()
 	s.segs = slices.Replace(s.segs, at, at+len(run), c.newSeg)
 	for i, e := range run {
@@ -435,9 +435,9 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	return err
 }
 
-// inheritState computes the new segment's totals, positions and removed sequences from the current state of the old
-// segments.
-func (c *compaction) inheritState(run []compactionInput) {
+// inheritSegmentState computes the new segment's totals, positions and removed sequences from the current state of the
+// old segments.
+func (c *compaction) inheritSegmentState(run []compactionInput) {
 	g := c.newSeg
 	for _, e := range run {
 		g.addTotals(e.seg)

@@ -51,7 +51,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	if c := s.consumers[name]; c != nil {
 		return c, nil
 	}
-	if err := s.prepareToStage(batchReserveBytes); err != nil {
+	if err := s.ensureRoomForFrame(batchReserveBytes); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -66,7 +66,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 func (s *Store) RemoveConsumer(name string) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStageNonMessage(); err != nil {
+	if err := s.ensureRoomForNonMessageFrame(); err != nil {
 		return s.failBatch(err)
 	}
 	s.mu.Lock()

@@ -12,12 +12,13 @@ import (
 // Raft log. Recovery therefore ends the store's log before the first part that fails verification, and the later
 // changes are applied again from the Raft log.
 
-// endAtDamage ends the log before the first damaged region of a segment, and reports whether there is such a region.
+// truncateLogAtDamage ends the log before the first damaged region of a segment, and reports whether there is such a
+// region.
 //
 // An empty KindLost frame also counts as damage here. It marks the place where a segment was repaired. A repair fetches
 // only messages from other replicas, so the other frames of the damaged region are gone. Only a checkpoint still
 // reflects their changes. The log therefore cannot be replayed past this point.
-func (r *recoverer) endAtDamage(g *segment, sc *format.ScanResult, name string) bool {
+func (r *recoverer) truncateLogAtDamage(g *segment, sc *format.ScanResult, name string) bool {
 	for _, f := range sc.Frames {
 		if f.Kind == format.KindLost && f.Size == format.FrameOverhead {
 			sc.Damage = slices.Insert(sc.Damage, 0, f.Span)
@@ -75,9 +76,9 @@ func (r *recoverer) quarantineFrom(i int) error {
 	return nil
 }
 
-// quarantineUnusedHeaderless quarantines the segment files of a replica that have no readable header and are not part
-// of the recovered log. The other replicas send their contents again, into new segments.
-func (s *Store) quarantineUnusedHeaderless() error {
+// quarantineUnusedHeaderlessSegments quarantines the segment files of a replica that have no readable header and are
+// not part of the recovered log. The other replicas send their contents again, into new segments.
+func (s *Store) quarantineUnusedHeaderlessSegments() error {
 	for _, id := range s.headerlessSegments {
 		if slices.ContainsFunc(s.segs, func(g *segment) bool { return g.id == id }) {
 			continue // a placeholder, which is repaired in place

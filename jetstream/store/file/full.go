@@ -27,9 +27,10 @@ func (s *Store) recordDiskFull(err error) error {
 	return err
 }
 
-// prepareToStageNonMessage makes sure that a change other than a new message, such as a removal, can be staged. REQUIRES: wmu.
-func (s *Store) prepareToStageNonMessage() error {
-	return s.recordDiskFull(s.prepareToStage(batchReserveBytes))
+// ensureRoomForNonMessageFrame makes sure that a change other than a new message, such as a removal, can be staged.
+// REQUIRES: wmu.
+func (s *Store) ensureRoomForNonMessageFrame() error {
+	return s.recordDiskFull(s.ensureRoomForFrame(batchReserveBytes))
 }
 
 // failBatch handles the failure to stage a change, and returns the error to report. The rest of the batch must not be

@@ -23,7 +23,7 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 		return
 	}
 	if f.subjectID != subjects.None {
-		s.recordLostNewestLocked(f.subjectID, seq)
+		s.recordLostLastOfSubjectLocked(f.subjectID, seq)
 	}
 	s.removeFromStateLocked(seq, &f)
 }
@@ -39,9 +39,9 @@ func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) mes
 	return f
 }
 
-// recordLostNewestLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject. A key-value
-// read then reports the loss instead of returning the key's previous value. [J-66]
-func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
+// recordLostLastOfSubjectLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject. A
+// key-value read then reports the loss instead of returning the key's previous value. [J-66]
+func (s *Store) recordLostLastOfSubjectLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
 	if s.subjects.Entry(id).Last != seq || seq < s.lostNewestBySubject[name] || len(s.lostNewestBySubject) >= store.LostListed {
 		return
@@ -52,9 +52,9 @@ func (s *Store) recordLostNewestLocked(id subjects.ID, seq uint64) {
 	s.lostNewestBySubject[name] = seq
 }
 
-// dismissLostLocked stops reporting the sequences from first to last as lost, and stages that change in the log. A loss
-// no longer matters once the lost messages, or newer ones, have been removed.
-func (s *Store) dismissLostLocked(first, last uint64) {
+// dismissLostRangeLocked stops reporting the sequences from first to last as lost, and stages that change in the log. A
+// loss no longer matters once the lost messages, or newer ones, have been removed.
+func (s *Store) dismissLostRangeLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))
 	}
@@ -62,11 +62,11 @@ func (s *Store) dismissLostLocked(first, last uint64) {
 		return
 	}
 	s.beginBatch()
-	s.forgetLostLocked(first, last)
+	s.forgetLostRangeLocked(first, last)
 }
 
-// forgetLostLocked drops the sequences from first to last from the in-memory record of lost messages.
-func (s *Store) forgetLostLocked(first, last uint64) {
+// forgetLostRangeLocked drops the sequences from first to last from the in-memory record of lost messages.
+func (s *Store) forgetLostRangeLocked(first, last uint64) {
 	s.lost.Remove(first, last)
 	maps.DeleteFunc(s.lostNewestBySubject, func(_ string, seq uint64) bool { return first <= seq && seq <= last })
 	if s.lost.Count == 0 {

@@ -43,9 +43,9 @@ func (s *Store) cursorFor(f *store.Filter) *filterCursor {
 	return c
 }
 
-// nextLocal is like Next, but reads only this server's files and never fetches a damaged message from another
+// loadNextLocal is like Next, but reads only this server's files and never fetches a damaged message from another
 // replica.
-func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
+func (s *Store) loadNextLocal(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	c := s.cursorFor(f)
 	for {
 		seq, at, err := s.locateNext(c, from, into)

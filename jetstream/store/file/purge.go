@@ -14,7 +14,7 @@ import (
 func (s *Store) Purge(p store.Purge) (uint64, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStageNonMessage(); err != nil {
+	if err := s.ensureRoomForNonMessageFrame(); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
@@ -30,13 +30,13 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	}
 	s.beginBatch()
 	if all {
-		s.dismissLostLocked(1, below-1)
+		s.dismissLostRangeLocked(1, below-1)
 		s.dropBelowLocked(below)
 	} else {
 		s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, 0), below, []byte(p.Filter)))
 		for name, seq := range s.lostNewestBySubject {
 			if seq < below && subject.Matches(name, p.Filter) {
-				s.dismissLostLocked(seq, seq)
+				s.dismissLostRangeLocked(seq, seq)
 			}
 		}
 		for id := range subjects.NewMatch([]string{p.Filter}).Resolve(&s.subjects) {

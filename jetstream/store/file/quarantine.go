@@ -50,7 +50,7 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 func (s *Store) writeLostRange(first, last uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStage(batchReserveBytes); err != nil {
+	if err := s.ensureRoomForFrame(batchReserveBytes); err != nil {
 		return err
 	}
 	s.mu.Lock()

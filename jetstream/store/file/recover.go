@@ -172,7 +172,7 @@ func (r *recoverer) run() error {
 		}
 	}
 	if s.opt.Replicated {
-		if err := s.quarantineUnusedHeaderless(); err != nil {
+		if err := s.quarantineUnusedHeaderlessSegments(); err != nil {
 			return err
 		}
 	}
@@ -379,7 +379,7 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 		r.findLogEnd(g, &sc, size, name)
 	}
 	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.syncLevel() != SyncAlways && !r.isSameBoot(g)
-	r.logShortened = endsAtGap && r.endAtDamage(g, &sc, name)
+	r.logShortened = endsAtGap && r.truncateLogAtDamage(g, &sc, name)
 	r.applyFrames(g, &sc, name)
 	r.syncReplayedSegment(g, f)
 	return nil
@@ -395,7 +395,7 @@ func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 		return
 	}
 	if f.Sync() != nil {
-		r.s.unsyncedParts = append(r.s.unsyncedParts, unsyncedPart{g.file.Name, g.codec, format.DataStart, g.end})
+		r.s.unsyncedParts = append(r.s.unsyncedParts, unsyncedSegmentRange{g.file.Name, g.codec, format.DataStart, g.end})
 	}
 }
 

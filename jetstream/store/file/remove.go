@@ -255,7 +255,7 @@ func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	}
 	if s.active != nil { // there is no active segment during recovery
 		s.beginBatch()
-		s.dismissLostLocked(1, s.firstLiveSeq)
+		s.dismissLostRangeLocked(1, s.firstLiveSeq)
 	}
 	f, err := s.removeLocked(s.firstLiveSeq, true)
 	if err != nil {
@@ -306,18 +306,18 @@ func (s *Store) trimSubjectLocked(id subjects.ID, maxMsgs uint64) {
 func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStageNonMessage(); err != nil {
+	if err := s.ensureRoomForNonMessageFrame(); err != nil {
 		return false, s.failBatch(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, _, err := s.findLocked(seq); errors.Is(err, store.ErrLost) {
-		s.dismissLostLocked(seq, seq)
+		s.dismissLostRangeLocked(seq, seq)
 		return true, nil
 	}
 	if seq == s.firstLiveSeq && s.limits.MaxAge > 0 {
 		// Any lost messages with lower sequences are at least as old as this message, so treat them as expired.
-		s.dismissLostLocked(1, seq)
+		s.dismissLostRangeLocked(1, seq)
 	}
 	// If secure is true, removeLocked does not log the removal, because the erase record written below does.
 	f, err := s.removeLocked(seq, secure)
@@ -363,7 +363,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 	if !lower || s.totals.Messages == 0 {
 		return nil
 	}
-	if err := s.prepareToStageNonMessage(); err != nil {
+	if err := s.ensureRoomForNonMessageFrame(); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -29,7 +29,7 @@ func (s *Store) Load(seq uint64, into *store.Record) error {
 // Next implements store.Stream.
 func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	for {
-		seq, err := s.nextLocal(f, from, into)
+		seq, err := s.loadNextLocal(f, from, into)
 		if err == nil || s.fetch == nil || !errors.Is(err, store.ErrLost) {
 			return seq, err
 		}
@@ -111,10 +111,10 @@ func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	return nil
 }
 
-// fetchMissing fills in the live messages that could not be copied from the damaged segment g. It fetches them from
-// other replicas and writes them to the new segment. It handles only sequences lower than the below argument. A message
-// that no replica supplies is recorded as lost.
-func (c *compaction) fetchMissing(g *segment, below uint64) {
+// fetchMissingMessages fills in the live messages that could not be copied from the damaged segment g. It fetches them
+// from other replicas and writes them to the new segment. It handles only sequences lower than the below argument. A
+// message that no replica supplies is recorded as lost.
+func (c *compaction) fetchMissingMessages(g *segment, below uint64) {
 	s := c.s
 	for len(c.remainingSeqs) > 0 && c.remainingSeqs[0] < below {
 		seq := c.remainingSeqs[0]
@@ -152,7 +152,7 @@ func (c *compaction) shouldAcceptRepair(g *segment) (bool, error) {
 // clearLostLocked takes the sequences in [first, last] off the list of lost messages. It is called when those messages
 // have been repaired or removed.
 func (s *Store) clearLostLocked(first, last uint64) {
-	s.forgetLostLocked(first, last)
+	s.forgetLostRangeLocked(first, last)
 	s.batch.lost.Remove(first, last)
 }
 
@@ -179,9 +179,9 @@ func (c *compaction) finishRepairLocked() {
 	}
 }
 
-// createPlaceholder creates an empty file in place of a segment that is missing or has a damaged header. The segment
-// can then be repaired: its index still lists the messages, and other replicas supply their contents.
-func (r *recoverer) createPlaceholder(g *segment) {
+// createPlaceholderSegment creates an empty file in place of a segment that is missing or has a damaged header. The
+// segment can then be repaired: its index still lists the messages, and other replicas supply their contents.
+func (r *recoverer) createPlaceholderSegment(g *segment) {
 	s := r.s
 	r.reportDamage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
 	g.file, g.damaged, g.header.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.streamID

@@ -228,7 +228,7 @@ func (r *recoverer) replayRemove(first, last uint64) bool {
 	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		_, _ = s.removeLocked(seq, true) // fails only if the message is already removed or lost
 	}
-	s.forgetLostLocked(first, last)
+	s.forgetLostRangeLocked(first, last)
 	return true
 }
 

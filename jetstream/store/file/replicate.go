@@ -40,7 +40,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 		if len(s.changedConsumers) == 0 {
 			return nil, nil
 		}
-		if err := s.prepareToStageNonMessage(); err != nil {
+		if err := s.ensureRoomForNonMessageFrame(); err != nil {
 			return nil, err
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.prepareToStageNonMessage(); err != nil {
+	if err := s.ensureRoomForNonMessageFrame(); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -225,7 +225,7 @@ func (s *Store) prepareForChanges(next uint64, size int64) error {
 			return err
 		}
 	}
-	return s.prepareToStage(size + batchReserveBytes)
+	return s.ensureRoomForFrame(size + batchReserveBytes)
 }
 
 // changeApplier applies the changes from a leader, using the code with which recovery replays the log.
@@ -282,7 +282,7 @@ func (s *Store) removeRangeLocked(first, last uint64) bool {
 			seq = live - 1
 		}
 	}
-	s.forgetLostLocked(first, min(last, s.nextSeq-1))
+	s.forgetLostRangeLocked(first, min(last, s.nextSeq-1))
 	return true
 }
 

@@ -15,9 +15,9 @@ import (
 // clean although they are not on disk: they can still be read, and a second sync would succeed without writing them.
 // The store therefore writes the data again before it retries the sync.
 
-// unsyncedPart is a part of a segment that may not be on stable storage. It must be written again before it is synced,
-// because a failed sync can make the kernel treat unwritten pages as clean.
-type unsyncedPart struct {
+// unsyncedSegmentRange is a part of a segment that may not be on stable storage. It must be written again before it is
+// synced, because a failed sync can make the kernel treat unwritten pages as clean.
+type unsyncedSegmentRange struct {
 	name     string // name of the segment's file
 	codec    format.Codec
 	from, to int64 // offsets of the start and end of the part
@@ -26,7 +26,7 @@ type unsyncedPart struct {
 // syncActiveSegment syncs the active segment. REQUIRES: wmu.
 func (s *Store) syncActiveSegment() error {
 	if s.syncFailed {
-		return s.rewriteUnsyncedPart(&unsyncedPart{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
+		return s.rewriteUnsyncedRange(&unsyncedSegmentRange{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
 	}
 	f, err := s.files.Acquire(s.active.file)
 	if err != nil {
@@ -39,7 +39,7 @@ func (s *Store) syncActiveSegment() error {
 // syncEarlierSegments rewrites and syncs the unsynced parts of segments that are no longer active. REQUIRES: wmu.
 func (s *Store) syncEarlierSegments() error {
 	for len(s.unsyncedParts) > 0 {
-		if err := s.rewriteUnsyncedPart(&s.unsyncedParts[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		if err := s.rewriteUnsyncedRange(&s.unsyncedParts[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
 		}
 		s.unsyncedParts = s.unsyncedParts[1:]
@@ -47,11 +47,11 @@ func (s *Store) syncEarlierSegments() error {
 	return nil
 }
 
-// recordUnsyncedPart records the unsynced part of the active segment, before another segment becomes active. REQUIRES:
+// recordUnsyncedRange records the unsynced part of the active segment, before another segment becomes active. REQUIRES:
 // wmu.
-func (s *Store) recordUnsyncedPart() {
+func (s *Store) recordUnsyncedRange() {
 	if s.active != nil && s.syncedEnd < s.writtenEnd {
-		s.unsyncedParts = append(s.unsyncedParts, unsyncedPart{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
+		s.unsyncedParts = append(s.unsyncedParts, unsyncedSegmentRange{s.active.file.Name, s.active.codec, s.syncedEnd, s.writtenEnd})
 	}
 	s.syncFailed = false
 }
@@ -59,7 +59,7 @@ func (s *Store) recordUnsyncedPart() {
 // dropPendingWrites drops the pending syncs and erasures of segments that a compaction has replaced. They are unnecessary,
 // because the new file is synced and does not contain the removed messages.
 func (s *Store) dropPendingWrites(run []compactionInput) {
-	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsyncedPart) bool {
+	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsyncedSegmentRange) bool {
 		return slices.ContainsFunc(run, func(c compactionInput) bool { return u.name == format.SegmentName(c.seg.id) })
 	})
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool {
@@ -67,8 +67,9 @@ func (s *Store) dropPendingWrites(run []compactionInput) {
 	})
 }
 
-// rewriteUnsyncedPart reads an unsynced part of a segment, verifies it, writes it back to the same offset and syncs the file.
-func (s *Store) rewriteUnsyncedPart(u *unsyncedPart) error {
+// rewriteUnsyncedRange reads an unsynced part of a segment, verifies it, writes it back to the same offset and syncs
+// the file.
+func (s *Store) rewriteUnsyncedRange(u *unsyncedSegmentRange) error {
 	f, err := s.opt.FS.Open(s.path(u.name))
 	if err != nil {
 		return err

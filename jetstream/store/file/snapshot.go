@@ -124,18 +124,18 @@ func (s *Store) ApplyRemoved(gone []byte) error {
 	if len(s.uncommitted) > 0 || s.batch.dirty {
 		return fmt.Errorf("remove what is gone: %w", store.ErrUncommitted)
 	}
-	if err := s.prepareToStageNonMessage(); err != nil {
+	if err := s.ensureRoomForNonMessageFrame(); err != nil {
 		return err
 	}
 	var err error
-	s.withLock(func() { err = s.applyRemovedLocked(gone) })
+	s.withLock(func() { err = s.applyRemovedRangesLocked(gone) })
 	if err != nil {
 		return errors.Join(err, s.rollback())
 	}
 	return s.commit(0, s.opt.Sync)
 }
 
-func (s *Store) applyRemovedLocked(gone []byte) error {
+func (s *Store) applyRemovedRangesLocked(gone []byte) error {
 	last := uint64(0)
 	for v := (store.Varints{Rest: gone}); len(v.Rest) > 0; {
 		first := last + v.Uint()
@@ -169,7 +169,7 @@ func (x *Snapshot) Messages(fromSeq uint64, maxBytes int) (changes []byte, next 
 	var r store.Record
 	frames, time := x.frames[:0], int64(0)
 	for next = fromSeq; next < x.state.Next && len(frames) < maxBytes; next = r.Seq + 1 {
-		seq, err := s.nextLocal(nil, next, &r)
+		seq, err := s.loadNextLocal(nil, next, &r)
 		if unsettled != nil && (err != nil || seq != next) {
 			return nil, 0, unsettled
 		}

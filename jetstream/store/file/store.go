@@ -46,7 +46,7 @@ type Store struct {
 	syncedEnd  int64 // offset up to which the active segment is on stable storage
 	syncFailed bool  // a sync has failed, so the unsynced part must be written again
 	// unsyncedParts are the parts of earlier segments that are not synced.
-	unsyncedParts []unsyncedPart
+	unsyncedParts []unsyncedSegmentRange
 	allocatedEnd  int64 // offset up to which the active segment is preallocated with zeros
 	batch         batch
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first

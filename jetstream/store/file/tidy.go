@@ -6,10 +6,10 @@ import "github.com/midge-nats/midge/jetstream/store"
 // count as idle.
 const idleBytes = 64 << 10
 
-// releaseIfIdle releases the resources of a stream that has been idle since the previous call: the in-memory tail of the log,
-// scratch buffers, cached index pages and open files. A server may have thousands of streams, of which only a few are
-// busy at a time.
-func (s *Store) releaseIfIdle() {
+// releaseResourcesIfIdle releases the resources of a stream that has been idle since the previous call: the in-memory
+// tail of the log, scratch buffers, cached index pages and open files. A server may have thousands of streams, of which
+// only a few are busy at a time.
+func (s *Store) releaseResourcesIfIdle() {
 	s.indexCache.ClearIfIdle()
 	s.firstTimeCache.mu.Lock()
 	s.firstTimeCache.rec = store.Record{}

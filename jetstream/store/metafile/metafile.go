@@ -63,7 +63,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		if err == nil || errors.Is(err, vfs.ErrNotExist) {
 			return false
 		}
-		made, err := isOwnFile(fs, dir, name+suffix)
+		made, err := isMidgeFile(fs, dir, name+suffix)
 		unknown = errors.Join(unknown, err)
 		return !made
 	}

@@ -44,7 +44,7 @@ func ClearOwnFiles(fs vfs.FS, dir string, keep ...string) error {
 		if slices.Contains(keep, strings.TrimSuffix(n, format.MetaSuffix)) {
 			continue
 		}
-		removed, err := removeOwnFile(fs, path.Join(dir, n))
+		removed, err := removeMidgeFile(fs, path.Join(dir, n))
 		if err != nil {
 			return fmt.Errorf("clear: %w", err)
 		}
@@ -65,10 +65,10 @@ func ClearOwnFiles(fs vfs.FS, dir string, keep ...string) error {
 	return nil
 }
 
-// isOwnFile reports whether a file was written by a file.Store or by Write. Segments and indexes are recognized
+// isMidgeFile reports whether a file was written by a file.Store or by Write. Segments and indexes are recognized
 // by their names, other files by their first bytes. An error means that the file could not be read.
-func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
-	made, err := isOwnFileStrict(fs, dir, name)
+func isMidgeFile(fs vfs.FS, dir, name string) (bool, error) {
+	made, err := isMidgeFileStrict(fs, dir, name)
 	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
 		return made, nil
 	}
@@ -79,9 +79,9 @@ func isOwnFile(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
-// isOwnFileStrict reports whether a file's name and first bytes show that midge wrote it. Unlike isOwnFile, it returns
-// every read error, even for a missing file or a denied permission.
-func isOwnFileStrict(fs vfs.FS, dir, name string) (bool, error) {
+// isMidgeFileStrict reports whether a file's name and first bytes show that midge wrote it. Unlike isMidgeFile, it
+// returns every read error, even for a missing file or a denied permission.
+func isMidgeFileStrict(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	if isSegmentOrIndexName(trimLostPrefix(base)) {
 		return true, nil
@@ -114,7 +114,7 @@ func IsUnfinished(fs vfs.FS, dir, name string) bool {
 		return false
 	}
 	// A file that cannot be read is treated as another program's, so that it is left alone.
-	made, _ := isOwnFile(fs, dir, name)
+	made, _ := isMidgeFile(fs, dir, name)
 	return made
 }
 
@@ -142,13 +142,13 @@ func isEmpty(fs vfs.FS, name string) (bool, error) {
 // RemoveOwnFile removes a file only if midge created it. Other files are left in place, because users and other programs
 // may keep their own files in a server's directory.
 func RemoveOwnFile(fs vfs.FS, name string) error {
-	_, err := removeOwnFile(fs, name)
+	_, err := removeMidgeFile(fs, name)
 	return err
 }
 
-// removeOwnFile is like RemoveOwnFile, but also reports whether the file was midge's.
-func removeOwnFile(fs vfs.FS, name string) (bool, error) {
-	made, err := isOwnFile(fs, path.Dir(name), path.Base(name))
+// removeMidgeFile is like RemoveOwnFile, but also reports whether the file was midge's.
+func removeMidgeFile(fs vfs.FS, name string) (bool, error) {
+	made, err := isMidgeFile(fs, path.Dir(name), path.Base(name))
 	if made {
 		err = fs.Remove(name)
 	}

@@ -13,14 +13,14 @@ import (
 // records.
 type Batch struct {
 	journal *Journal
-	writes  []write
+	writes  []stagedWrite
 	purges  []purgeRequest
 	sync    bool // whether the batch must be synced
 	sweep   bool // whether to physically remove the purged records from the files afterwards
 }
 
-// write is one record that a batch will append to the store.
-type write struct {
+// stagedWrite is one record that a batch will append to the store.
+type stagedWrite struct {
 	log string // the name of the log
 	// content is what will be written. It has its own slice of entries, because record.entries may be truncated before
 	// the batch is written. The truncated entries are written anyway, and a later record supersedes them.
@@ -43,7 +43,7 @@ type purgeRequest struct {
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.
 func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
-	w := write{log: l.name, record: r, content: recordContent{reset: l.resetPending, base: l.base, state: l.state}}
+	w := stagedWrite{log: l.name, record: r, content: recordContent{reset: l.resetPending, base: l.base, state: l.state}}
 	l.resetPending = false
 	if r != nil {
 		w.content.entries = r.entries
@@ -145,7 +145,7 @@ func (b *Batch) purgeBound(p *purgeRequest) uint64 {
 	}
 	nth := p.writeIndex
 	if p.firstKept != nil {
-		nth = slices.IndexFunc(b.writes, func(w write) bool { return w.record == p.firstKept })
+		nth = slices.IndexFunc(b.writes, func(w stagedWrite) bool { return w.record == p.firstKept })
 	}
 	if nth < len(b.writes) {
 		return b.writes[nth].seq

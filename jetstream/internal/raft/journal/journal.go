@@ -51,7 +51,7 @@ type Journal struct {
 	maxRecentBytes int
 
 	writeMu sync.Mutex // held while a batch is written, so that the store frees space only between batches
-	sweeper sweeper
+	sweeper erasureSweeper
 }
 
 // Open opens or creates a journal, and loads its records.
@@ -158,7 +158,7 @@ func (j *Journal) Remove(name string) {
 	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
 	j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: name, writeIndex: len(j.nextBatch.writes)})
-	j.stageSweep()
+	j.stageErasureSweep()
 }
 
 // Sync makes the next batch sync the entries that AppendUnsynced has left unsynced.

@@ -222,7 +222,7 @@ func (l *Log) Reset(base LogPosition, state []byte) error {
 	if l.Last().Index > 0 {
 		// The dropped entries may contain messages that a client has since erased. After the reset this log will never
 		// see the entries that record those erasures, so remove the dropped entries from the files now.
-		l.journal.stageSweep()
+		l.journal.stageErasureSweep()
 	}
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// sweeper physically removes purged records from the journal's files, so that an erased message can no longer be read
-// from them. [J-14]
-type sweeper struct {
+// erasureSweeper physically removes purged records from the journal's files, so that an erased message can no longer be
+// read from them. [J-14]
+type erasureSweeper struct {
 	requested atomic.Bool // a sweep is pending
 
 	mu               sync.Mutex // held during a sweep; guards the fields below
@@ -33,13 +33,13 @@ func (l *Log) ScheduleErasure(index uint64) bool {
 	if l.base.Index < index || len(l.records) > 0 && l.records[0].firstOnDisk <= index {
 		return false
 	}
-	l.journal.stageSweep()
+	l.journal.stageErasureSweep()
 	return true
 }
 
-// stageSweep requests a sweep, which removes purged records from the files. The sweep runs after the next batch is
-// durable, so it covers every purge requested so far.
-func (j *Journal) stageSweep() { j.nextBatch.sweep, j.nextBatch.sync = true, true }
+// stageErasureSweep requests a sweep, which removes purged records from the files. The sweep runs after the next batch
+// is durable, so it covers every purge requested so far.
+func (j *Journal) stageErasureSweep() { j.nextBatch.sweep, j.nextBatch.sync = true, true }
 
 // sweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
 func (j *Journal) sweepIfDue() error {
