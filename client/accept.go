@@ -80,7 +80,7 @@ func (c *Conn) startTransport(nc net.Conn) error {
 				return err
 			}
 			c.conn.SetTLSFirst()
-			tc, err := c.handshake(first, s)
+			tc, err := c.handshakeTLS(first, s)
 			if err != nil {
 				return err
 			}
@@ -112,7 +112,7 @@ func (c *Conn) startTransport(nc net.Conn) error {
 		}
 		nc = peeked
 	}
-	_, err := c.handshake(nc, s)
+	_, err := c.handshakeTLS(nc, s)
 	return err
 }
 
@@ -136,9 +136,9 @@ func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error)
 	return nil, nil
 }
 
-// handshake runs the server side of the TLS handshake on nc, within the configured TLS timeout. On success, c reads and
-// writes through the returned TLS connection.
-func (c *Conn) handshake(nc net.Conn, s *Settings) (net.Conn, error) {
+// handshakeTLS runs the server side of the TLS handshake on nc, within the configured TLS timeout. On success, c reads
+// and writes through the returned TLS connection.
+func (c *Conn) handshakeTLS(nc net.Conn, s *Settings) (net.Conn, error) {
 	tc := tls.Server(nc, s.TLS)
 	if err := netx.Handshake(tc, s.TLSTimeout); err != nil {
 		return nil, handshakeError{err}

@@ -10,13 +10,13 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// burst is a run of messages to one subject within one read from a client or another server. Permissions and
+// publishBurst is a run of messages to one subject within one read from a client or another server. Permissions and
 // receivers are looked up once for the whole burst. The messages after the first are buffered and then delivered to
 // one receiver at a time. That takes one lock per receiver instead of one per message, and keeps the receiver's
 // outbound block in the CPU cache.
 //
 // The burst is delivered before the next operation is handled, so the order of messages is preserved.
-type burst struct {
+type publishBurst struct {
 	prefix      []byte // control line prefix that all messages share, in the read buffer; nil if no burst is active
 	subject     []byte // points into the read buffer
 	origin      []byte // leafnode cluster that the messages come from
@@ -124,9 +124,9 @@ func (p *Publisher) endBurst() {
 			p.countBurstIfStreamMissed()
 		}
 		if watches := b.account.acc.watches.Load(); watches != nil {
-			p.skipBurst(watches.list)
+			p.countBurstAsSkipped(watches.list)
 		}
 		p.truncateLinkTargets(0)
 	}
-	*b = burst{}
+	*b = publishBurst{}
 }

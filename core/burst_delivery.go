@@ -83,7 +83,7 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 // fitsPayloadLimit reports whether each buffered message is certain to be within the max_payload of the link c. The
 // check is conservative: it may count a few protocol bytes as payload, and so return false for a message just below the
 // limit. The caller then delivers the messages one by one, which checks their exact sizes.
-func (b *burst) fitsPayloadLimit(c *Conn) bool {
+func (b *publishBurst) fitsPayloadLimit(c *Conn) bool {
 	if c.acceptsPayload(b.msgBytes) {
 		return true
 	}

@@ -95,7 +95,7 @@ func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool
 		return false
 	}
 	refused := p.tryDeliverToClient(sub, m)
-	if refused != "" && !p.isLeftToSession(sub, m, refused) {
+	if refused != "" && !p.isDeferredToMQTTSession(sub, m, refused) {
 		p.countRefusedDelivery(m, refused, sub.conn)
 		// The sender of a reply that an injected fault discards must not notice the loss.
 		return refused == trace.NotDeliveredInjectedFault

@@ -60,7 +60,7 @@ func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d 
 	}
 	e, announced, ok := h.NewExport(link, x.Adhoc())
 	// Inside a domain that hides itself, the header is an outsider's; only h.Parent comes from a server of the domain.
-	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer() && (h.Parent != "" || !d.hides())) {
+	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer() && (h.Parent != "" || !d.isOpaque())) {
 		return nil
 	}
 	return &e

@@ -37,7 +37,7 @@ func (p *Publisher) flush() {
 func (p *Publisher) flushOneOfMany(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.parallelFlush = newSharedWork(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
 	}
 	p.parallelFlush.Do(c)
 }

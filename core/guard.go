@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// A panic is a bug in midge, but one request must not crash the server for everybody, so Guard recovers from it. Code
-// under Guard must therefore release its locks with defer. A critical section that only reads or sets fields is exempt.
+// A panic is a bug in midge, but one request must not crash the server for everybody, so RunWithRecovery recovers from
+// it. Code under RunWithRecovery must therefore release its locks with defer. A critical section that only reads or
+// sets fields is exempt.
 
 // ErrInternal is the error that a requester gets after a panic. The details are in the log only.
 var ErrInternal = errors.New("internal error, see the server's log")
@@ -23,9 +24,9 @@ func (b *Broker) LogPanic(what, subject string, value any) {
 	b.log.Errorf("%s%s %.256q: %.1024q\n%s", PanicPrefix, what, subject, fmt.Sprint(value), debug.Stack())
 }
 
-// Guard calls f, which may publish on p. If f panics, Guard logs the panic with LogPanic, discards the messages that f
-// was publishing, and returns ErrInternal.
-func (p *Publisher) Guard(what, subject string, f func()) (err error) {
+// RunWithRecovery calls f, which may publish on p. If f panics, RunWithRecovery logs the panic with LogPanic, discards
+// the messages that f was publishing, and returns ErrInternal.
+func (p *Publisher) RunWithRecovery(what, subject string, f func()) (err error) {
 	defer p.recoverToCheckpoint(p.checkpoint(), what, subject, &err)
 	f()
 	return nil
@@ -42,7 +43,7 @@ func withPanicRecovery(h MsgHandler, opts []HandlerOption) MsgHandler {
 		var err error
 		defer p.recoverToCheckpoint(p.checkpoint(), "the handler of", s.subject, &err)
 		if w := m.watchState(); w != nil {
-			return p.handleWatched(h, s, m, w)
+			return p.deliverWatchedToHandler(h, s, m, w)
 		}
 		return h(p, s, m)
 	}

@@ -44,10 +44,10 @@ func (t *linkTarget) encodeIntent(m *Msg) {
 // result reports whether a name is about tracing, in which case Conn.ContinueWatch must see the message.
 func (p *Publisher) SetQueues(m *Msg, names [][]byte) (hasTraceMark bool) {
 	m.Queues, m.QueuesOnly = names, true
-	return len(names) > 0 && p.readMarks(m)
+	return len(names) > 0 && p.decodeQueueListMarks(m)
 }
 
-func (p *Publisher) readMarks(m *Msg) (hasTraceMark bool) {
+func (p *Publisher) decodeQueueListMarks(m *Msg) (hasTraceMark bool) {
 	for _, name := range m.Queues {
 		if name[0] != '$' {
 			continue

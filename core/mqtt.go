@@ -68,9 +68,9 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 	return refusal
 }
 
-// isLeftToSession reports whether a refused delivery is not a loss yet, because the subscriber's session has a stored copy.
-// If that copy is refused too, the session counts the drop.
-func (p *Publisher) isLeftToSession(sub *Subscription, m *Msg, refusal string) bool {
+// isDeferredToMQTTSession reports whether a refused delivery is not a loss yet, because the subscriber's session has a
+// stored copy. If that copy is refused too, the session counts the drop.
+func (p *Publisher) isDeferredToMQTTSession(sub *Subscription, m *Msg, refusal string) bool {
 	peer := sub.conn.mqtt
 	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.GetsStoredCopy(p, sub, m)
 }

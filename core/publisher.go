@@ -28,13 +28,13 @@ type Publisher struct {
 	accounts       map[*Account]*accountState
 	active         []*accountState // states of the accounts that were used in this batch
 
-	toFlush                []*Conn            // connections with queued output that this publisher will flush
-	parallelFlush          *sharedWork[*Conn] // flushes several connections in parallel; nil until first needed
-	traces                 []*trace.Recorder  // completed traces, to be published at the end of the batch
-	stallTime              time.Duration      // total time that the publisher was stalled in this batch
-	msgsWrittenAtLastPause int64              // messages written to a slow receiver when the publisher last paused for it
-	permissionCache        access.Cache       // caches checks of the connection's publish permissions
-	unwatched              []byte             // a subject of this batch that matched no watch; see Conn.MatchWatches
+	toFlush                []*Conn               // connections with queued output that this publisher will flush
+	parallelFlush          *parallelBatch[*Conn] // flushes several connections in parallel; nil until first needed
+	traces                 []*trace.Recorder     // completed traces, to be published at the end of the batch
+	stallTime              time.Duration         // total time that the publisher was stalled in this batch
+	msgsWrittenAtLastPause int64                 // messages written to a slow receiver when the publisher last paused for it
+	permissionCache        access.Cache          // caches checks of the connection's publish permissions
+	unwatched              []byte                // a subject of this batch that matched no watch; see Conn.MatchWatches
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
@@ -47,7 +47,7 @@ type publishState struct {
 	servedQueues   []string           // queue groups that already have the messages now being published
 	refusal        queueMemberRefusal // why a member of the current queue group last refused the message
 	exhaustedSubs  []*Subscription    // subscriptions that reached their auto-unsubscribe maximum
-	burst          burst              // consecutive messages to one subject, to be delivered together
+	burst          publishBurst       // consecutive messages to one subject, to be delivered together
 	random         rand.PCG           // chooses queue group members and the requests whose latency is measured
 	batchTime      time.Time          // cached result of Publisher.now; zero until its first call in a batch
 	requestInfo    requestInfoCache

@@ -71,18 +71,18 @@ func (b *Broker) SetSandbox(s Sandbox) {
 // Sandbox returns the broker's sandbox, or nil for an ordinary server.
 func (b *Broker) Sandbox() Sandbox { return b.sandbox }
 
-// startRecord adds m to the sandbox's record, if c is a client and m is not trace-only.
-func (c *Conn) startRecord(m *Msg) {
+// startSandboxRecord adds m to the sandbox's record, if c is a client and m is not trace-only.
+func (c *Conn) startSandboxRecord(m *Msg) {
 	if !c.Kind().IsClient() || m.hasTraceOnlyHeader() {
 		return
 	}
 	if id := c.broker.sandbox.RecordMsg(c, m); id != 0 {
-		c.recordWatched(m, &watchedMsg{record: recordedMsg{id: id, mayGetFault: c.mqtt == nil}})
+		c.attachWatchRecorder(m, &watchedMsg{record: recordedMsg{id: id, mayGetFault: c.mqtt == nil}})
 	}
 }
 
-// continueRecord follows m on this server, if another server of the sandbox has marked m as recorded.
-func (c *Conn) continueRecord(m *Msg) {
+// continueSandboxRecord follows m on this server, if another server of the sandbox has marked m as recorded.
+func (c *Conn) continueSandboxRecord(m *Msg) {
 	for _, name := range m.Queues {
 		text, found := cutPrefix(name, recordMarkPrefix)
 		if !found {
@@ -90,16 +90,16 @@ func (c *Conn) continueRecord(m *Msg) {
 		}
 		if id, err := strconv.ParseUint(string(text), markBase, 64); err == nil {
 			if m.Trace == nil {
-				c.recordWatched(m, new(watchedMsg))
+				c.attachWatchRecorder(m, new(watchedMsg))
 			}
 			m.watchState().record.id = id
 		}
 	}
 }
 
-// markRecorded marks m as recorded on the link t, and reports whether the sandbox now expects a report from the other
+// addSandboxMark marks m as recorded on the link t, and reports whether the sandbox now expects a report from the other
 // server.
-func (p *Publisher) markRecorded(t *linkTarget, m *Msg, id uint64) bool {
+func (p *Publisher) addSandboxMark(t *linkTarget, m *Msg, id uint64) bool {
 	peer := t.conn.tracePeer.Load()
 	if peer == nil || !p.broker.sandbox.ExpectReport(id, peer.ServerID) {
 		return false
@@ -111,14 +111,14 @@ func (p *Publisher) markRecorded(t *linkTarget, m *Msg, id uint64) bool {
 	return true
 }
 
-// sendRecorded sends a recorded message over a link. It returns "", or a trace.NotDelivered reason.
-func (p *Publisher) sendRecorded(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
-	marked := p.markRecorded(t, m, s.record.id)
+// forwardSandboxMsg sends a recorded message over a link. It returns "", or a trace.NotDelivered reason.
+func (p *Publisher) forwardSandboxMsg(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
+	marked := p.addSandboxMark(t, m, s.record.id)
 	switch {
 	case !s.isOnlyRecorded():
-		failed = p.sendWatched(t, m, s)
+		failed = p.forwardWatchedMsg(t, m, s)
 	case m.Trace.Requested():
-		failed = p.sendRequested(t, m)
+		failed = p.forwardWithRequestedTrace(t, m)
 	default:
 		failed = p.sendToTarget(t, m)
 	}
@@ -132,4 +132,4 @@ func (p *Publisher) sendRecorded(t *linkTarget, m *Msg, s *watchedMsg) (failed s
 }
 
 // isOnlyRecorded reports whether the message is followed for the sandbox's record alone, and by no watch.
-func (s *watchedMsg) isOnlyRecorded() bool { return s.isEntry() && len(s.watches) == 0 }
+func (s *watchedMsg) isOnlyRecorded() bool { return s.isEntryServer() && len(s.watches) == 0 }

@@ -140,7 +140,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	case im.traceRequest(n, m):
 		delivered = im.sendRequest(p, n, m)
 	}
-	p.popImport(n)
+	p.popImportedMsg(n)
 	return delivered
 }
 
@@ -192,9 +192,9 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	return delivered
 }
 
-// popImport removes n, the copy of a message that an import made, from the top of p.frames. It clears n.Trace first,
-// because the trace belongs to the original message.
-func (p *Publisher) popImport(n *Msg) {
+// popImportedMsg removes n, the copy of a message that an import made, from the top of p.frames. It clears n.Trace
+// first, because the trace belongs to the original message.
+func (p *Publisher) popImportedMsg(n *Msg) {
 	n.Trace, n.importedBy, n.crossedAccount = nil, nil, false
 	p.Pop()
 }

@@ -97,7 +97,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		}
 		delivered = forward && copyResponse(n, m) && p.Publish(n)
 	}
-	p.popImport(n)
+	p.popImportedMsg(n)
 	switch {
 	case im == nil || m.Trace != nil && m.Trace.Only():
 	case extras != nil && extras.measurement != nil:

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// helperStartDelay sets how long a goroutine works on a sharedWork before it allows more helper goroutines, because
+// helperStartDelay sets how long a goroutine works on a parallelBatch before it allows more helper goroutines, because
 // doing a little work costs less than waking a helper. The actual delay is helperStartDelay/(processors-1). It is
 // shorter with many processors, because one of them is then likely to be idle. With only two, the second processor is
 // usually busy running the receivers of the messages.
 const helperStartDelay = time.Millisecond
 
-// maxQueuedPerHelper is the maximum number of items that a sharedWork queues for each helper goroutine. Items that no
-// helper gets to, because all processors are busy, are processed by the caller of Finish.
+// maxQueuedPerHelper is the maximum number of items that a parallelBatch queues for each helper goroutine. Items that
+// no helper gets to, because all processors are busy, are processed by the caller of Finish.
 const maxQueuedPerHelper = 4
 
-// sharedWork is a batch of items that may be processed in any order. One goroutine, the owner, processes them,
+// parallelBatch is a batch of items that may be processed in any order. One goroutine, the owner, processes them,
 // and helper goroutines join in if the batch takes long. Only the owner calls Do and Finish.
-type sharedWork[T any] struct {
+type parallelBatch[T any] struct {
 	do         func(T)         // processes one item
 	start      func(fn func()) // runs fn on a new helper goroutine
 	helperFunc func()          // runHelper as a bound method, so that starting a helper allocates no closure
@@ -34,16 +34,16 @@ type sharedWork[T any] struct {
 	helperCount int // number of running helpers
 }
 
-// newSharedWork returns a sharedWork that processes each item with the function do, and starts helper goroutines with
-// the function start. It uses at most processors-1 helpers.
-func newSharedWork[T any](processors int, start func(fn func()), do func(T)) *sharedWork[T] {
-	w := &sharedWork[T]{do: do, start: start, processors: processors}
+// newParallelBatch returns a parallelBatch that processes each item with the function do, and starts helper goroutines
+// with the function start. It uses at most processors-1 helpers.
+func newParallelBatch[T any](processors int, start func(fn func()), do func(T)) *parallelBatch[T] {
+	w := &parallelBatch[T]{do: do, start: start, processors: processors}
 	w.helperFunc = w.runHelper
 	return w
 }
 
 // Do processes an item, or queues it for a helper.
-func (w *sharedWork[T]) Do(item T) {
+func (w *parallelBatch[T]) Do(item T) {
 	switch others := w.processors - 1; {
 	case w.limitRaisedAt.IsZero():
 		w.limitRaisedAt = time.Now()
@@ -57,7 +57,7 @@ func (w *sharedWork[T]) Do(item T) {
 }
 
 // tryEnqueue queues an item for the helpers, and reports whether their queue had space for it.
-func (w *sharedWork[T]) tryEnqueue(item T) bool {
+func (w *parallelBatch[T]) tryEnqueue(item T) bool {
 	w.mu.Lock()
 	if len(w.queued) >= w.maxHelpers*maxQueuedPerHelper {
 		w.mu.Unlock()
@@ -76,14 +76,14 @@ func (w *sharedWork[T]) tryEnqueue(item T) bool {
 }
 
 // runHelper processes queued items until there are none.
-func (w *sharedWork[T]) runHelper() {
+func (w *parallelBatch[T]) runHelper() {
 	for item, ok := w.popItem(1); ok; item, ok = w.popItem(1) {
 		w.do(item)
 	}
 }
 
 // Finish processes the items that no helper has taken. The next batch begins without helpers.
-func (w *sharedWork[T]) Finish() {
+func (w *parallelBatch[T]) Finish() {
 	if w.maxHelpers > 0 {
 		for item, ok := w.popItem(0); ok; item, ok = w.popItem(0) {
 			w.do(item)
@@ -95,7 +95,7 @@ func (w *sharedWork[T]) Finish() {
 // popItem removes and returns a queued item. If the queue is empty, it returns false and lowers the count of running
 // helpers by the leaving argument. A helper goroutine passes 1, because it exits when the queue is empty; Finish passes
 // 0.
-func (w *sharedWork[T]) popItem(leaving int) (item T, ok bool) {
+func (w *parallelBatch[T]) popItem(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := len(w.queued) - 1

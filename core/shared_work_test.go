@@ -28,7 +28,7 @@ func TestLongBatchesAreShared(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var helpers sync.WaitGroup
 				done := make([]int, c.items)
-				w := newSharedWork(c.processors, helpers.Go, func(item int) {
+				w := newParallelBatch(c.processors, helpers.Go, func(item int) {
 					<-time.After(c.each)
 					done[item]++
 				})

@@ -74,16 +74,16 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 // attachTrace sets m.Trace for a message that may be traced, unless the trace would go nowhere. If the message is
 // watched, the new Recorder takes over m's reference to the watch's.
 func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
-	d := c.enterDomain(m.Account, &h, m.Queues)
+	d := c.enterTraceDomain(m.Account, &h, m.Queues)
 	export := c.decideSpanExport(m.Account, m.Reply, &h, d)
 	// A domain that hides its inside passes the header on unchanged, and does not trust it. [D-9]
-	if export == nil && !d.hides() {
+	if export == nil && !d.isOpaque() {
 		c.removeParentHeader(m)
 	}
 	if export == nil && h.Dest == "" {
 		return
 	}
-	if d.hides() && h.External && h.Dest != "" && !c.isInsideDomain() {
+	if d.isOpaque() && h.External && h.Dest != "" && !c.isInTraceDomain() {
 		c.addWatch(m, c.broker.hiddenTraceWatch)
 	}
 	r := c.newRecorder(h, m.Account, m.Subject, size)

@@ -22,41 +22,41 @@ const (
 // domainTrace is the state of a trace that passes through a tracing domain. It exists only if the server or the
 // account has configured a domain, a view or insiders.
 type domainTrace struct {
-	reporter
+	traceReporter
 	view       trace.View
 	fromClient bool // the message entered the domain from a client
 	innerHops  int  // number of hop ids issued for servers inside the domain
 }
 
-// hides reports whether the trace must not show the domain's inside. d may be nil.
-func (d *domainTrace) hides() bool { return d != nil && d.view != trace.ViewFull }
+// isOpaque reports whether the trace must not show the domain's inside. d may be nil.
+func (d *domainTrace) isOpaque() bool { return d != nil && d.view != trace.ViewFull }
 
-// enterDomain returns the domainTrace for a traced message that was received on c, or nil if none is needed. The
+// enterTraceDomain returns the domainTrace for a traced message that was received on c, or nil if none is needed. The
 // entry server chooses the view. The domain's other servers read the view from the mark in queues (see
 // trace_mark.go). They also update h from the mark, because a hidden trace keeps the headers with which it entered
 // the domain. [D-1] [D-2] [D-4]
-func (c *Conn) enterDomain(acc *Account, h *trace.Headers, queues [][]byte) *domainTrace {
-	inside := c.isInsideDomain()
+func (c *Conn) enterTraceDomain(acc *Account, h *trace.Headers, queues [][]byte) *domainTrace {
+	inside := c.isInTraceDomain()
 	if k, ok := findTraceMark(queues, domainMarkPrefix); ok && inside {
-		d := &domainTrace{reporter: reporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}, view: k.view, fromClient: k.fromClient}
-		if d.hides() && k.inbox == "" {
-			d.view = trace.ViewNone // with an empty inbox, isEntry would wrongly report true
+		d := &domainTrace{traceReporter: traceReporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}, view: k.view, fromClient: k.fromClient}
+		if d.isOpaque() && k.inbox == "" {
+			d.view = trace.ViewNone // with an empty inbox, isEntryServer would wrongly report true
 		}
-		if h.Parent = k.parent; d.hides() && k.fromClient {
+		if h.Parent = k.parent; d.isOpaque() && k.fromClient {
 			h.Hop = ""
 		}
 		return d
 	}
-	if !acc.hasViews() {
+	if !acc.hasTraceViews() {
 		return nil
 	}
 	d := &domainTrace{view: acc.OutsiderView(), fromClient: c.Kind().IsClient()}
 	switch {
-	case inside && d.hides():
+	case inside && d.isOpaque():
 		// The message comes from inside the domain, but has no mark. An opaque trace that started here would reveal the
 		// name of this inner server.
 		d.view = trace.ViewNone
-	case h.FullView && c.isInsider():
+	case h.FullView && c.isTraceInsider():
 		d.view = trace.ViewFull
 	}
 	return d
@@ -65,7 +65,7 @@ func (c *Conn) enterDomain(acc *Account, h *trace.Headers, queues [][]byte) *dom
 // removeViewHeader removes trace.ViewHeader from m, in any spelling that a client library might accept. Otherwise a
 // service that is an insider and copies a request's headers would ask for a full trace on an outsider's behalf. [D-2]
 func (m *Msg) removeViewHeader() {
-	if m.Account != nil && m.Account.hasViews() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
+	if m.Account != nil && m.Account.hasTraceViews() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
 		normalized := protocol.AppendWithIdentity(nil, m.Header(), trace.ViewHeader, "")
 		m.ReplaceHeader(protocol.AppendWithoutHeader(nil, normalized, trace.ViewHeader))
 	}
@@ -77,12 +77,12 @@ func (m *Msg) mayTraceInto(acc *Account, allowTrace bool) bool {
 	return allowTrace && acc.OutsiderView() <= max(m.Trace.View(), m.Account.OutsiderView())
 }
 
-// sendInDomain sends a traced message from a server of a tracing domain over a link. It returns "", or a
+// forwardWithDomainTrace sends a traced message from a server of a tracing domain over a link. It returns "", or a
 // trace.NotDelivered reason.
-func (p *Publisher) sendInDomain(t *linkTarget, m *Msg, d *domainTrace) string {
-	inside := t.conn.isInsideDomain()
-	if inside && d.hides() {
-		return p.sendHidden(t, m, d)
+func (p *Publisher) forwardWithDomainTrace(t *linkTarget, m *Msg, d *domainTrace) string {
+	inside := t.conn.isInTraceDomain()
+	if inside && d.isOpaque() {
+		return p.forwardWithOpaqueTrace(t, m, d)
 	}
 	if inside {
 		// If there is no space for the mark, the receiver chooses a view that is at least as strict.
@@ -95,8 +95,8 @@ func (p *Publisher) sendInDomain(t *linkTarget, m *Msg, d *domainTrace) string {
 	return failed
 }
 
-// sendHidden sends a traced message to another server of the domain without changing its headers. [D-9]
-func (p *Publisher) sendHidden(t *linkTarget, m *Msg, d *domainTrace) string {
+// forwardWithOpaqueTrace sends a traced message to another server of the domain without changing its headers. [D-9]
+func (p *Publisher) forwardWithOpaqueTrace(t *linkTarget, m *Msg, d *domainTrace) string {
 	r := m.Trace
 	d.innerHops++
 	k := traceMark{view: d.view, fromClient: d.fromClient, hop: strings.TrimPrefix(d.Hop+"."+strconv.Itoa(d.innerHops), ".")}
@@ -119,12 +119,12 @@ func (p *Publisher) sendHidden(t *linkTarget, m *Msg, d *domainTrace) string {
 	return e.Error
 }
 
-// finishOpaque reports the completed trace r to the entry server. The entry server publishes the domain's trace message
-// when it has all reports. [D-5]
-func (p *Publisher) finishOpaque(server *trace.Server, r *trace.Recorder, d *domainTrace) {
+// finishOpaqueTrace reports the completed trace r to the entry server. The entry server publishes the domain's trace
+// message when it has all reports. [D-5]
+func (p *Publisher) finishOpaqueTrace(server *trace.Server, r *trace.Recorder, d *domainTrace) {
 	summary := r.Summarize()
 	d.Receivers, d.FirstDelivery = summary.Receivers, summary.FirstDelivery
-	if !d.isEntry() {
+	if !d.isEntryServer() {
 		d.sendReport(p)
 		return
 	}

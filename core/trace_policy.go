@@ -31,8 +31,8 @@ func (a *Account) OutsiderView() trace.View {
 	return max(a.broker.tracePolicy.Load().View, trace.View(a.traceView.Load()))
 }
 
-// hasViews reports whether the server or the account has configured a tracing domain, a view or insiders.
-func (a *Account) hasViews() bool {
+// hasTraceViews reports whether the server or the account has configured a tracing domain, a view or insiders.
+func (a *Account) hasTraceViews() bool {
 	p := a.broker.tracePolicy.Load()
 	return p.Domain != "" || len(p.Insiders) > 0 || a.OutsiderView() != trace.ViewFull
 }
@@ -43,16 +43,16 @@ func (a *Account) HasViewHeader(hdr []byte) bool {
 	return len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
 }
 
-// isInsider reports whether c is a client that may ask for full traces. In operator mode only public keys count, because
-// an account chooses the names in its JWTs itself. [D-2] [D-3]
-func (c *Conn) isInsider() bool {
+// isTraceInsider reports whether c is a client that may ask for full traces. In operator mode only public keys count,
+// because an account chooses the names in its JWTs itself. [D-2] [D-3]
+func (c *Conn) isTraceInsider() bool {
 	g, insiders := c.Grant(), c.broker.tracePolicy.Load().Insiders
 	return c.Kind().IsClient() && g != nil && (slices.Contains(insiders, g.Account.name) || g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
 }
 
 // WidestTraceView returns the view that the client c gets if it asks for the full one. [D-2]
 func (c *Conn) WidestTraceView() trace.View {
-	if c.isInsider() {
+	if c.isTraceInsider() {
 		return trace.ViewFull
 	}
 	return c.Account().OutsiderView()
@@ -68,9 +68,9 @@ type TracePeer struct {
 // SetTracePeer records the announcement of the other server. It may be called at any time, from any goroutine.
 func (c *Conn) SetTracePeer(p TracePeer) { c.tracePeer.Store(&p) }
 
-// isInsideDomain reports whether c leads to another server of this server's tracing domain. Servers of one cluster
+// isInTraceDomain reports whether c leads to another server of this server's tracing domain. Servers of one cluster
 // that have no domain name count as one domain, so an account's view works without a configured domain. [D-1] [D-13]
-func (c *Conn) isInsideDomain() bool {
+func (c *Conn) isInTraceDomain() bool {
 	peer := c.tracePeer.Load()
 	if peer == nil || !peer.Watches || peer.Domain != c.broker.tracePolicy.Load().Domain {
 		return false

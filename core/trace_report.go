@@ -18,20 +18,20 @@ import (
 // reportPrefix, followed by Broker.reportInbox, is the subject on which a server receives reports.
 const reportPrefix = "$SYS.TRACE.REPORT."
 
-// reporter holds this server's report about one message, and the address of the entry server that collects the
+// traceReporter holds this server's report about one message, and the address of the entry server that collects the
 // reports.
-type reporter struct {
+type traceReporter struct {
 	tracereport.Report
 	inbox string     // the entry server's reportInbox; empty on the entry server itself
 	set   *reportSet // on the entry server, once the message is forwarded
 }
 
-func (r *reporter) isEntry() bool { return r.inbox == "" }
+func (r *traceReporter) isEntryServer() bool { return r.inbox == "" }
 
 // reportAddress returns the inbox to which the next servers on the message's path must report. It returns false if
 // this is the entry server and the table t cannot take another message.
-func (r *reporter) reportAddress(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
-	if !r.isEntry() {
+func (r *traceReporter) reportAddress(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
+	if !r.isEntryServer() {
 		return r.inbox, true
 	}
 	if r.set == nil {
@@ -43,12 +43,12 @@ func (r *reporter) reportAddress(b *Broker, t *reportTable, rec *trace.Recorder)
 	return b.reportInbox, true
 }
 
-// assembler combines the reports about one message, and publishes the outcome. reports[0] is the entry server's own
-// report, and missing is the number of servers that have not reported.
-type assembler func(p *Publisher, reports []*tracereport.Report, missing int)
+// reportAssembler combines the reports about one message, and publishes the outcome. reports[0] is the entry server's
+// own report, and missing is the number of servers that have not reported.
+type reportAssembler func(p *Publisher, reports []*tracereport.Report, missing int)
 
 // awaitReports calls assemble on the entry server when all reports have arrived, or at the table's timeout.
-func (r *reporter) awaitReports(p *Publisher, t *reportTable, assemble assembler) {
+func (r *traceReporter) awaitReports(p *Publisher, t *reportTable, assemble reportAssembler) {
 	if r.set == nil {
 		assemble(p, []*tracereport.Report{&r.Report}, 0)
 		return
@@ -60,7 +60,7 @@ func (r *reporter) awaitReports(p *Publisher, t *reportTable, assemble assembler
 }
 
 // sendReport publishes the report to the entry server.
-func (r *reporter) sendReport(p *Publisher) {
+func (r *traceReporter) sendReport(p *Publisher) {
 	acc := p.broker.systemAccount.Load()
 	if acc == nil {
 		return
@@ -118,7 +118,7 @@ type reportSet struct {
 	reports     []*tracereport.Report
 	arrived     map[string]bool // by hop id; false for a report that is expected
 	outstanding int             // number of false values in arrived
-	assemble    assembler       // nil until the entry server has finished with the message
+	assemble    reportAssembler // nil until the entry server has finished with the message
 	timer       *time.Timer
 	opened      time.Time
 	expired     bool

@@ -67,7 +67,7 @@ func (b *entryBench) takeMark(prefix string) (traceMark, bool) {
 func (b *entryBench) report(k traceMark, r tracereport.Report) {
 	r.ID = k.id
 	p := b.broker.NewPublisher(KindSystem)
-	(&reporter{Report: r, inbox: k.inbox}).sendReport(p)
+	(&traceReporter{Report: r, inbox: k.inbox}).sendReport(p)
 	p.EndBatch()
 }
 

@@ -104,24 +104,24 @@ func (p *Publisher) publishTraces() {
 		p.traces[i] = nil
 		watched, requested := r.Watch(), r.Requested()
 		if requested {
-			p.finishRequested(server, r, now)
+			p.finishRequestedTrace(server, r, now)
 		}
 		if !requested || watched != nil && watched.Release() {
-			p.finishWatched(watched)
+			p.finishWatchTrace(watched)
 		}
 	}
 	p.traces = p.traces[:0]
 }
 
-// finishRequested completes a trace that the message's headers requested. The trace destination receives only the
+// finishRequestedTrace completes a trace that the message's headers requested. The trace destination receives only the
 // events that the view allows, but the span exporter receives all events. [D-11]
-func (p *Publisher) finishRequested(server *trace.Server, r *trace.Recorder, now time.Time) {
+func (p *Publisher) finishRequestedTrace(server *trace.Server, r *trace.Recorder, now time.Time) {
 	switch {
 	case server == nil || r.Dest() == "":
 	case r.View() == trace.ViewFull:
 		p.publishTrace(server, r, now)
 	case r.View() == trace.ViewOpaque:
-		p.finishOpaque(server, r, r.State().(*domainTrace))
+		p.finishOpaqueTrace(server, r, r.State().(*domainTrace))
 	}
 	if !p.exportTrace(server, r) {
 		r.Free()

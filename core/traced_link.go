@@ -9,22 +9,22 @@ import (
 func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	switch s := m.watchState(); {
 	case s == nil:
-		return p.sendRequested(t, m)
+		return p.forwardWithRequestedTrace(t, m)
 	case s.record.id != 0:
-		return p.sendRecorded(t, m, s)
+		return p.forwardSandboxMsg(t, m, s)
 	default:
-		return p.sendWatched(t, m, s)
+		return p.forwardWatchedMsg(t, m, s)
 	}
 }
 
-// sendRequested is like sendTraced, for the trace that the message's own headers have requested.
-func (p *Publisher) sendRequested(t *linkTarget, m *Msg) string {
+// forwardWithRequestedTrace is like sendTraced, for the trace that the message's own headers have requested.
+func (p *Publisher) forwardWithRequestedTrace(t *linkTarget, m *Msg) string {
 	if t.untraced {
 		m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamingImport, m.Subject)))
 		return p.sendUntraced(t, m)
 	}
 	if d, ok := m.Trace.State().(*domainTrace); ok {
-		return p.sendInDomain(t, m, d)
+		return p.forwardWithDomainTrace(t, m, d)
 	}
 	_, failed := p.sendWithHop(t, m)
 	return failed
@@ -42,7 +42,7 @@ func (p *Publisher) sendWithHop(t *linkTarget, m *Msg) (e trace.Egress, failed s
 			failed = trace.NotDeliveredNoSupport
 		}
 	}
-	if failed == "" && r.Only() && c.peerMightExecute(p.localSubject(t.renamingImport, m.Subject)) {
+	if failed == "" && r.Only() && c.peerMightExecuteTraceOnly(p.localSubject(t.renamingImport, m.Subject)) {
 		failed = trace.NotDeliveredWouldExecute
 	}
 	if failed == "" {
@@ -99,9 +99,9 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// peerMightExecute reports whether the other server of the link c might act on a trace-only message with the given
-// subject. Only servers that announce support for watches are known not to. [trace.md 13]
-func (c *Conn) peerMightExecute(subject []byte) bool {
+// peerMightExecuteTraceOnly reports whether the other server of the link c might act on a trace-only message with the
+// given subject. Only servers that announce support for watches are known not to. [trace.md 13]
+func (c *Conn) peerMightExecuteTraceOnly(subject []byte) bool {
 	peer := c.tracePeer.Load()
 	return (peer == nil || !peer.Watches) && trace.IsServiceSubject(string(subject))
 }

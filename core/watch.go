@@ -254,10 +254,10 @@ func (w *Watch) consumeRateLocked(r *watch.Result) bool {
 	return true
 }
 
-// skipBurst counts the messages of the current burst (consecutive messages to one subject) as skipped by the watches
-// that match them. A traced message never starts a burst, so these watches have already skipped the burst's first
-// message. Skipping the rest in one step keeps a busy subject fast.
-func (p *Publisher) skipBurst(watches []*Watch) {
+// countBurstAsSkipped counts the messages of the current burst (consecutive messages to one subject) as skipped by the
+// watches that match them. A traced message never starts a burst, so these watches have already skipped the burst's
+// first message. Skipping the rest in one step keeps a busy subject fast.
+func (p *Publisher) countBurstAsSkipped(watches []*Watch) {
 	for _, w := range watches {
 		if w.matches(p.conn, p.burst.subject) {
 			w.mu.Lock()

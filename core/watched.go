@@ -27,7 +27,7 @@ const (
 
 // watchedMsg is this server's state for one watched message. It is stored in the watch's Recorder.
 type watchedMsg struct {
-	reporter
+	traceReporter
 	handled bool          // a service of this server, such as the JetStream API, has accepted the message
 	export  *trace.Export // this server's span, if it exports the message regardless of the watch
 	// keptInDomain is set if a leafnode connection refused to carry the message into another JetStream domain. That
@@ -61,7 +61,7 @@ func (c *Conn) MatchWatches(m *Msg) {
 // remembers that subject until the end of its batch.
 func (c *Conn) matchEachWatch(m *Msg) {
 	if c.broker.sandbox != nil {
-		c.startRecord(m)
+		c.startSandboxRecord(m)
 	}
 	watches := m.Account.watches.Load()
 	if watches == nil {
@@ -88,12 +88,12 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 		return
 	}
 	s := m.watchState()
-	if s != nil && !s.isEntry() || !w.shouldTrace(c.publisher.now()) {
+	if s != nil && !s.isEntryServer() || !w.shouldTrace(c.publisher.now()) {
 		return
 	}
 	if s == nil {
 		s = new(watchedMsg)
-		c.recordWatched(m, s)
+		c.attachWatchRecorder(m, s)
 	}
 	if len(s.watches) == 0 {
 		s.result = watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name()}
@@ -120,7 +120,7 @@ func (m *Msg) hasTraceOnlyHeader() bool {
 func (c *Conn) ContinueWatch(m *Msg) {
 	c.readWatchMark(m)
 	if c.broker.sandbox != nil {
-		c.continueRecord(m)
+		c.continueSandboxRecord(m)
 	}
 }
 
@@ -130,11 +130,11 @@ func (c *Conn) readWatchMark(m *Msg) {
 		return
 	}
 	if acc := c.broker.systemAccount.Load(); acc != nil && acc.HasInterest([]byte(reportPrefix+k.inbox)) {
-		c.recordWatched(m, &watchedMsg{reporter: reporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}})
+		c.attachWatchRecorder(m, &watchedMsg{traceReporter: traceReporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}})
 	}
 }
 
-func (c *Conn) recordWatched(m *Msg, s *watchedMsg) {
+func (c *Conn) attachWatchRecorder(m *Msg, s *watchedMsg) {
 	m.Trace = c.newRecorder(trace.WatchHeaders(m.Header(), s.Hop), m.Account, m.Subject, m.Size())
 	m.Trace.SetWatch(m.Trace)
 	m.Trace.SetState(s)
@@ -153,9 +153,9 @@ func (c *Conn) watchEndWarning() string {
 	return ""
 }
 
-// sendWatched sends a watched message over a link, with the same headers and payload as without the watch. It returns
-// "", or a trace.NotDelivered reason. [D-21]
-func (p *Publisher) sendWatched(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
+// forwardWatchedMsg sends a watched message over a link, with the same headers and payload as without the watch. It
+// returns "", or a trace.NotDelivered reason. [D-21]
+func (p *Publisher) forwardWatchedMsg(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
 	r := m.Trace.Watch()
 	e := t.conn.newEgress(r.NextHop())
 	if e.Error = t.conn.watchEndWarning(); e.Error == "" {
@@ -166,7 +166,7 @@ func (p *Publisher) sendWatched(t *linkTarget, m *Msg, s *watchedMsg) (failed st
 		}
 	}
 	if m.Trace.Requested() {
-		failed = p.sendRequested(t, m)
+		failed = p.forwardWithRequestedTrace(t, m)
 	} else {
 		failed = p.sendToTarget(t, m)
 	}
@@ -183,9 +183,9 @@ func (p *Publisher) sendWatched(t *linkTarget, m *Msg, s *watchedMsg) (failed st
 	return failed
 }
 
-// handleWatched passes a watched message to the handler of an internal subscription. Imports and streams record events.
-// Any other handler that accepts the message is a service of the server, and counts as a receiver.
-func (p *Publisher) handleWatched(h MsgHandler, sub *Subscription, m *Msg, s *watchedMsg) bool {
+// deliverWatchedToHandler passes a watched message to the handler of an internal subscription. Imports and streams
+// record events. Any other handler that accepts the message is a service of the server, and counts as a receiver.
+func (p *Publisher) deliverWatchedToHandler(h MsgHandler, sub *Subscription, m *Msg, s *watchedMsg) bool {
 	r := m.Trace.Watch()
 	before := r.Events()
 	accepted := h(p, sub, m)
@@ -208,7 +208,7 @@ func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 // expectStream records that the named stream should receive m, if m is watched. The entry server checks the servers'
 // reports for that stream. If the watch first saw m on a leafnode connection, the stream may have received m earlier.
 func (m *Msg) expectStream(name string) {
-	if s := m.watchState(); s != nil && (m.From.IsClient() || !s.isEntry()) {
+	if s := m.watchState(); s != nil && (m.From.IsClient() || !s.isEntryServer()) {
 		s.WantStreams = appendDistinct(s.WantStreams, name)
 	}
 }
@@ -227,10 +227,10 @@ func appendDistinct(list []string, more ...string) []string {
 	return list
 }
 
-// finishWatched is called when this server has finished with a watched message. The entry server then waits for the
-// other servers' reports and publishes the result; any other server sends its report. finishWatched takes ownership
+// finishWatchTrace is called when this server has finished with a watched message. The entry server then waits for the
+// other servers' reports and publishes the result; any other server sends its report. finishWatchTrace takes ownership
 // of r.
-func (p *Publisher) finishWatched(r *trace.Recorder) {
+func (p *Publisher) finishWatchTrace(r *trace.Recorder) {
 	s, summary := r.State().(*watchedMsg), r.Summarize()
 	if s.Receivers += summary.Receivers; s.handled {
 		s.Receivers++
@@ -253,8 +253,8 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 	// export a duplicate. SetExport must not be called before delivery, because streams would then add a header to the
 	// stored message. [D-26]
 	r.SetExport(s.export)
-	if !s.isEntry() {
-		s.TraceMessage = p.encodeWatched(r)
+	if !s.isEntryServer() {
+		s.TraceMessage = p.encodeWatchTrace(r)
 		s.sendReport(p)
 		r.Free()
 		return
@@ -267,14 +267,14 @@ func (p *Publisher) finishWatched(r *trace.Recorder) {
 			s.Receivers += missing
 			missing, s.partial, s.TraceEnds = 0, true, true
 		}
-		sumReports(&s.result, reports, missing)
+		summarizeReports(&s.result, reports, missing)
 		s.watches = slices.DeleteFunc(s.watches, func(w *Watch) bool { return !w.shouldPublish(&s.result, s.partial) })
 		if len(s.watches) == 0 {
 			return
 		}
-		s.result.Server, s.TraceMessage = p.broker.describeServer().Name, p.encodeWatched(r)
+		s.result.Server, s.TraceMessage = p.broker.describeServer().Name, p.encodeWatchTrace(r)
 		addRedactedTraces(&s.result, reports)
-		p.publishResult(&s.result, s.watches)
+		p.publishWatchResult(&s.result, s.watches)
 	})
 }
 
@@ -301,9 +301,9 @@ func (b *Broker) describeServer() *trace.Server {
 	return new(trace.Server)
 }
 
-// encodeWatched returns this server's trace message for a watched message. Its sequence number is 0: using
+// encodeWatchTrace returns this server's trace message for a watched message. Its sequence number is 0: using
 // Broker.NextSeq would leave gaps in the sequence numbers of the traces that publishers request.
-func (p *Publisher) encodeWatched(r *trace.Recorder) []byte {
+func (p *Publisher) encodeWatchTrace(r *trace.Recorder) []byte {
 	server, now := p.broker.describeServer(), time.Now()
 	text := r.Append(make([]byte, 0, 2*smallTraceBytes), server, 0, now)
 	if len(text) > maxWatchTraceBytes {
@@ -314,9 +314,9 @@ func (p *Publisher) encodeWatched(r *trace.Recorder) []byte {
 	return text
 }
 
-// sumReports combines the servers' reports about a message into result. missing is the number of servers that did not
-// report. [D-23]
-func sumReports(result *watch.Result, reports []*tracereport.Report, missing int) {
+// summarizeReports combines the servers' reports about a message into result. missing is the number of servers that did
+// not report. [D-23]
+func summarizeReports(result *watch.Result, reports []*tracereport.Report, missing int) {
 	waited := time.Since(result.Time)
 	for _, r := range reports {
 		result.Receivers += r.Receivers
@@ -345,8 +345,8 @@ func missedStream(reports []*tracereport.Report) bool {
 	return false
 }
 
-// publishResult passes a result to the given watches, once for each destination.
-func (p *Publisher) publishResult(result *watch.Result, watches []*Watch) {
+// publishWatchResult passes a result to the given watches, once for each destination.
+func (p *Publisher) publishWatchResult(result *watch.Result, watches []*Watch) {
 	acc, exported := p.broker.systemAccount.Load(), false
 	for i, w := range watches {
 		if w.config.Export != nil && !exported {

@@ -17,13 +17,13 @@ const (
 
 // SubscriptionChanged notifies other clusters when a subject gets its first subscription in this cluster, and when
 // its last subscription is removed. [G-16] [G-17] [G-18]
-func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
-	if s.Private() || by == 0 {
+func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
+	if s.Private() || delta == 0 {
 		return
 	}
 	acc, i := s.Account(), link.InterestOf(s)
 	all := m.tallies.ForAccount(acc)
-	before, now := all.Add(i, by)
+	before, now := all.Add(i, delta)
 	if !link.ChangedFromOrToZero(before, now) {
 		return
 	}

@@ -120,7 +120,7 @@ func (rs *streamRestore) run() {
 
 // runWithPanicRecovery runs one part of the restore. If that part panics, the panic is returned as an error.
 func (rs *streamRestore) runWithPanicRecovery(part func() error) (err error) {
-	if failed := rs.receiver.Publisher.Guard("the restore of", rs.config.Name, func() { err = part() }); failed != nil {
+	if failed := rs.receiver.Publisher.RunWithRecovery("the restore of", rs.config.Name, func() { err = part() }); failed != nil {
 		return failed
 	}
 	return err

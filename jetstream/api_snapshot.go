@@ -85,7 +85,7 @@ func (sn *streamBackup) run() {
 	s, ca := sn.stream, sn.stream.Env.Account
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)
 	err := sn.sender.Send(p, ca, func() (err error) {
-		failed := p.Guard("a snapshot of", s.Name, func() { err = sn.writeArchive() })
+		failed := p.RunWithRecovery("a snapshot of", s.Name, func() { err = sn.writeArchive() })
 		return cmp.Or(failed, err)
 	}, func() bool { return sn.account.isClosedButAssigned(s) })
 	sn.engine.publishAdvisory(p, ca, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {

@@ -71,7 +71,7 @@ func (e *Engine) enqueueDirectGet(g *stream.DirectGet) bool {
 func (e *Engine) serveDirectGets() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *stream.DirectGet) {
-		if err := p.Guard("a direct get of", g.Stream.Name, func() { e.serveDirectGet(p, g) }); err != nil {
+		if err := p.RunWithRecovery("a direct get of", g.Stream.Name, func() { e.serveDirectGet(p, g) }); err != nil {
 			g.Fail(p, err)
 		}
 		p.EndBatch()

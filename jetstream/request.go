@@ -203,11 +203,11 @@ func (e *Engine) serveRequests() {
 
 // handle serves the request. A panic fails this request only.
 func (r *request) handle() {
-	err := r.publisher.Guard("JetStream API request", r.subject, r.serve)
+	err := r.publisher.RunWithRecovery("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
-		// The panic has already been logged. Send the client an error. If that panics too, Guard logs the second panic,
-		// so its result can be ignored.
-		_ = r.publisher.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
+		// The panic has already been logged. Send the client an error. If that panics too, RunWithRecovery logs the
+		// second panic, so its result can be ignored.
+		_ = r.publisher.RunWithRecovery("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }
 

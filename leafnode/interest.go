@@ -31,23 +31,23 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 // GatewayInterestChanged announces a change in the interest of a remote cluster to the account's spokes, which can
 // reach that cluster only through this server's gateways. Hubs are not told. If they were, every server in this cluster
 // would forward a hub's messages to the remote cluster. [L-7]
-func (m *Manager) GatewayInterestChanged(account string, i link.Interest, by int32) {
+func (m *Manager) GatewayInterestChanged(account string, i link.Interest, delta int32) {
 	acc := m.deps.Broker.LookupAccount(account)
 	if acc == nil {
-		m.countGatewayInterest(account, i, by)
+		m.countGatewayInterest(account, i, delta)
 		return
 	}
 	acc.WithInterestLock(func() {
-		m.countGatewayInterest(account, i, by)
+		m.countGatewayInterest(account, i, delta)
 		for _, c := range m.connsOf(acc) {
 			if !c.IsSpoke() {
-				c.updateInterestCount(i, by)
+				c.updateInterestCount(i, delta)
 			}
 		}
 	})
 }
 
-func (m *Manager) countGatewayInterest(account string, i link.Interest, by int32) {
+func (m *Manager) countGatewayInterest(account string, i link.Interest, delta int32) {
 	m.gatewayMu.Lock()
 	defer m.gatewayMu.Unlock()
 	all := m.gatewayInterest[account]
@@ -55,7 +55,7 @@ func (m *Manager) countGatewayInterest(account string, i link.Interest, by int32
 		all = make(link.InterestCounts)
 		m.gatewayInterest[account] = all
 	}
-	all.Add(i, by)
+	all.Add(i, delta)
 	if len(all) == 0 {
 		delete(m.gatewayInterest, account)
 	}
@@ -84,8 +84,8 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 
 // updateInterestCount adjusts the number of subscriptions behind the interest i, and sends LS+ or LS- if the other
 // server needs to know of the change.
-func (c *Conn) updateInterestCount(i link.Interest, by int32) {
-	before, now := c.sentInterest.Add(i, by)
+func (c *Conn) updateInterestCount(i link.Interest, delta int32) {
+	before, now := c.sentInterest.Add(i, delta)
 	if !i.NeedsUpdate(before, now) {
 		return
 	}

@@ -35,7 +35,7 @@ type account struct {
 	lastRetain atomic.Pointer[chan struct{}]
 
 	requests requestTable
-	sweeper  sweeper
+	sweeper  sessionSweeper
 
 	connsByConsumer sync.Map // maps a consumer's name to the *Conn that receives its messages
 	consumerChecks  sync.Map // has the names of the consumers that closeIfConsumerMissing is about to check
@@ -68,10 +68,10 @@ func (s *Server) account(acc *core.Account) *account {
 	}
 	s.mu.Unlock()
 	a.subscribeOnce.Do(func() {
-		a.handle(inboxPrefix+s.instance+".*", "", a.handleResponse)
-		a.handle(a.takeoverSubject(), "", a.handleTakeover)
-		a.handle(replyPrefix+s.instance+".>", "", a.handleCorrelatedReply, core.WithTraceOnly)
-		a.handle(protocol.MQTTPublishPrefix+">", core.MQTTPublishQueue, a.handleNATSPublish, core.WithTraceOnly)
+		a.subscribeHandler(inboxPrefix+s.instance+".*", "", a.handleResponse)
+		a.subscribeHandler(a.takeoverSubject(), "", a.handleTakeover)
+		a.subscribeHandler(replyPrefix+s.instance+".>", "", a.handleCorrelatedReply, core.WithTraceOnly)
+		a.subscribeHandler(protocol.MQTTPublishPrefix+">", core.MQTTPublishQueue, a.handleNATSPublish, core.WithTraceOnly)
 	})
 	return a
 }
@@ -82,8 +82,8 @@ func (s *Server) listAccounts() []*account {
 	return slices.Collect(maps.Values(s.accounts))
 }
 
-// handle adds an internal subscription. It logs an error and returns nil if the subject is invalid.
-func (a *account) handle(subject, queue string, h core.MsgHandler, opts ...core.HandlerOption) *core.Subscription {
+// subscribeHandler adds an internal subscription. It logs an error and returns nil if the subject is invalid.
+func (a *account) subscribeHandler(subject, queue string, h core.MsgHandler, opts ...core.HandlerOption) *core.Subscription {
 	sub, err := a.core.Handle(subject, queue, h, opts...)
 	if err != nil {
 		a.warnf("subscribe to %q: %v", subject, err)

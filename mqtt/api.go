@@ -142,9 +142,9 @@ func (a *account) apiSubject(endpoint string) []byte {
 	return subject
 }
 
-// call sends an idempotent request to the API and waits for the response. If s is not nil, that stream is created first
-// if necessary.
-func (a *account) call(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
+// callJetStreamAPI sends an idempotent request to the API and waits for the response. If s is not nil, that stream is
+// created first if necessary.
+func (a *account) callJetStreamAPI(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
 	var payload []byte
 	if body != nil {
 		if payload, err = json.Marshal(body); err != nil {
@@ -175,7 +175,7 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		case !isTemporary(err):
 			return resp, err
 		}
-		if time.Until(template.deadline) < retryPause || !a.server.pause(retryPause) {
+		if time.Until(template.deadline) < retryPause || !a.server.sleepUnlessStopped(retryPause) {
 			return resp, err
 		}
 	}
@@ -202,26 +202,26 @@ func (a *account) roundTrip(r request, timeout time.Duration) (payload []byte, e
 		}
 		result <- err
 	}
-	a.server.withPublisher(func(p *core.Publisher) { a.send(p, &r) })
+	a.server.withPublisher(func(p *core.Publisher) { a.sendRequest(p, &r) })
 	err = <-result
 	return payload, err
 }
 
-// call sends a request about the stream to the endpoint with the given prefix, such as "STREAM.INFO".
-func (s *stream) call(deadline time.Time, prefix string, body object) (response, error) {
-	return s.account.call(s, deadline, prefix+"."+s.name, body)
+// callAPI sends a request about the stream to the endpoint with the given prefix, such as "STREAM.INFO".
+func (s *stream) callAPI(deadline time.Time, prefix string, body object) (response, error) {
+	return s.account.callJetStreamAPI(s, deadline, prefix+"."+s.name, body)
 }
 
 // loadMsg returns the message that the query selects, as the stream's leader has it, or nil if there is none.
 func (s *stream) loadMsg(deadline time.Time, query object) (*storedMsg, error) {
-	r, err := s.call(deadline, "STREAM.MSG.GET", query)
+	r, err := s.callAPI(deadline, "STREAM.MSG.GET", query)
 	return r.Message, ignoreCodes(err, codeNoMessage)
 }
 
 // eachMsg calls f for the messages that match filter, in order, starting at the sequence from.
 func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
 	for {
-		m, err := s.loadMsg(s.account.deadline(), object{"seq": from, "next_by_subj": filter})
+		m, err := s.loadMsg(s.account.requestDeadline(), object{"seq": from, "next_by_subj": filter})
 		if m == nil {
 			return err
 		}
@@ -232,9 +232,9 @@ func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
 
 // deleteMsg removes a message. It is no error if the message is gone already.
 func (s *stream) deleteMsg(seq uint64) error {
-	_, err := s.call(s.account.deadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
+	_, err := s.callAPI(s.account.requestDeadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
 	if hasCode(err, codeSequenceNotFound, codeNoMessage, codeDeleteFailed) {
-		if m, loadErr := s.loadMsg(s.account.deadline(), object{"seq": seq}); m == nil {
+		if m, loadErr := s.loadMsg(s.account.requestDeadline(), object{"seq": seq}); m == nil {
 			return loadErr
 		}
 	}

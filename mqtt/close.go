@@ -120,12 +120,12 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.mu.Unlock()
 	c.setIdleTimer(0, nil)
 	if c.account != nil {
-		c.server.deps.Broker.Go("mqtt close", func() { c.finish(reason) })
+		c.server.deps.Broker.Go("mqtt close", func() { c.cleanUpAfterClose(reason) })
 	}
 }
 
-// finish publishes the will of a closed connection, and stores or removes its session.
-func (c *Conn) finish(reason protocol.CloseReason) {
+// cleanUpAfterClose publishes the will of a closed connection, and stores or removes its session.
+func (c *Conn) cleanUpAfterClose(reason protocol.CloseReason) {
 	a := c.account
 	defer c.server.unfinished.Done()
 	c.unbindConsumers()
@@ -134,7 +134,7 @@ func (c *Conn) finish(reason protocol.CloseReason) {
 		c.publishWill()
 	}
 	c.awaitAcks(0) // a successor's messages must not overtake this connection's
-	c.awaitPrevious(c.server.settings.Load().APITimeout)
+	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
 	if c.session != nil {
 		c.closeSession(open)
 	}

@@ -75,8 +75,8 @@ type Conn struct {
 	idleTimer *time.Timer              // enforces the authentication timeout, and then the keep alive
 	subs      map[string]*subscription // by subscription ID in core; written only by the read loop
 	acks      ackQueue
-	window    window
-	replays   []*replay // retained messages yet to be read; a goroutine runs continueReplays while there are any
+	window    deliveryWindow
+	replays   []*retainedReplay // retained messages yet to be read; a goroutine runs continueReplays while there are any
 	// Reusable buffers for outgoing packets.
 	packetBuf, topicBuf []byte
 	propertyBuf         packet.Properties

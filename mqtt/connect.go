@@ -124,7 +124,7 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 	var err error
 	switch {
 	case !a.mayHavePersistence():
-		c.awaitPrevious(cleanSessionWait)
+		c.awaitPreviousConn(cleanSessionWait)
 	case c.cleanStart && c.requestedExpiry == 0:
 		c.discardStoredSession()
 	default:
@@ -153,8 +153,8 @@ func (c *Conn) checkWithoutPersistence(will *packet.Publish) *packet.Error {
 	return nil
 }
 
-// awaitPrevious waits until the connection that c took over has published its will and stored its session.
-func (c *Conn) awaitPrevious(timeout time.Duration) {
+// awaitPreviousConn waits until the connection that c took over has published its will and stored its session.
+func (c *Conn) awaitPreviousConn(timeout time.Duration) {
 	if c.previousEnd != nil {
 		c.server.await(c.previousEnd, timeout)
 	}

@@ -54,7 +54,7 @@ func newDeliverSubject() string { return deliverPrefix + rand.Text()[:22] }
 // putConsumer creates or updates a consumer.
 func (s *stream) putConsumer(name string, config any) error {
 	a := s.account
-	_, err := a.call(s, a.deadline(), "CONSUMER.DURABLE.CREATE."+s.name+"."+name, object{"stream_name": s.name, "config": config})
+	_, err := a.callJetStreamAPI(s, a.requestDeadline(), "CONSUMER.DURABLE.CREATE."+s.name+"."+name, object{"stream_name": s.name, "config": config})
 	return err
 }
 
@@ -69,7 +69,7 @@ func (s *stream) createConsumer(config *consumerConfig) error {
 }
 
 func (s *stream) deleteConsumer(name string) error {
-	_, err := s.account.call(s, s.account.deadline(), "CONSUMER.DELETE."+s.name+"."+name, nil)
+	_, err := s.account.callJetStreamAPI(s, s.account.requestDeadline(), "CONSUMER.DELETE."+s.name+"."+name, nil)
 	return ignoreCodes(err, codeConsumerNotFound)
 }
 
@@ -78,11 +78,11 @@ func (s *stream) deleteConsumer(name string) error {
 func (s *stream) inspectConsumer(config *consumerConfig) (response, error) {
 	a := s.account
 	for end := time.Now().Add(handoverWait); ; {
-		info, err := a.call(s, a.deadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
+		info, err := a.callJetStreamAPI(s, a.requestDeadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
 		if hasCode(err, codeConsumerNotFound) {
 			return response{}, s.createConsumer(config)
 		}
-		if err != nil || !info.PushBound || time.Now().After(end) || !a.server.pause(retryPause) {
+		if err != nil || !info.PushBound || time.Now().After(end) || !a.server.sleepUnlessStopped(retryPause) {
 			return info, err
 		}
 	}
@@ -111,14 +111,14 @@ func (a *account) resumeConsumer(config *consumerConfig) error {
 	return a.messages.putConsumer(config.Durable, update)
 }
 
-// source identifies the delivery of a stored message by one consumer.
-type source struct {
+// deliverySource identifies the delivery of a stored message by one consumer.
+type deliverySource struct {
 	Consumer string `json:"consumer,omitempty"`
 	Seq      uint64 `json:"seq,omitempty"` // in the stream
 }
 
 // ackSubject returns the subject that acknowledges a message of the stream.
-func (s *stream) ackSubject(src source, consumerSeq uint64) []byte {
+func (s *stream) ackSubject(src deliverySource, consumerSeq uint64) []byte {
 	b := append(append(append(append(make([]byte, 0, 80), protocol.AckPrefix...), s.name...), '.'), src.Consumer...)
 	b = strconv.AppendUint(append(b, ".1."...), src.Seq, 10)
 	return append(strconv.AppendUint(append(b, '.'), consumerSeq, 10), ".0.0"...)
@@ -147,17 +147,17 @@ func parseAckSubject(reply []byte) (deliveries, seq, consumerSeq uint64) {
 func (c *Conn) bindConsumer(s *subscription, config *consumerConfig) {
 	if s.binding == nil {
 		a, name := c.account, config.Durable
-		a.advisoriesOnce.Do(func() { a.handle(consumerDeletedPrefix+a.messages.name+".*", "", a.handleConsumerDeleted) })
+		a.advisoriesOnce.Do(func() { a.subscribeHandler(consumerDeletedPrefix+a.messages.name+".*", "", a.handleConsumerDeleted) })
 		a.connsByConsumer.Store(name, c)
-		s.binding = a.handle(config.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			c.receiveStored(p, s, name, m)
+		s.binding = a.subscribeHandler(config.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			c.handleConsumerMsg(p, s, name, m)
 			return true
 		})
 	}
 }
 
-// unbind removes the internal subscription in *binding, if there is one.
-func (c *Conn) unbind(binding **core.Subscription) {
+// removeBinding removes the internal subscription in *binding, if there is one.
+func (c *Conn) removeBinding(binding **core.Subscription) {
 	if *binding != nil {
 		c.account.core.RemoveHandler(*binding)
 		*binding = nil
@@ -167,7 +167,7 @@ func (c *Conn) unbind(binding **core.Subscription) {
 // unbindConsumer stops the deliveries of a subscription's consumer.
 func (c *Conn) unbindConsumer(s *subscription) {
 	c.account.connsByConsumer.CompareAndDelete(s.consumer, c)
-	c.unbind(&s.binding)
+	c.removeBinding(&s.binding)
 }
 
 func (c *Conn) unbindConsumers() {
@@ -175,14 +175,14 @@ func (c *Conn) unbindConsumers() {
 		c.unbindConsumer(s)
 	}
 	if c.session != nil {
-		c.unbind(&c.session.pubrelBinding)
+		c.removeBinding(&c.session.pubrelBinding)
 	}
 }
 
-// receiveStored queues a message that the named consumer of s has delivered. Hot path.
-func (c *Conn) receiveStored(p *core.Publisher, s *subscription, consumer string, m *core.Msg) {
+// handleConsumerMsg queues a message that the named consumer of s has delivered. Hot path.
+func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer string, m *core.Msg) {
 	deliveries, seq, consumerSeq := parseAckSubject(m.Reply)
-	src, w := source{consumer, seq}, &c.window
+	src, w := deliverySource{consumer, seq}, &c.window
 	c.mu.Lock()
 	defer c.unlock(p)
 	switch d, known := w.bySource[src]; {
@@ -191,7 +191,7 @@ func (c *Conn) receiveStored(p *core.Publisher, s *subscription, consumer string
 		d = &delivery{sub: s, source: src, consumerSeq: consumerSeq, dup: deliveries > 1 && !w.knowsOpen}
 		d.quietUntil = time.Now().Add(c.server.settings.Load().AckWait / 2) // leaves time for the way here and back
 		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
-			c.fillStoredLocked(d, m.DeliverSubject, m.Header(), m.Payload())
+			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 		}
 		c.enqueueLocked(p, d)
 	case d == nil:
@@ -199,30 +199,31 @@ func (c *Conn) receiveStored(p *core.Publisher, s *subscription, consumer string
 	}
 }
 
-// fillStoredLocked copies a stored message into d. It leaves d empty if the subscription does not get the message.
-func (c *Conn) fillStoredLocked(d *delivery, storedSubject, header, payload []byte) {
+// fillFromStoredMsgLocked copies a stored message into d. It leaves d empty if the subscription does not get the
+// message.
+func (c *Conn) fillFromStoredMsgLocked(d *delivery, storedSubject, header, payload []byte) {
 	subj := bytes.TrimPrefix(storedSubject, []byte(c.account.messages.prefix))
 	d.message = restoreMessage(subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
-	if subject.Matches(subj, d.sub.subject) && c.adaptLocked(d) == "" {
+	if subject.Matches(subj, d.sub.subject) && c.applySubscriptionOptionsLocked(d) == "" {
 		d.message = d.clone()
 	} else {
 		d.message = message{}
 	}
 }
 
-// loadFirstWaiting reads the first waiting message, d, from the stream, and continues sending.
-func (c *Conn) loadFirstWaiting(d *delivery) {
-	m, err := c.account.messages.loadMsg(c.account.deadline(), object{"seq": d.source.Seq})
+// loadFirstWaitingMsg reads the first waiting message, d, from the stream, and continues sending.
+func (c *Conn) loadFirstWaitingMsg(d *delivery) {
+	m, err := c.account.messages.loadMsg(c.account.requestDeadline(), object{"seq": d.source.Seq})
 	if err != nil {
 		c.fail(err)
 		return
 	}
-	c.whileOpen(func(p *core.Publisher) {
+	c.withLockIfOpen(func(p *core.Publisher) {
 		w, sentQoS := &c.window, d.qos
 		if w.loading, d.unloaded = false, false; m != nil {
-			w.count(d, -1)
-			c.fillStoredLocked(d, []byte(m.Subject), m.Header, m.Payload)
-			w.count(d, 1)
+			w.adjustCounts(d, -1)
+			c.fillFromStoredMsgLocked(d, []byte(m.Subject), m.Header, m.Payload)
+			w.adjustCounts(d, 1)
 		}
 		if sentQoS > 0 { // the subscription's QoS may have changed since the first attempt
 			d.qos = sentQoS

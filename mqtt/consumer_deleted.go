@@ -31,7 +31,7 @@ func (a *account) handleConsumerDeleted(_ *core.Publisher, _ *core.Subscription,
 func (a *account) closeIfConsumerMissing(name string) {
 	// A clean CONNECT on another server also deletes the consumers. Let its takeover close the connection first, because
 	// the close reason decides whether the will is published.
-	if !a.server.pause(retryPause) {
+	if !a.server.sleepUnlessStopped(retryPause) {
 		return
 	}
 	a.consumerChecks.Delete(name)
@@ -39,7 +39,7 @@ func (a *account) closeIfConsumerMissing(name string) {
 	if !isBound {
 		return
 	}
-	_, err := a.call(a.messages, a.deadline(), "CONSUMER.INFO."+a.messages.name+"."+name, nil)
+	_, err := a.callJetStreamAPI(a.messages, a.requestDeadline(), "CONSUMER.INFO."+a.messages.name+"."+name, nil)
 	if hasCode(err, codeConsumerNotFound) && a.connsByConsumer.CompareAndDelete(name, c) {
 		c.(*Conn).fail(errConsumerDeleted)
 	}

@@ -22,14 +22,14 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	if c.closed {
 		return trace.NotDeliveredClientClosed
 	}
-	if d.sub = c.subs[to.SID()]; d.sub == nil || isInternal(m.Subject) {
+	if d.sub = c.subs[to.SID()]; d.sub == nil || isInternalSubject(m.Subject) {
 		return core.NoMatch
 	}
 	d.isForeign = d.sub.NoLocal && isImported(to, m)
-	if refusal = c.adaptLocked(&d); refusal != "" {
+	if refusal = c.applySubscriptionOptionsLocked(&d); refusal != "" {
 		return refusal
 	}
-	payload, refusal := c.encodeLocked(&d)
+	payload, refusal := c.encodePublishLocked(&d)
 	if refusal != "" || m.IsTraceOnly() {
 		return refusal
 	}
@@ -62,7 +62,7 @@ func (c *Conn) GetsStoredCopy(p *core.Publisher, to *core.Subscription, m *core.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.subs[to.SID()]
-	return s != nil && s.consumer != "" && !isInternal(m.Subject) && parseQoS(protocol.HeaderValue(m.Header(), qosHeader)) > 0 && hasStoredCopy(p, to, m)
+	return s != nil && s.consumer != "" && !isInternalSubject(m.Subject) && parseQoS(protocol.HeaderValue(m.Header(), qosHeader)) > 0 && hasStoredCopy(p, to, m)
 }
 
 // isImported reports whether m was published in another account than the subscriber's.
@@ -87,9 +87,9 @@ func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 		protocol.HeaderValue(h, streamHeader) == nil && protocol.HeaderValue(h, requestInfoHeader) == nil
 }
 
-// adaptLocked applies the options of d.sub to the message. It returns why the subscription does not get the message, or
-// "" if it does.
-func (c *Conn) adaptLocked(d *delivery) (refusal string) {
+// applySubscriptionOptionsLocked applies the options of d.sub to the message. It returns why the subscription does not
+// get the message, or "" if it does.
+func (c *Conn) applySubscriptionOptionsLocked(d *delivery) (refusal string) {
 	s := d.sub
 	switch {
 	case len(d.subject) == 0, d.subject[0] == '$' && (s.subject[0] == '*' || s.subject[0] == '>'):
@@ -102,9 +102,9 @@ func (c *Conn) adaptLocked(d *delivery) (refusal string) {
 	return ""
 }
 
-// encodeLocked encodes the PUBLISH for d, up to its payload, into c.packetBuf. It returns the payload, or why the client
-// cannot be sent the message.
-func (c *Conn) encodeLocked(d *delivery) (payload []byte, refusal string) {
+// encodePublishLocked encodes the PUBLISH for d, up to its payload, into c.packetBuf. It returns the payload, or why
+// the client cannot be sent the message.
+func (c *Conn) encodePublishLocked(d *delivery) (payload []byte, refusal string) {
 	pub := packet.Publish{Payload: d.payload, ID: d.id, QoS: d.qos, Retain: d.retain, Dup: d.dup}
 	if c.version == packet.V5 {
 		c.propertyBuf = appendHeaderProperties(c.propertyBuf[:0], &d.message)
@@ -117,7 +117,7 @@ func (c *Conn) encodeLocked(d *delivery) (payload []byte, refusal string) {
 		pub.Properties = c.propertyBuf
 	}
 	c.topicBuf = topic.Append(c.topicBuf[:0], d.subject)
-	if pub.Topic = c.topicBuf; !isSendable(pub.Topic) {
+	if pub.Topic = c.topicBuf; !isSendableTopic(pub.Topic) {
 		return nil, trace.NotDeliveredMQTTTopic
 	}
 	if isSparkplugDeath(d.subject) {
@@ -129,7 +129,7 @@ func (c *Conn) encodeLocked(d *delivery) (payload []byte, refusal string) {
 	return pub.Payload, ""
 }
 
-func isSendable(name []byte) bool { return len(name) <= packet.MaxFieldLen && topic.Valid(name) }
+func isSendableTopic(name []byte) bool { return len(name) <= packet.MaxFieldLen && topic.Valid(name) }
 
 // responseTopicLocked returns the Response Topic of m in c.topicBuf, or nil if m has none.
 func (c *Conn) responseTopicLocked(m *message) []byte {
@@ -138,13 +138,13 @@ func (c *Conn) responseTopicLocked(m *message) []byte {
 	} else {
 		c.topicBuf = topic.Append(c.topicBuf[:0], m.reply)
 	}
-	if !isSendable(c.topicBuf) {
+	if !isSendableTopic(c.topicBuf) {
 		return nil
 	}
 	return c.topicBuf
 }
 
-// writePublishLocked queues the packet that encodeLocked has just encoded for d.
+// writePublishLocked queues the packet that encodePublishLocked has just encoded for d.
 func (c *Conn) writePublishLocked(p *core.Publisher, d *delivery, payload []byte) {
 	if c.version == packet.V5 && c.conn.Grant().Permissions.MayRespond() {
 		if response := c.responseTopicLocked(&d.message); response != nil {

@@ -85,9 +85,9 @@ func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *core.F
 	return kept
 }
 
-// holdWithFault applies f to a persistent session's message of QoS 2, and reports whether the message is still to be held
-// until its PUBREL. If not, it completes ack.
-func (c *Conn) holdWithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
+// holdQoS2WithFault applies f to a persistent session's message of QoS 2, and reports whether the message is still to
+// be held until its PUBREL. If not, it completes ack.
+func (c *Conn) holdQoS2WithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
 	if !f.Drop {
 		if setEntry(&c.heldFaults, ack.id, f); f.LoseAck {
 			ack.kind = 0

@@ -33,13 +33,13 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 			h = appendHeader(h, name, value)
 		}
 	}
-	in.header = append(markStored(h, in.subject), crlf...)
+	in.header = append(appendStoredHeader(h, in.subject), crlf...)
 	ack := &pendingAck{account: a}
 	ack.remaining.Store(1)
 	if !m.IsTraceOnly() {
 		ack.reply = bytes.Clone(m.Reply)
 	}
-	if isInternal(in.subject) || !subject.ValidLiteral(in.subject) || a.core.IsReservedSubject(in.subject) {
+	if isInternalSubject(in.subject) || !subject.ValidLiteral(in.subject) || a.core.IsReservedSubject(in.subject) {
 		p.Drop(m, drops.PublishDenied, nil)
 		ack.complete(p, packet.NewError(packet.NotAuthorized, protocol.PublishViolation(in.subject).Text))
 		return true
@@ -58,7 +58,7 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 		n.Trace.SetIngressMQTT(&detail)
 		ack.holdTrace(n.Trace)
 	}
-	a.distribute(p, n, &in, ack)
+	a.storeAndDeliver(p, n, &in, ack)
 	p.Pop()
 	ack.complete(p, nil)
 	return true

@@ -73,7 +73,7 @@ func (s *Server) Inspect(acc *core.Account, subjects []string) (persistence bool
 	}()
 	a, deadline := s.account(acc), time.Now().Add(inspectTimeout)
 	for seq := uint64(1); time.Now().Before(deadline); {
-		r, err := a.call(nil, deadline, "STREAM.MSG.GET."+a.sessions.name, object{"seq": seq, "next_by_subj": a.sessions.prefix + "*"})
+		r, err := a.callJetStreamAPI(nil, deadline, "STREAM.MSG.GET."+a.sessions.name, object{"seq": seq, "next_by_subj": a.sessions.prefix + "*"})
 		switch {
 		case isNoJetStream(err):
 			return false, nil, nil
@@ -100,7 +100,7 @@ func (s *session) isOffline() bool {
 
 func (s *session) appendMatchingFilters(list []OfflineFilter, subjects []string) []OfflineFilter {
 	for key, o := range s.filters() {
-		for _, f := range parseFilterKey(key).parts() {
+		for _, f := range parseFilterKey(key).withParentFilter() {
 			if i := slices.IndexFunc(subjects, func(subj string) bool { return subject.Matches(subj, f.subject) }); i >= 0 {
 				list = append(list, OfflineFilter{ClientID: s.ID, Filter: f.text(), QoS: int(o.QoS), Subject: f.subject, Queue: f.group, Matched: subjects[i]})
 			}

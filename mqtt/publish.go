@@ -82,7 +82,7 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 		h = appendHeader(h, fromHeader, c.hash)
 	}
 	if len(pub.Properties) > 0 {
-		h = markStored(appendPropertyHeaders(h, pub.Properties), c.subjectBuf)
+		h = appendStoredHeader(appendPropertyHeaders(h, pub.Properties), c.subjectBuf)
 		if response, ok := pub.Properties.Find(packet.ResponseTopic); ok {
 			if c.subjectBuf = topic.AppendSubject(c.subjectBuf, response.Value); !topic.Valid(response.Value) || len(c.subjectBuf)-end > set.MaxControlLine {
 				return packet.NewError(packet.ProtocolError, "the Response Topic is not a valid topic")
@@ -96,8 +96,8 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 	return nil
 }
 
-// markStored appends the storedHeader to the unfinished header block h if the message needs it.
-func markStored(h, subj []byte) []byte {
+// appendStoredHeader appends the storedHeader to the unfinished header block h if the message needs it.
+func appendStoredHeader(h, subj []byte) []byte {
 	if protocol.HeaderValue(h, streamHeader) != nil || protocol.HeaderValue(h, requestInfoHeader) != nil {
 		return appendHeader(h, storedHeader, subj)
 	}
@@ -121,7 +121,7 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 	e := c.startTrace(m, in, ack)
 	if e == nil {
 		var ok bool
-		if ok, e = c.admit(m); ok {
+		if ok, e = c.admitPublish(m); ok {
 			c.correlateReply(m)
 			fault := c.chooseFault(m, in)
 			in.subject, in.header = m.Subject, m.Header()
@@ -145,7 +145,7 @@ func (a *account) publishAdmitted(p *core.Publisher, m *core.Msg, in *message, a
 		ack.remaining.Store(1)
 		defer ack.complete(p, nil)
 	}
-	a.distribute(p, m, in, ack)
+	a.storeAndDeliver(p, m, in, ack)
 	if ack != nil && !m.IsTraceOnly() {
 		a.publishBirthCertificate(p, in, ack)
 	}
@@ -180,22 +180,22 @@ func (c *Conn) startTrace(m *core.Msg, in *message, ack *pendingAck) *packet.Err
 // mayTrace reports whether the client may publish to a trace destination. [T-14]
 func (c *Conn) mayTrace(dest string) bool {
 	b := []byte(dest)
-	return !isInternal(b) && !c.account.core.IsReservedSubject(b) && c.conn.Publisher().MayPublishTraces(b)
+	return !isInternalSubject(b) && !c.account.core.IsReservedSubject(b) && c.conn.Publisher().MayPublishTraces(b)
 }
 
-// isInternal reports whether a subject is one of the server's own, which MQTT clients may not use.
-func isInternal(subj []byte) bool { return subject.HasPrefix(subj, protocol.MQTTPrefix) }
+// isInternalSubject reports whether a subject is one of the server's own, which MQTT clients may not use.
+func isInternalSubject(subj []byte) bool { return subject.HasPrefix(subj, protocol.MQTTPrefix) }
 
-// admit applies the account's mappings and the user's permissions to m, and reports whether m is to be published. If a
-// mapping drops m, there is no error.
-func (c *Conn) admit(m *core.Msg) (ok bool, _ *packet.Error) {
+// admitPublish applies the account's mappings and the user's permissions to m, and reports whether m is to be
+// published. If a mapping drops m, there is no error.
+func (c *Conn) admitPublish(m *core.Msg) (ok bool, _ *packet.Error) {
 	p := c.conn.Publisher()
 	p.CountReceived(m.Account, m.Size())
 	var e *protocol.Error
 	switch {
-	case isInternal(m.Subject):
+	case isInternalSubject(m.Subject):
 		e = p.DenySubject(m)
-	case isInternal(m.Reply):
+	case isInternalSubject(m.Reply):
 		e = p.DenyReply(m)
 	case m.Account.Mappings() != nil && !p.MapClientMsg(m):
 		return false, nil
@@ -217,7 +217,7 @@ func unwrapPublishSubject(p *core.Publisher, m *core.Msg) *protocol.Error {
 	if m.Subject = m.Subject[len(protocol.MQTTPublishPrefix):]; m.Trace != nil {
 		m.Trace.Mapping(string(m.Subject))
 	}
-	if isInternal(m.Subject) || m.Account.IsReservedSubject(m.Subject) {
+	if isInternalSubject(m.Subject) || m.Account.IsReservedSubject(m.Subject) {
 		return p.DenySubject(m)
 	}
 	return nil

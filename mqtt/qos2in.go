@@ -39,7 +39,7 @@ func (c *Conn) publishQoS2(m *message, id uint16, dup bool) {
 	case c.session == nil, traced && (h.Only || !h.External && !c.mayTrace(h.Dest)):
 		c.publish(m, ack)
 	default:
-		c.holdMessage(m, dup, ack)
+		c.holdUntilPubrel(m, dup, ack)
 	}
 }
 
@@ -52,8 +52,8 @@ func (c *Conn) exceedsReceiveMaximum(id uint16) bool {
 	return !repeated && len(c.acks.unreleased)-len(c.released) >= receiveMaximum
 }
 
-// heldPrefix returns the prefix of the subjects of a client's held messages.
-func (a *account) heldPrefix(clientID string) string {
+// qos2SubjectPrefix returns the prefix of the subjects of a client's held messages.
+func (a *account) qos2SubjectPrefix(clientID string) string {
 	const maxTokenBytes = 1024
 	if len(clientID) > maxTokenBytes || strings.ContainsAny(clientID, " .*>") || strings.ContainsFunc(clientID, isControl) {
 		clientID = "h." + hashName(clientID)
@@ -61,20 +61,20 @@ func (a *account) heldPrefix(clientID string) string {
 	return a.qos2in.prefix + clientID + "."
 }
 
-// holdMessage stores a persistent session's message until its PUBREL. The message is traced when it is released, or
+// holdUntilPubrel stores a persistent session's message until its PUBREL. The message is traced when it is released, or
 // now if it is refused.
-func (c *Conn) holdMessage(in *message, dup bool, ack *pendingAck) {
+func (c *Conn) holdUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	a, p := c.account, c.conn.Publisher()
 	m := c.pushMsg(in)
 	defer p.Pop()
-	if ok, e := c.admit(m); !ok {
+	if ok, e := c.admitPublish(m); !ok {
 		if m.Subject = in.subject; c.startTrace(m, in, nil) == nil && m.Trace != nil && e != nil {
 			m.Trace.Fail(e.Text)
 		}
 		ack.complete(p, e)
 		return
 	}
-	if f := c.chooseFault(m, in); f != nil && !c.holdWithFault(m, in, ack, f) {
+	if f := c.chooseFault(m, in); f != nil && !c.holdQoS2WithFault(m, in, ack, f) {
 		return
 	}
 	h := appendHeader(a.startSessionHeader(), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
@@ -82,24 +82,24 @@ func (c *Conn) holdMessage(in *message, dup bool, ack *pendingAck) {
 		h = appendHeader(h, unmappedHeader, in.subject)
 	}
 	r := request{
-		stream: a.qos2in, subject: []byte(a.heldPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
-		header: finishStoredHeader(h, in.header.withoutRetain()), payload: in.payload, deadline: a.deadline(),
+		stream: a.qos2in, subject: []byte(a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
+		header: finishStoredHeader(h, in.header.withoutRetain()), payload: in.payload, deadline: a.requestDeadline(),
 	}
 	// Only MQTT 5 lets a client give up a message that the stream may have stored, and then use its identifier again.
 	replaces := c.version == packet.V5 && !dup
 	if replaces {
 		r.payload = bytes.Clone(r.payload)
 	}
-	a.storeHeld(p, r, replaces, ack)
+	a.storeHeldQoS2(p, r, replaces, ack)
 }
 
-// storeHeld stores a message until its PUBREL, and completes ack. If the stream already has a message with the same packet
-// identifier, that message stays unless replaces is set.
-func (a *account) storeHeld(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
-	a.store(p, new(r), func(p *core.Publisher, _ uint64, err error) {
+// storeHeldQoS2 stores a message until its PUBREL, and completes ack. If the stream already has a message with the same
+// packet identifier, that message stays unless replaces is set.
+func (a *account) storeHeldQoS2(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
+	a.storeInStream(p, new(r), func(p *core.Publisher, _ uint64, err error) {
 		switch exists := hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject"); {
 		case exists && replaces:
-			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceHeld(r, ack) })
+			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceHeldQoS2(r, ack) })
 		case exists, err == nil:
 			ack.complete(p, nil)
 		default:
@@ -108,7 +108,7 @@ func (a *account) storeHeld(p *core.Publisher, r request, replaces bool, ack *pe
 	})
 }
 
-func (a *account) replaceHeld(r request, ack *pendingAck) {
+func (a *account) replaceHeldQoS2(r request, ack *pendingAck) {
 	old, err := a.qos2in.loadMsg(r.deadline, object{"last_by_subj": string(r.subject)})
 	if old != nil {
 		err = a.qos2in.deleteMsg(old.Seq)
@@ -117,7 +117,7 @@ func (a *account) replaceHeld(r request, ack *pendingAck) {
 		if err != nil {
 			ack.complete(p, toPacketError(err))
 		} else {
-			a.storeHeld(p, r, false, ack)
+			a.storeHeldQoS2(p, r, false, ack)
 		}
 	})
 }
@@ -146,8 +146,8 @@ func (c *Conn) sendPubcomp(id uint16, wasHeld bool) {
 	c.newAck(packet.PUBCOMP, id).complete(c.conn.Publisher(), e)
 }
 
-// heldMessage is a message whose PUBREL has arrived.
-type heldMessage struct {
+// releasedQoS2Message is a message whose PUBREL has arrived.
+type releasedQoS2Message struct {
 	message
 	stored *storedMsg  // nil if the stream has no message with the identifier
 	ack    *pendingAck // the outcome of storing its copies; nil if the message is not published
@@ -161,9 +161,9 @@ func (c *Conn) releaseHeldMessages() {
 	a, ids := c.account, c.released
 	c.released = nil
 	c.awaitAcks(0)
-	held := make([]heldMessage, len(ids))
-	err := c.server.parallel(len(ids), func(i int) (err error) {
-		held[i].stored, err = a.qos2in.loadMsg(a.deadline(), object{"last_by_subj": a.heldPrefix(c.clientID) + strconv.Itoa(int(ids[i]))})
+	held := make([]releasedQoS2Message, len(ids))
+	err := c.server.runInParallel(len(ids), func(i int) (err error) {
+		held[i].stored, err = a.qos2in.loadMsg(a.requestDeadline(), object{"last_by_subj": a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ids[i]))})
 		return err
 	})
 	if err != nil {
@@ -173,12 +173,12 @@ func (c *Conn) releaseHeldMessages() {
 	for i := range held {
 		held[i].fault = c.heldFaults[ids[i]]
 		delete(c.heldFaults, ids[i])
-		c.storeReleased(&held[i])
+		c.storeReleasedQoS2(&held[i])
 	}
 	c.conn.Publisher().EndBatch()
 	c.awaitAcks(0)
 	removed := make([]bool, len(ids))
-	err = c.server.parallel(len(ids), func(i int) (err error) {
+	err = c.server.runInParallel(len(ids), func(i int) (err error) {
 		if h := &held[i]; h.ack != nil && h.ack.err.Load() != nil {
 			return h.ack.err.Load()
 		} else if h.stored != nil {
@@ -189,7 +189,7 @@ func (c *Conn) releaseHeldMessages() {
 	})
 	for i, id := range ids {
 		if removed[i] {
-			c.deliverReleased(&held[i])
+			c.deliverReleasedQoS2(&held[i])
 			c.sendPubcomp(id, held[i].stored != nil)
 		}
 	}
@@ -198,9 +198,9 @@ func (c *Conn) releaseHeldMessages() {
 	}
 }
 
-// storeReleased decodes a held message and sends its copies to the streams. The permissions are checked again, because
-// another user may have resumed the session.
-func (c *Conn) storeReleased(h *heldMessage) {
+// storeReleasedQoS2 decodes a held message and sends its copies to the streams. The permissions are checked again,
+// because another user may have resumed the session.
+func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	if h.stored == nil {
 		return
 	}
@@ -223,8 +223,8 @@ func (c *Conn) storeReleased(h *heldMessage) {
 	h.ack.complete(p, nil)
 }
 
-// deliverReleased delivers a released message to the present subscribers.
-func (c *Conn) deliverReleased(h *heldMessage) {
+// deliverReleasedQoS2 delivers a released message to the present subscribers.
+func (c *Conn) deliverReleasedQoS2(h *releasedQoS2Message) {
 	if h.ack == nil {
 		return
 	}
@@ -232,7 +232,7 @@ func (c *Conn) deliverReleased(h *heldMessage) {
 	if response := protocol.HeaderValue(h.header, responseHeader); response != nil {
 		h.reply = topic.AppendSubject(nil, appendUnescaped(nil, response))
 	}
-	h.header = append(markStored(h.header[:len(h.header)-len(crlf)], h.subject), crlf...)
+	h.header = append(appendStoredHeader(h.header[:len(h.header)-len(crlf)], h.subject), crlf...)
 	ack := c.newAck(0, 0)
 	ack.stored, ack.retained = h.ack.stored, h.ack.retained
 	m := c.pushMsg(&h.message)

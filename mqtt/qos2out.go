@@ -21,15 +21,15 @@ const (
 )
 
 func (c *Conn) pubrelAckSubject(seq uint64) []byte {
-	return c.account.pubrels.ackSubject(source{pubrelConsumerPrefix + c.hash, seq}, 0)
+	return c.account.pubrels.ackSubject(deliverySource{pubrelConsumerPrefix + c.hash, seq}, 0)
 }
 
 func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 	a := c.account
 	h := appendHeader(a.startSessionHeader(), pubrelHeader, strconv.Itoa(int(d.id)))
 	h = appendHeader(h, pubrelSourceHeader, fmt.Sprint(d.source.Consumer, " ", d.source.Seq))
-	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.deadline()}
-	a.store(p, r, func(p *core.Publisher, seq uint64, err error) {
+	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.requestDeadline()}
+	a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 		if err != nil {
 			c.fail(err)
 			return
@@ -39,13 +39,13 @@ func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 			d.pubrelSeq = seq
 		}
 		c.mu.Unlock()
-		c.confirmAndRelease(p, d, a.deadline())
+		c.confirmAckAndSendPubrel(p, d, a.requestDeadline())
 	})
 }
 
-// confirmAndRelease acknowledges the message of d to its consumer, and sends PUBREL when the consumer has confirmed
-// that, or if the client has unsubscribed. It repeats the acknowledgement until the deadline.
-func (c *Conn) confirmAndRelease(p *core.Publisher, d *delivery, deadline time.Time) {
+// confirmAckAndSendPubrel acknowledges the message of d to its consumer, and sends PUBREL when the consumer has
+// confirmed that, or if the client has unsubscribed. It repeats the acknowledgement until the deadline.
+func (c *Conn) confirmAckAndSendPubrel(p *core.Publisher, d *delivery, deadline time.Time) {
 	release := func(p *core.Publisher, confirmed bool) bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -67,13 +67,13 @@ func (c *Conn) confirmAndRelease(p *core.Publisher, d *delivery, deadline time.T
 			c.fail(errTimeout)
 		default:
 			c.server.deps.Broker.Go("mqtt ack", func() {
-				if c.server.pause(4 * retryPause) {
-					c.server.withPublisher(func(p *core.Publisher) { c.confirmAndRelease(p, d, deadline) })
+				if c.server.sleepUnlessStopped(4 * retryPause) {
+					c.server.withPublisher(func(p *core.Publisher) { c.confirmAckAndSendPubrel(p, d, deadline) })
 				}
 			})
 		}
 	}
-	a.send(p, r)
+	a.sendRequest(p, r)
 }
 
 // loadPubrels returns a delivery for each PUBREL that earlier connections of the session have stored.
@@ -81,7 +81,7 @@ func (c *Conn) loadPubrels() (list []*delivery, err error) {
 	err = c.account.pubrels.eachMsg(pubrelSubjectPrefix+c.hash, 1, func(m *storedMsg) {
 		d := &delivery{message: message{qos: 2}, state: stateReceived, id: parsePubrelID(m.Header), pubrelSeq: m.Seq}
 		if _, err := fmt.Sscan(string(protocol.HeaderValue(m.Header, pubrelSourceHeader)), &d.source.Consumer, &d.source.Seq); err != nil {
-			d.source = source{} // nats-server does not name the message
+			d.source = deliverySource{} // nats-server does not name the message
 		}
 		list = append(list, d)
 	})
@@ -104,7 +104,7 @@ func (c *Conn) bindPubrelConsumer() {
 	if s == nil || s.Pubrel == nil || s.pubrelBinding != nil {
 		return
 	}
-	s.pubrelBinding = c.account.handle(s.Pubrel.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	s.pubrelBinding = c.account.subscribeHandler(s.Pubrel.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		_, seq, _ := parseAckSubject(m.Reply)
 		c.mu.Lock()
 		defer c.unlock(p)

@@ -14,34 +14,34 @@ import (
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// record is a session in the stream. All members but "midge" are those of nats-server.
-type record struct {
+// sessionRecord is a session in the stream. All members but "midge" are those of nats-server.
+type sessionRecord struct {
 	Origin    string                     `json:"origin,omitempty"` // hash of the name of the server that wrote the record
 	ID        string                     `json:"id"`
 	Clean     bool                       `json:"clean,omitempty"` // the session cannot be resumed
 	Subs      map[string]byte            `json:"subs,omitempty"`  // QoS by filter key
 	Consumers map[string]*consumerConfig `json:"cons,omitempty"`  // by filter key
 	Pubrel    *consumerConfig            `json:"pubrel,omitempty"`
-	Midge     extension                  `json:"midge"`
+	Midge     sessionExtension           `json:"midge"`
 }
 
-// extension is the part of a record that nats-server does not have.
-type extension struct {
-	Expiry  uint32             `json:"expiry"`            // seconds
-	Owner   string             `json:"owner,omitempty"`   // token of the last connection; empty in a record of nats-server
-	Server  string             `json:"server,omitempty"`  // instance token of the server, while the client is connected
-	Cluster string             `json:"cluster,omitempty"` // that server's cluster
-	Ended   time.Time          `json:"ended,omitzero"`    // when the last connection ended
-	Closed  bool               `json:"closed,omitempty"`  // the last connection has written Open
-	Options map[string]options `json:"options,omitempty"` // the filters that Subs cannot describe, by key
-	Open    []openDelivery     `json:"open,omitempty"`
+// sessionExtension is the part of a record that nats-server does not have.
+type sessionExtension struct {
+	Expiry  uint32                         `json:"expiry"`            // seconds
+	Owner   string                         `json:"owner,omitempty"`   // token of the last connection; empty in a record of nats-server
+	Server  string                         `json:"server,omitempty"`  // instance token of the server, while the client is connected
+	Cluster string                         `json:"cluster,omitempty"` // that server's cluster
+	Ended   time.Time                      `json:"ended,omitzero"`    // when the last connection ended
+	Closed  bool                           `json:"closed,omitempty"`  // the last connection has written Open
+	Options map[string]subscriptionOptions `json:"options,omitempty"` // the filters that Subs cannot describe, by key
+	Open    []unackedDelivery              `json:"open,omitempty"`
 }
 
 // maxInlineBytes limits the total size of the unacknowledged messages that a record holds because no consumer has them.
 const maxInlineBytes = 64 << 10
 
-// openDelivery is a message that the client has been sent but has not acknowledged.
-type openDelivery struct {
+// unackedDelivery is a message that the client has been sent but has not acknowledged.
+type unackedDelivery struct {
 	ID     uint16 `json:"id"`
 	QoS    byte   `json:"qos"`
 	Filter string `json:"filter"`        // the key
@@ -54,8 +54,8 @@ type openDelivery struct {
 	Payload  []byte `json:"payload,omitempty"`
 }
 
-func (d *delivery) toOpen() openDelivery {
-	o := openDelivery{ID: d.id, QoS: d.qos, Filter: d.sub.key(), Seq: d.source.Seq, Released: d.state == stateReleased}
+func (d *delivery) toUnacked() unackedDelivery {
+	o := unackedDelivery{ID: d.id, QoS: d.qos, Filter: d.sub.key(), Seq: d.source.Seq, Released: d.state == stateReleased}
 	if o.Seq == 0 && !o.Released {
 		o.Retain, o.Subject, o.Header, o.Payload = d.retain, d.subject, d.header, d.payload
 	}
@@ -64,7 +64,7 @@ func (d *delivery) toOpen() openDelivery {
 
 // session is a record with its place in the stream. One goroutine uses it at a time.
 type session struct {
-	record
+	sessionRecord
 	account *account
 	seq     uint64 // of the record in the stream; 0 if there is none
 
@@ -83,11 +83,11 @@ var (
 func (a *account) loadSession(clientID string, deadline time.Time) (*session, error) {
 	m, err := a.sessions.loadMsg(deadline, object{"last_by_subj": a.sessions.prefix + hashName(clientID)})
 	if m == nil {
-		return &session{account: a, record: record{ID: clientID}}, err
+		return &session{account: a, sessionRecord: sessionRecord{ID: clientID}}, err
 	}
 	s := a.decodeSession(m)
 	if s == nil {
-		return &session{account: a, seq: m.Seq, record: record{ID: clientID, Clean: true}}, nil
+		return &session{account: a, seq: m.Seq, sessionRecord: sessionRecord{ID: clientID, Clean: true}}, nil
 	}
 	if s.ID != clientID {
 		return nil, errIDCollision
@@ -97,8 +97,8 @@ func (a *account) loadSession(clientID string, deadline time.Time) (*session, er
 
 // decodeSession decodes a record. It logs a warning and returns nil if the record is invalid. [Q-45]
 func (a *account) decodeSession(m *storedMsg) *session {
-	s := &session{account: a, seq: m.Seq, record: record{Midge: extension{Expiry: neverExpires}}}
-	if json.Unmarshal(m.Payload, &s.record) != nil || s.ID == "" {
+	s := &session{account: a, seq: m.Seq, sessionRecord: sessionRecord{Midge: sessionExtension{Expiry: neverExpires}}}
+	if json.Unmarshal(m.Payload, &s.sessionRecord) != nil || s.ID == "" {
 		a.warnf("skipped the session %q, which cannot be read", m.Subject)
 		return nil
 	}
@@ -111,9 +111,9 @@ func (a *account) decodeSession(m *storedMsg) *session {
 
 // save replaces the record in the stream. It returns errRecordChanged if another owner has written it meanwhile.
 func (s *session) save() error {
-	a, deadline := s.account, s.account.deadline()
+	a, deadline := s.account, s.account.requestDeadline()
 	s.Origin = a.server.origin
-	payload, err := json.Marshal(&s.record)
+	payload, err := json.Marshal(&s.sessionRecord)
 	for err == nil {
 		var r response
 		r, err = a.roundTripWithRetry(request{
@@ -142,7 +142,7 @@ func (s *session) save() error {
 // the session is not resumed half deleted, and so that any server can finish the work. owner is a unique token.
 func (s *session) clear(owner string) error {
 	a := s.account
-	s.Clean, s.Midge = true, extension{Owner: owner, Ended: time.Now().UTC()}
+	s.Clean, s.Midge = true, sessionExtension{Owner: owner, Ended: time.Now().UTC()}
 	if err := s.save(); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (s *session) clear(owner string) error {
 			return err
 		}
 	}
-	_, err := a.call(nil, a.deadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.heldPrefix(s.ID) + "*"})
+	_, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + "*"})
 	return ignoreCodes(err, codeStreamNotFound)
 }
 
@@ -172,7 +172,7 @@ func (s *session) remove(owner string) error {
 // deleteConsumers deletes the consumers of the given filter keys, and removes them from the record in memory.
 func (s *session) deleteConsumers(keys []string) error {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return s.Consumers[key] == nil })
-	err := s.account.server.parallel(len(keys), func(i int) error {
+	err := s.account.server.runInParallel(len(keys), func(i int) error {
 		name := s.Consumers[keys[i]].Durable
 		s.account.connsByConsumer.Delete(name) // so that the advisory does not close the connection
 		return s.account.messages.deleteConsumer(name)
@@ -203,32 +203,32 @@ func (s *session) isResumable() bool {
 }
 
 // filters returns the options of the session's filters, by key.
-func (r *record) filters() map[string]options {
-	all := make(map[string]options, len(r.Subs))
+func (r *sessionRecord) filters() map[string]subscriptionOptions {
+	all := make(map[string]subscriptionOptions, len(r.Subs))
 	for key, qos := range r.Subs {
-		all[key] = options{QoS: min(qos, 2)}
+		all[key] = subscriptionOptions{QoS: min(qos, 2)}
 	}
 	maps.Copy(all, r.Midge.Options)
 	return all
 }
 
-func (r *record) hasFilter(f filter) bool {
+func (r *sessionRecord) hasFilter(f filter) bool {
 	_, plain := r.Subs[f.key()]
 	_, extended := r.Midge.Options[f.key()]
 	return plain || extended
 }
 
-func (r *record) setFilter(f filter, o options) {
+func (r *sessionRecord) setFilter(f filter, o subscriptionOptions) {
 	r.deleteFilter(f)
 	if f.group == "" {
 		setEntry(&r.Subs, f.key(), o.QoS)
 	}
-	if f.group != "" || o != (options{QoS: o.QoS}) {
+	if f.group != "" || o != (subscriptionOptions{QoS: o.QoS}) {
 		setEntry(&r.Midge.Options, f.key(), o)
 	}
 }
 
-func (r *record) deleteFilter(f filter) {
+func (r *sessionRecord) deleteFilter(f filter) {
 	delete(r.Subs, f.key())
 	delete(r.Midge.Options, f.key())
 }

@@ -58,8 +58,8 @@ func (t *requestTable) find(id uint64) *request {
 	return t.byID[id]
 }
 
-// send sends a request. Requests for one stream are sent in order, also if they have to wait for the stream.
-func (a *account) send(p *core.Publisher, r *request) {
+// sendRequest sends a request. Requests for one stream are sent in order, also if they have to wait for the stream.
+func (a *account) sendRequest(p *core.Publisher, r *request) {
 	switch {
 	case !a.registerRequest(r):
 		r.done(p, nil, errOverloaded)
@@ -145,7 +145,7 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 // expireRequests fails the requests whose deadline has passed. It runs until the table is empty.
 func (a *account) expireRequests() {
 	for t, more := &a.requests, true; more; {
-		running := a.server.pause(timeoutCheckInterval)
+		running := a.server.sleepUnlessStopped(timeoutCheckInterval)
 		var expired []*request
 		now := time.Now()
 		t.mu.Lock()
@@ -167,5 +167,7 @@ func (a *account) expireRequests() {
 	}
 }
 
-// deadline returns the deadline of a request that is sent now.
-func (a *account) deadline() time.Time { return time.Now().Add(a.server.settings.Load().APITimeout) }
+// requestDeadline returns the deadline of a request that is sent now.
+func (a *account) requestDeadline() time.Time {
+	return time.Now().Add(a.server.settings.Load().APITimeout)
+}

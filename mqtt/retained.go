@@ -24,8 +24,8 @@ const (
 	pageBytes    = 1 << 20
 )
 
-// replay is the progress of one subscription through the retained messages.
-type replay struct {
+// retainedReplay is the progress of one subscription through the retained messages.
+type retainedReplay struct {
 	// Immutable after construction.
 	sub       *subscription
 	lastWrite *chan struct{} // account.lastRetain at the time of SUBSCRIBE; reading must not overtake that write
@@ -43,7 +43,7 @@ type replay struct {
 }
 
 // supersedeRetainedLocked keeps the retained message of a subject from following a newer message.
-func (c *Conn) supersedeRetainedLocked(r *replay, subj []byte) {
+func (c *Conn) supersedeRetainedLocked(r *retainedReplay, subj []byte) {
 	if _, ok := r.superseded[string(subj)]; ok {
 		return
 	}
@@ -58,7 +58,7 @@ func (c *Conn) supersedeRetainedLocked(r *replay, subj []byte) {
 }
 
 // endReplayLocked detaches r from its subscription. r may be nil.
-func (c *Conn) endReplayLocked(r *replay) {
+func (c *Conn) endReplayLocked(r *retainedReplay) {
 	if r != nil && r.sub.replay == r {
 		c.window.waitingBytes -= r.supersededBytes
 		r.sub.replay, r.superseded = nil, nil
@@ -67,7 +67,7 @@ func (c *Conn) endReplayLocked(r *replay) {
 
 // prefetchRetained reads about one page in total before SUBACK. For most subscriptions that is everything, so that
 // their retained messages precede whatever the client does next. continueReplays reads the rest, also after an error.
-func (c *Conn) prefetchRetained(replays []*replay, deadline time.Time) {
+func (c *Conn) prefetchRetained(replays []*retainedReplay, deadline time.Time) {
 	room := pageBytes
 	for _, r := range replays {
 		for read := 0; !r.exhausted; read = len(r.page) {
@@ -82,8 +82,8 @@ func (c *Conn) prefetchRetained(replays []*replay, deadline time.Time) {
 }
 
 // startReplays sends the prefetched messages, and leaves the rest to a goroutine.
-func (c *Conn) startReplays(replays []*replay) {
-	replays = slices.DeleteFunc(replays, c.sendPage)
+func (c *Conn) startReplays(replays []*retainedReplay) {
+	replays = slices.DeleteFunc(replays, c.sendRetainedBatch)
 	if len(replays) == 0 {
 		return
 	}
@@ -92,37 +92,38 @@ func (c *Conn) startReplays(replays []*replay) {
 	if len(c.replays) == 0 {
 		c.server.deps.Broker.Go("mqtt retained", func() { c.continueReplays(replays[0]) })
 	} else { // drop those that a repeated SUBSCRIBE has replaced
-		c.replays = c.replays[:1+len(slices.DeleteFunc(c.replays[1:], func(r *replay) bool { return r.sub.replay != r }))]
+		c.replays = c.replays[:1+len(slices.DeleteFunc(c.replays[1:], func(r *retainedReplay) bool { return r.sub.replay != r }))]
 	}
 	c.replays = append(c.replays, replays...)
 }
 
 // continueReplays works through c.replays, whose first element is r.
-func (c *Conn) continueReplays(r *replay) {
+func (c *Conn) continueReplays(r *retainedReplay) {
 	for pause := time.Millisecond; r != nil; {
 		before := len(r.page)
 		switch {
-		case c.sendPage(r):
+		case c.sendRetainedBatch(r):
 			c.mu.Lock()
 			if r, c.replays = nil, slices.Delete(c.replays, 0, 1); len(c.replays) > 0 {
 				r = c.replays[0]
 			}
 			c.mu.Unlock()
-		case len(r.page) < before, len(r.page) == 0 && c.account.readRetained(r, c.account.deadline()) == nil:
+		case len(r.page) < before, len(r.page) == 0 && c.account.readRetained(r, c.account.requestDeadline()) == nil:
 			pause = time.Millisecond
 		default: // the client or the stream is slow
-			c.server.pause(pause)
+			c.server.sleepUnlessStopped(pause)
 			pause = min(pause+pause/2, time.Second)
 		}
 	}
 }
 
-// sendPage sends the messages of r.page for which the client has room. It reports whether the replay has ended.
-func (c *Conn) sendPage(r *replay) (ended bool) {
+// sendRetainedBatch sends the messages of r.page for which the client has room. It reports whether the replay has
+// ended.
+func (c *Conn) sendRetainedBatch(r *retainedReplay) (ended bool) {
 	a, most := c.account, min(c.server.settings.Load().MaxPending/4, pageBytes)
 	var obsolete []uint64
 	ended = true
-	c.whileOpen(func(p *core.Publisher) {
+	c.withLockIfOpen(func(p *core.Publisher) {
 		for ; r.sub.replay == r && len(r.page) > 0; r.page = r.page[1:] {
 			if w := &c.window; w.waitingRetained > 0 && w.waitingBytes > most || c.conn.Stats().Pending > most {
 				break
@@ -137,7 +138,7 @@ func (c *Conn) sendPage(r *replay) (ended bool) {
 				fallthrough
 			case len(m.payload) == 0:
 				obsolete = append(obsolete, r.page[0].Seq)
-			case !superseded && c.adaptLocked(d) == "":
+			case !superseded && c.applySubscriptionOptionsLocked(d) == "":
 				c.enqueueLocked(p, d)
 			}
 		}
@@ -167,7 +168,7 @@ func (a *account) decodeRetained(stored *storedMsg) (m message, ok bool) {
 
 // readRetained appends the next retained messages to r.page. The leader decides whether there are any, so that no
 // acknowledged message is missed. A direct get then fetches a batch of those that follow.
-func (a *account) readRetained(r *replay, deadline time.Time) error {
+func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 	if r.lastWrite != nil && !a.server.await(*r.lastWrite, time.Until(deadline)) {
 		return errTimeout
 	}
@@ -185,7 +186,7 @@ func (a *account) readRetained(r *replay, deadline time.Time) error {
 		return nil
 	}
 	if r.lastSeq == 0 {
-		info, err := s.call(deadline, "STREAM.INFO", nil)
+		info, err := s.callAPI(deadline, "STREAM.INFO", nil)
 		if err != nil {
 			return err
 		}
@@ -228,7 +229,7 @@ func (s *stream) loadBatch(pattern string, from uint64) ([]*storedMsg, error) {
 	}
 	a := s.account
 	_, err = a.roundTrip(request{
-		subject: a.apiSubject("DIRECT.GET." + s.name), payload: query, deadline: a.deadline(), leaderOf: s.name, isFinal: collect,
+		subject: a.apiSubject("DIRECT.GET." + s.name), payload: query, deadline: a.requestDeadline(), leaderOf: s.name, isFinal: collect,
 	}, firstAttemptTimeout)
 	mu.Lock()
 	defer mu.Unlock()

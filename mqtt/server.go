@@ -155,8 +155,8 @@ func (s *Server) await(done <-chan struct{}, timeout time.Duration) bool {
 	return false
 }
 
-// pause waits for d. It returns false if the server has stopped.
-func (s *Server) pause(d time.Duration) bool {
+// sleepUnlessStopped waits for d. It returns false if the server has stopped.
+func (s *Server) sleepUnlessStopped(d time.Duration) bool {
 	s.await(nil, d)
 	select {
 	case <-s.stopped:
@@ -186,9 +186,9 @@ func (s *Server) withPublisher(f func(p *core.Publisher)) {
 // maxParallel is the number of API requests that one connection has in flight at most.
 const maxParallel = 32
 
-// parallel calls f for the numbers 0 to n-1 concurrently, and returns one of the errors, if any. After an error it
+// runInParallel calls f for the numbers 0 to n-1 concurrently, and returns one of the errors, if any. After an error it
 // starts no further call.
-func (s *Server) parallel(n int, f func(i int) error) error {
+func (s *Server) runInParallel(n int, f func(i int) error) error {
 	if n == 1 {
 		return f(0)
 	}

@@ -28,18 +28,18 @@ func (c *Conn) discardStoredSession() {
 	a.mu.Unlock()
 	c.server.deps.Broker.Go("mqtt discard", func() {
 		defer close(done)
-		c.awaitPrevious(c.server.settings.Load().APITimeout)
-		if err := a.removeDiscarded(c.clientID, c.token); err != nil {
+		c.awaitPreviousConn(c.server.settings.Load().APITimeout)
+		if err := a.removeDiscardedSession(c.clientID, c.token); err != nil {
 			c.server.log.Debugf("%s - MQTT: a stored session will be removed later: %v", c.conn, err)
 		}
 	})
 	c.server.await(done, cleanSessionWait)
 }
 
-// removeDiscarded removes the stored session of a client ID on behalf of the clean CONNECT with the given token.
-func (a *account) removeDiscarded(clientID, token string) error {
+// removeDiscardedSession removes the stored session of a client ID on behalf of the clean CONNECT with the given token.
+func (a *account) removeDiscardedSession(clientID, token string) error {
 	for {
-		s, err := a.loadSession(clientID, a.deadline())
+		s, err := a.loadSession(clientID, a.requestDeadline())
 		a.mu.Lock()
 		isDue := a.discarded[clientID] == token
 		a.mu.Unlock()
@@ -69,7 +69,7 @@ func (a *account) removeDiscarded(clientID, token string) error {
 // there is nothing to resume and the session is to end with the connection.
 func (c *Conn) openSession() (present bool, err error) {
 	a := c.account
-	c.awaitPrevious(c.server.settings.Load().APITimeout)
+	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
 	a.mu.Lock()
 	discardedBy, discarded := a.discarded[c.clientID]
 	delete(a.discarded, c.clientID)
@@ -91,7 +91,7 @@ func (c *Conn) openSession() (present bool, err error) {
 		return true, err
 	}
 	configs := slices.Collect(maps.Values(s.Consumers))
-	if err = c.server.parallel(len(configs), func(i int) error { return a.resumeConsumer(configs[i]) }); err != nil || s.Pubrel == nil {
+	if err = c.server.runInParallel(len(configs), func(i int) error { return a.resumeConsumer(configs[i]) }); err != nil || s.Pubrel == nil {
 		return true, err
 	}
 	if _, err = a.pubrels.inspectConsumer(s.Pubrel); err == nil {
@@ -104,12 +104,12 @@ func (c *Conn) openSession() (present bool, err error) {
 // server, it pauses and returns errRecordChanged, because that server is about to record the open deliveries.
 func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err error) {
 	a := c.account
-	s, err := a.loadSession(c.clientID, a.deadline())
+	s, err := a.loadSession(c.clientID, a.requestDeadline())
 	if err != nil {
 		return false, err
 	}
 	if awaitsHandover && s.Midge.Server != c.server.instance && a.isServerRunning(s.Midge.Server) {
-		c.server.pause(retryPause)
+		c.server.sleepUnlessStopped(retryPause)
 		return false, errRecordChanged
 	}
 	if present = !cleanStart && s.isResumable(); !present {
@@ -121,11 +121,11 @@ func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err 
 				return false, err
 			}
 		}
-		s.record = record{ID: c.clientID}
+		s.sessionRecord = sessionRecord{ID: c.clientID}
 	}
 	// The open deliveries leave the record, because they would be out of date after a crash.
 	old := s.Midge
-	s.Midge = extension{Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster, Options: old.Options}
+	s.Midge = sessionExtension{Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster, Options: old.Options}
 	if err := s.save(); err != nil {
 		return false, err
 	}
@@ -146,21 +146,21 @@ func (c *Conn) resumeDeliveries() {
 	for key, o := range s.filters() {
 		allowed, e := c.subscribeInCore(parseFilterKey(key))
 		if e != nil {
-			c.removeInactive(allowed)
+			c.removeInactiveSubscriptions(allowed)
 			continue
 		}
 		for _, f := range allowed {
-			c.activate(f, o, false)
+			c.activateSubscription(f, o, false)
 		}
 		active = append(active, allowed...)
 	}
 	var pubrels []*delivery
-	c.whileOpen(func(p *core.Publisher) {
+	c.withLockIfOpen(func(p *core.Publisher) {
 		newer := w.waiting
 		w.waiting, w.loading = nil, false
 		pubrels = c.restorePubrelsLocked()
 		for _, o := range s.Midge.Open {
-			c.restoreOpenLocked(p, o)
+			c.restoreUnackedLocked(p, o)
 		}
 		w.waiting = append(w.waiting, newer...)
 		c.sendWaitingLocked(p)
@@ -168,7 +168,7 @@ func (c *Conn) resumeDeliveries() {
 	s.storedPubrels, s.Midge.Open = nil, nil
 	c.bindConsumers(active)
 	for _, d := range pubrels {
-		c.server.withPublisher(func(p *core.Publisher) { c.confirmAndRelease(p, d, c.account.deadline()) })
+		c.server.withPublisher(func(p *core.Publisher) { c.confirmAckAndSendPubrel(p, d, c.account.requestDeadline()) })
 	}
 }
 
@@ -191,8 +191,8 @@ func (c *Conn) restorePubrelsLocked() (added []*delivery) {
 	return added
 }
 
-// restoreOpenLocked adds a delivery of an earlier connection to the window.
-func (c *Conn) restoreOpenLocked(p *core.Publisher, o openDelivery) {
+// restoreUnackedLocked adds a delivery of an earlier connection to the window.
+func (c *Conn) restoreUnackedLocked(p *core.Publisher, o unackedDelivery) {
 	w := &c.window
 	d := &delivery{sub: c.subs[o.Filter], id: o.ID, dup: true, message: message{subject: o.Subject, header: o.Header, payload: o.Payload}}
 	d.parseHeader()
@@ -206,7 +206,7 @@ func (c *Conn) restoreOpenLocked(p *core.Publisher, o openDelivery) {
 		c.sendPubrelLocked(p, d)
 	case d.sub == nil, o.Seq != 0 && d.sub.consumer == "":
 	case o.Seq != 0:
-		d.source, d.unloaded = source{d.sub.consumer, o.Seq}, true
+		d.source, d.unloaded = deliverySource{d.sub.consumer, o.Seq}, true
 		fallthrough
 	default:
 		w.add(d)
@@ -215,7 +215,7 @@ func (c *Conn) restoreOpenLocked(p *core.Publisher, o openDelivery) {
 
 // closeSession records that the connection has ended with the given open deliveries, or removes a session that ends
 // with its connection. If that fails, the sweeper later notices that the session has no connection.
-func (c *Conn) closeSession(open []openDelivery) {
+func (c *Conn) closeSession(open []unackedDelivery) {
 	s := c.session
 	var err error
 	if s.Midge.Expiry == 0 {

@@ -16,8 +16,8 @@ import (
 // maxSessionFilters limits the filters of a persistent session, because each change rewrites its whole record.
 const maxSessionFilters = 10_000
 
-// newConsumer is a consumer that a SUBSCRIBE has added to the record.
-type newConsumer struct {
+// pendingConsumer is a consumer that a SUBSCRIBE has added to the record.
+type pendingConsumer struct {
 	key    string // of the filter
 	config *consumerConfig
 }
@@ -55,7 +55,7 @@ func (c *Conn) storeSubscriptions(requests []*filterRequest) {
 		}
 	}
 	// During an outage the record is corrected later: by the next write, and when the session is resumed.
-	isOutage := slices.ContainsFunc(added, func(n newConsumer) bool { return isTemporary(failures[n.key]) })
+	isOutage := slices.ContainsFunc(added, func(n pendingConsumer) bool { return isTemporary(failures[n.key]) })
 	if count := len(s.Consumers); err == nil && !isOutage {
 		if err = s.deleteUnusedConsumers(); err == nil && (mustSave || len(s.Consumers) < count) {
 			err = s.save()
@@ -68,7 +68,7 @@ func (c *Conn) storeSubscriptions(requests []*filterRequest) {
 
 // addFiltersToRecord changes the record in memory. It returns the consumers to create, and the requests that have
 // changed something.
-func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]options) (added []newConsumer, changed []*filterRequest) {
+func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]subscriptionOptions) (added []pendingConsumer, changed []*filterRequest) {
 	s := c.session
 	for _, r := range requests {
 		old, existed := before[r.key()]
@@ -78,14 +78,14 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]o
 		if r.err != nil {
 			continue
 		}
-		isChange := !existed || old != r.options
-		s.setFilter(r.filter, r.options)
+		isChange := !existed || old != r.subscriptionOptions
+		s.setFilter(r.filter, r.subscriptionOptions)
 		for _, f := range r.allowed {
 			// A consumer in the record of a filter without QoS is left from a failed SUBSCRIBE, and may not exist.
 			if config := s.Consumers[f.key()]; r.QoS > 0 && f.group == "" && (config == nil || old.QoS == 0) {
 				config = cmp.Or(config, c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject()))
 				setEntry(&s.Consumers, f.key(), config)
-				added, isChange = append(added, newConsumer{f.key(), new(*config)}), true
+				added, isChange = append(added, pendingConsumer{f.key(), new(*config)}), true
 			}
 		}
 		if r.QoS == 2 && s.Pubrel == nil {
@@ -100,7 +100,7 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]o
 
 // createConsumers creates consumers in order, and returns the errors by filter key. After a temporary error, or if err
 // is not nil, the remaining consumers fail without an attempt.
-func (s *session) createConsumers(list []newConsumer, err error) map[string]error {
+func (s *session) createConsumers(list []pendingConsumer, err error) map[string]error {
 	failures := make(map[string]error)
 	for _, n := range list {
 		if failures[n.key] = err; err == nil {
@@ -113,7 +113,7 @@ func (s *session) createConsumers(list []newConsumer, err error) map[string]erro
 }
 
 // restoreFilter gives f the options that it has in before, or removes f if it has none there.
-func (r *record) restoreFilter(f filter, before map[string]options) {
+func (r *sessionRecord) restoreFilter(f filter, before map[string]subscriptionOptions) {
 	if old, ok := before[f.key()]; ok {
 		r.setFilter(f, old)
 	} else {
@@ -125,7 +125,7 @@ func (r *record) restoreFilter(f filter, before map[string]options) {
 func (s *session) removeFilters(filters []filter) error {
 	var keys []string
 	for _, f := range filters {
-		for _, part := range f.parts() {
+		for _, part := range f.withParentFilter() {
 			keys = append(keys, part.key())
 		}
 	}
@@ -142,7 +142,7 @@ func (s *session) removeFilters(filters []filter) error {
 func (s *session) deleteUnusedConsumers() error {
 	used := make(map[string]bool)
 	for key, qos := range s.Subs {
-		for _, part := range parseFilterKey(key).parts() {
+		for _, part := range parseFilterKey(key).withParentFilter() {
 			used[part.key()] = qos > 0
 		}
 	}

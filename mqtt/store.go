@@ -14,9 +14,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// distribute stores the copies of a message and delivers it to the present subscribers. m and in describe the same
+// storeAndDeliver stores the copies of a message and delivers it to the present subscribers. m and in describe the same
 // message. ack may be nil if the message needs no copy. Hot path.
-func (a *account) distribute(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
+func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
 	if ack == nil || m.IsTraceOnly() {
 		p.Publish(m)
 		return
@@ -31,7 +31,7 @@ func (a *account) distribute(p *core.Publisher, m *core.Msg, in *message, ack *p
 // storeCopies sends a message to the streams of retained messages and of persistent sessions, as far as it belongs
 // there. If msgID is not empty, the copy for sessions is stored only once.
 func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
-	if isInternal(m.subject) { // a mapping has led the message under $MQTT
+	if isInternalSubject(m.subject) { // a mapping has led the message under $MQTT
 		return
 	}
 	if !a.hasPersistence() {
@@ -52,8 +52,8 @@ func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, ms
 			h = appendHeader(h, "Nats-Msg-Id", msgID)
 		}
 		ack.remaining.Add(1)
-		r := &request{stream: a.messages, subject: b, header: finishStoredHeader(h, m.header), payload: m.payload, deadline: a.deadline()}
-		a.store(p, r, func(p *core.Publisher, seq uint64, err error) {
+		r := &request{stream: a.messages, subject: b, header: finishStoredHeader(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
+		a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 			ack.stored = seq != 0
 			ack.completeStore(p, err)
 		})
@@ -65,7 +65,7 @@ func (a *account) retain(p *core.Publisher, m *message, ack *pendingAck) {
 	responded, removes := make(chan struct{}), len(m.payload) == 0
 	ack.retained = true
 	ack.remaining.Add(1)
-	a.store(p, a.newRetainRequest(m, ""), func(p *core.Publisher, seq uint64, err error) {
+	a.storeInStream(p, a.newRetainRequest(m, ""), func(p *core.Publisher, seq uint64, err error) {
 		if removes && err == nil {
 			a.deleteRetained(p, seq)
 		}
@@ -87,7 +87,7 @@ func (a *account) newRetainRequest(m *message, extraHeaders string) *request {
 	h = appendHeader(appendHeader(h, retainedFlagsHeader, flags), retainedOriginHeader, a.server.origin)
 	return &request{
 		stream: a.retained, subject: append([]byte(a.retained.prefix), m.subject...), header: finishStoredHeader(h, m.header.withoutRetain()),
-		payload: m.payload, deadline: a.deadline(),
+		payload: m.payload, deadline: a.requestDeadline(),
 	}
 }
 
@@ -99,14 +99,14 @@ func (a *account) deleteRetained(p *core.Publisher, seq uint64) {
 	default:
 		return
 	}
-	a.send(p, &request{
+	a.sendRequest(p, &request{
 		subject: a.apiSubject("STREAM.MSG.DELETE." + a.retained.name), payload: fmt.Appendf(nil, `{"seq":%d,"no_erase":true}`, seq),
-		deadline: a.deadline(), done: func(*core.Publisher, *core.Msg, error) { <-a.callSlots },
+		deadline: a.requestDeadline(), done: func(*core.Publisher, *core.Msg, error) { <-a.callSlots },
 	})
 }
 
-// store publishes r to its stream, and calls done with the message's sequence or an error.
-func (a *account) store(p *core.Publisher, r *request, done func(p *core.Publisher, seq uint64, err error)) {
+// storeInStream publishes r to its stream, and calls done with the message's sequence or an error.
+func (a *account) storeInStream(p *core.Publisher, r *request, done func(p *core.Publisher, seq uint64, err error)) {
 	r.isWrite = true
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {
 		var seq uint64
@@ -115,7 +115,7 @@ func (a *account) store(p *core.Publisher, r *request, done func(p *core.Publish
 		}
 		done(p, seq, err)
 	}
-	a.send(p, r)
+	a.sendRequest(p, r)
 }
 
 // startSessionHeader begins the header block of a message with the state of a session, which the streams of other domains

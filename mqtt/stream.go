@@ -94,7 +94,7 @@ func (s *stream) sendBacklog(r *request) {
 				}
 			}
 		})
-		if r == nil || !a.server.pause(retryPause) {
+		if r == nil || !a.server.sleepUnlessStopped(retryPause) {
 			return
 		}
 	}
@@ -119,18 +119,18 @@ func (s *stream) popBacklog(exists bool) *request {
 func (s *stream) ensureExists() error {
 	a := s.account
 	if a.streamDomain.Load() == nil {
-		info, err := a.call(nil, a.deadline(), "INFO", nil)
+		info, err := a.callJetStreamAPI(nil, a.requestDeadline(), "INFO", nil)
 		if err != nil {
 			return err
 		}
 		a.streamDomain.Store(&info.Domain)
 	}
-	info, err := a.call(nil, a.deadline(), "STREAM.INFO."+s.name, nil)
+	info, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.INFO."+s.name, nil)
 	switch {
 	case hasCode(err, codeStreamNotFound):
 		config := object{"name": s.name, "subjects": []string{s.prefix + ">"}, "storage": "file", "num_replicas": a.server.settings.Load().StreamReplicas()}
 		maps.Copy(config, s.config)
-		_, err = a.call(nil, a.deadline(), "STREAM.CREATE."+s.name, config)
+		_, err = a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.CREATE."+s.name, config)
 		return ignoreCodes(err, codeStreamNameInUse)
 	case err == nil && s == a.retained:
 		return a.upgradeRetainedStream(info.Config)

@@ -56,16 +56,16 @@ func parseFilterKey(key string) filter {
 	return filter{subject: key}
 }
 
-// parts returns the filters that core needs for f: f itself, and its parent if f ends in "/#".
-func (f filter) parts() []filter {
+// withParentFilter returns the filters that core needs for f: f itself, and its parent if f ends in "/#".
+func (f filter) withParentFilter() []filter {
 	if parent, ok := strings.CutSuffix(f.subject, ".>"); ok {
 		return []filter{f, {subject: parent, group: f.group, isParent: true}}
 	}
 	return []filter{f}
 }
 
-// options are the options of a subscription.
-type options struct {
+// subscriptionOptions are the options of a subscription.
+type subscriptionOptions struct {
 	QoS               byte   `json:"qos,omitempty"`
 	NoLocal           bool   `json:"no_local,omitempty"`
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
@@ -79,9 +79,9 @@ type subscription struct {
 	binding *core.Subscription // receives the consumer's messages; owned by the read loop
 
 	// Guarded by Conn.mu.
-	options
-	consumer string  // name of the consumer that delivers the stored messages; "" if there is none
-	replay   *replay // nil unless retained messages are being sent
+	subscriptionOptions
+	consumer string          // name of the consumer that delivers the stored messages; "" if there is none
+	replay   *retainedReplay // nil unless retained messages are being sent
 }
 
 func (c *Conn) maySubscribe(s *subscription) bool {
@@ -92,7 +92,7 @@ func (c *Conn) maySubscribe(s *subscription) bool {
 // filterRequest is one filter of a SUBSCRIBE, with its outcome.
 type filterRequest struct {
 	filter
-	options
+	subscriptionOptions
 	allowed       []filter // the parts that the user may subscribe to
 	wantsRetained bool
 	err           *packet.Error
@@ -109,7 +109,7 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 		c.storeSubscriptions(requests)
 	}
 	codes := make([]packet.Code, len(requests))
-	var replays []*replay
+	var replays []*retainedReplay
 	var failure *packet.Error
 	for i, r := range requests {
 		if codes[i] = packet.Code(r.QoS); r.err != nil {
@@ -117,13 +117,13 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 			continue
 		}
 		for _, f := range r.allowed {
-			if rp := c.activate(f, r.options, r.wantsRetained); rp != nil {
+			if rp := c.activateSubscription(f, r.subscriptionOptions, r.wantsRetained); rp != nil {
 				replays = append(replays, rp)
 			}
 		}
 	}
 	for _, r := range requests {
-		c.removeInactive(r.allowed)
+		c.removeInactiveSubscriptions(r.allowed)
 	}
 	c.prefetchRetained(replays, time.Now().Add(cleanSessionWait))
 	c.conn.Reply(packet.AppendSuback(nil, c.version, packet.SUBACK, s.ID, codes, c.ackReasonString(failure, len(codes))))
@@ -139,7 +139,7 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
 	set := c.server.settings.Load()
 	f, ok := parseFilter(x.Text)
-	r := &filterRequest{filter: f, options: options{QoS: x.QoS, NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished, ID: id}}
+	r := &filterRequest{filter: f, subscriptionOptions: subscriptionOptions{QoS: x.QoS, NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished, ID: id}}
 	if set.DowngradeQoS2 || f.group != "" {
 		r.QoS = min(r.QoS, 1)
 	}
@@ -157,10 +157,10 @@ func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
 
 // subscribeInCore subscribes to the parts of f, and returns those that the user may have.
 func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
-	if isInternal([]byte(f.subject)) {
+	if isInternalSubject([]byte(f.subject)) {
 		return nil, packet.NewError(packet.NotAuthorized, "topics under $MQTT/ are reserved")
 	}
-	for _, part := range f.parts() {
+	for _, part := range f.withParentFilter() {
 		if part.isParent && !c.maySubscribe(&subscription{filter: part}) {
 			break
 		}
@@ -169,7 +169,7 @@ func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
 		case errors.Is(err, protocol.ErrMaxSubscriptions):
 			if !c.conn.HasSID(part.key()) {
 				c.server.log.Errorf("%s - %v", c.conn, err)
-				c.removeInactive(allowed)
+				c.removeInactiveSubscriptions(allowed)
 				return nil, packet.NewError(packet.QuotaExceeded, err.Error())
 			}
 		case errors.Is(err, protocol.ErrInvalidSubject):
@@ -182,8 +182,8 @@ func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
 	return allowed, nil
 }
 
-// removeInactive removes from core the filters that have not been activated.
-func (c *Conn) removeInactive(filters []filter) {
+// removeInactiveSubscriptions removes from core the filters that have not been activated.
+func (c *Conn) removeInactiveSubscriptions(filters []filter) {
 	for _, f := range filters {
 		if c.subs[f.key()] == nil {
 			c.conn.UnsubscribeSID([]byte(f.key()), 0)
@@ -191,9 +191,9 @@ func (c *Conn) removeInactive(filters []filter) {
 	}
 }
 
-// activate starts the deliveries for f, or changes their options. If wantsRetained is set, it returns the replay that
-// the caller has to start.
-func (c *Conn) activate(f filter, o options, wantsRetained bool) *replay {
+// activateSubscription starts the deliveries for f, or changes their options. If wantsRetained is set, it returns the
+// replay that the caller has to start.
+func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetained bool) *retainedReplay {
 	key, consumer := f.key(), ""
 	if c.session != nil && c.session.Consumers[key] != nil && o.QoS > 0 {
 		consumer = c.session.Consumers[key].Durable
@@ -210,12 +210,12 @@ func (c *Conn) activate(f filter, o options, wantsRetained bool) *replay {
 	if c.subs == nil {
 		c.subs = make(map[string]*subscription)
 	}
-	c.subs[key], s.options, s.consumer = s, o, consumer
+	c.subs[key], s.subscriptionOptions, s.consumer = s, o, consumer
 	if !wantsRetained {
 		return nil
 	}
 	c.endReplayLocked(s.replay)
-	s.replay = &replay{sub: s, lastWrite: c.account.lastRetain.Load(), nextSeq: 1}
+	s.replay = &retainedReplay{sub: s, lastWrite: c.account.lastRetain.Load(), nextSeq: 1}
 	return s.replay
 }
 
@@ -243,8 +243,8 @@ func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
 		case c.subs[f.key()] == nil:
 			codes[i] = packet.NoSubscriptionExisted
 		}
-		for _, part := range f.parts() {
-			c.deactivate(part.key())
+		for _, part := range f.withParentFilter() {
+			c.deactivateSubscription(part.key())
 		}
 	}
 	if len(stored) > 0 {
@@ -256,8 +256,8 @@ func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
 	return nil
 }
 
-// deactivate removes a subscription. The messages that are in the window already are still delivered.
-func (c *Conn) deactivate(key string) {
+// deactivateSubscription removes a subscription. The messages that are in the window already are still delivered.
+func (c *Conn) deactivateSubscription(key string) {
 	if s := c.subs[key]; s != nil {
 		c.conn.UnsubscribeSID([]byte(key), 0)
 		c.unbindConsumer(s)

@@ -19,8 +19,8 @@ const sweepInterval = 5 * time.Second
 // removalGrace is how long a server may take to remove a session before another server takes over the work.
 const removalGrace = 20 * time.Second
 
-// sweeper is the state of an account's sweeps. The goroutine that has set running owns the other fields.
-type sweeper struct {
+// sessionSweeper is the state of an account's sweeps. The goroutine that has set running owns the other fields.
+type sessionSweeper struct {
 	running atomic.Bool
 
 	sweptAt       time.Time
@@ -43,14 +43,14 @@ func (a *account) startSweepIfDue() {
 	}
 	a.server.deps.Broker.Go("mqtt sweep", func() {
 		defer w.running.Store(false)
-		err := a.sweep()
+		err := a.sweepSessions()
 		if w.sweptAt, w.wasCutOff = time.Now(), isTemporary(err); err != nil {
 			a.server.log.Debugf("MQTT in account %q: removing expired sessions: %v", a.core.Name(), err)
 		}
 	})
 }
 
-func (a *account) sweep() error {
+func (a *account) sweepSessions() error {
 	w := &a.sweeper
 	if err := a.readChangedSessions(); err != nil {
 		return err
@@ -59,12 +59,12 @@ func (a *account) sweep() error {
 	discarded := maps.Clone(a.discarded)
 	a.mu.Unlock()
 	ids := slices.Collect(maps.Keys(discarded))
-	if err := a.server.parallel(len(ids), func(i int) error { return a.removeDiscarded(ids[i], discarded[ids[i]]) }); err != nil {
+	if err := a.server.runInParallel(len(ids), func(i int) error { return a.removeDiscardedSession(ids[i], discarded[ids[i]]) }); err != nil {
 		return err
 	}
 	hasNATSServer := a.server.deps.HasNATSServer()
 	due := slices.DeleteFunc(slices.Collect(maps.Values(w.candidates)), func(s *session) bool { return !a.needsSweep(s, hasNATSServer) })
-	if err := a.server.parallel(len(due), func(i int) error { return a.sweepSession(due[i]) }); err != nil {
+	if err := a.server.runInParallel(len(due), func(i int) error { return a.sweepSession(due[i]) }); err != nil {
 		return err
 	}
 	for _, s := range due {
@@ -84,7 +84,7 @@ func (a *account) readChangedSessions() error {
 	owners := maps.Clone(a.conns)
 	maps.DeleteFunc(owners, func(_ string, c *Conn) bool { return !c.ownsRecord })
 	a.mu.Unlock()
-	info, err := a.sessions.call(a.deadline(), "STREAM.INFO", nil)
+	info, err := a.sessions.callAPI(a.requestDeadline(), "STREAM.INFO", nil)
 	if err != nil {
 		return err
 	}
@@ -144,8 +144,8 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 // sweepSession removes a session that has ended, or starts the expiry of one whose connection is gone. It does nothing
 // if the record has changed since it was read.
 func (a *account) sweepSession(seen *session) error {
-	s, err := a.loadSession(seen.ID, a.deadline())
-	switch token := a.server.newToken(0); {
+	s, err := a.loadSession(seen.ID, a.requestDeadline())
+	switch token := a.server.newOwnerToken(0); {
 	case err != nil || s.seq != seen.seq:
 	case s.isResumable():
 		s.Midge.Owner, s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = token, "", "", time.Now().UTC()

@@ -25,14 +25,14 @@ import (
 // maxRivals is the number of crossing announcements that a connection remembers.
 const maxRivals = 64
 
-// newToken returns a token that identifies a connection among those of all servers. Tokens sort by time.
-func (s *Server) newToken(connID uint64) string {
+// newOwnerToken returns a token that identifies a connection among those of all servers. Tokens sort by time.
+func (s *Server) newOwnerToken(connID uint64) string {
 	return fmt.Sprintf("%016x-%s-%d", time.Now().UnixNano(), s.instance, connID)
 }
 
 // tokenTime returns when this server created a token.
 func tokenTime(token string) time.Time {
-	nanos, _ := strconv.ParseInt(token[:16], 16, 64) // cannot fail for the result of newToken
+	nanos, _ := strconv.ParseInt(token[:16], 16, 64) // cannot fail for the result of newOwnerToken
 	return time.Unix(0, nanos)
 }
 
@@ -54,7 +54,7 @@ func (a *account) takeOver(c *Conn) {
 	// The other servers must know of the takeover subscription before a client can move on to one of them.
 	a.awaitRoutesOnce.Do(func() { a.server.deps.Broker.AwaitRoutes(cleanSessionWait / 4) })
 	a.mu.Lock()
-	c.token = a.server.newToken(c.conn.ID()) // under the lock, so that it is later than the announcements seen so far
+	c.token = a.server.newOwnerToken(c.conn.ID()) // under the lock, so that it is later than the announcements seen so far
 	if old := a.conns[c.clientID]; old != nil {
 		c.previousEnd = old.sessionEnd
 		old.evictLocked(c.cleanStart)

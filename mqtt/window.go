@@ -36,7 +36,7 @@ type delivery struct {
 	isRetained bool // the message is sent because of a SUBSCRIBE
 	isForeign  bool // the publisher is in another account, so it is another client even if it has the same ID
 
-	source      source // zero unless a consumer has delivered the message
+	source      deliverySource // zero unless a consumer has delivered the message
 	consumerSeq uint64
 	unloaded    bool      // the message has to be read from the stream before it is sent
 	quietUntil  time.Time // until then, the consumer does not redeliver the message; zero if it may at any time
@@ -49,15 +49,15 @@ type delivery struct {
 	sentAt time.Time
 }
 
-// window holds a connection's messages until the client has acknowledged them.
-type window struct {
+// deliveryWindow holds a connection's messages until the client has acknowledged them.
+type deliveryWindow struct {
 	limit   int
 	waiting []*delivery
 	byID    map[uint16]*delivery
 	// bySource has the messages from consumers, to recognize redeliveries. The value is nil if the message is finished
 	// but a redelivery may be on its way.
-	bySource map[source]*delivery
-	finished []source // the keys of those nil values, oldest first
+	bySource map[deliverySource]*delivery
+	finished []deliverySource // the keys of those nil values, oldest first
 
 	inFlight        int   // deliveries that are past stateWaiting
 	inFlightBytes   int64 // their size
@@ -85,8 +85,8 @@ func (c *Conn) unlock(p *core.Publisher) {
 	}
 }
 
-// whileOpen calls f with c.mu held and a publisher, unless the connection has closed.
-func (c *Conn) whileOpen(f func(p *core.Publisher)) {
+// withLockIfOpen calls f with c.mu held and a publisher, unless the connection has closed.
+func (c *Conn) withLockIfOpen(f func(p *core.Publisher)) {
 	c.server.withPublisher(func(p *core.Publisher) {
 		c.mu.Lock()
 		defer c.unlock(p)
@@ -96,8 +96,8 @@ func (c *Conn) whileOpen(f func(p *core.Publisher)) {
 	})
 }
 
-// count adds d to the window's totals if sign is 1, and removes it if sign is -1.
-func (w *window) count(d *delivery, sign int) {
+// adjustCounts adds d to the window's totals if sign is 1, and removes it if sign is -1.
+func (w *deliveryWindow) adjustCounts(d *delivery, sign int) {
 	switch size := int64(sign) * d.size(); {
 	case d.state != stateWaiting:
 		w.inFlight, w.inFlightBytes = w.inFlight+sign, w.inFlightBytes+size
@@ -113,9 +113,9 @@ func (w *window) count(d *delivery, sign int) {
 }
 
 // add registers d, and appends it to the waiting messages unless it has been sent.
-func (w *window) add(d *delivery) {
+func (w *deliveryWindow) add(d *delivery) {
 	if w.byID == nil {
-		w.byID, w.bySource = make(map[uint16]*delivery), make(map[source]*delivery)
+		w.byID, w.bySource = make(map[uint16]*delivery), make(map[deliverySource]*delivery)
 	}
 	w.lastOrder++
 	d.order = w.lastOrder
@@ -125,23 +125,23 @@ func (w *window) add(d *delivery) {
 	if d.source.Seq != 0 {
 		w.bySource[d.source] = d
 	}
-	if w.count(d, 1); d.state == stateWaiting {
+	if w.adjustCounts(d, 1); d.state == stateWaiting {
 		w.waiting = append(w.waiting, d)
 	}
 }
 
 // remove unregisters d, which must not be in w.waiting any more.
-func (w *window) remove(d *delivery) {
-	w.count(d, -1)
+func (w *deliveryWindow) remove(d *delivery) {
+	w.adjustCounts(d, -1)
 	delete(w.byID, d.id)
 	delete(w.bySource, d.source)
 }
 
 // ignoreRedeliveries remembers a finished message, because its acknowledgement may cross a redelivery by its consumer. The
 // window keeps at most the given number of such messages.
-func (w *window) ignoreRedeliveries(src source, most int) {
+func (w *deliveryWindow) ignoreRedeliveries(src deliverySource, limit int) {
 	w.bySource[src] = nil
-	if w.finished = append(w.finished, src); len(w.finished) > most {
+	if w.finished = append(w.finished, src); len(w.finished) > limit {
 		delete(w.bySource, w.finished[0])
 		w.finished = w.finished[1:]
 	}
@@ -149,7 +149,7 @@ func (w *window) ignoreRedeliveries(src source, most int) {
 
 // assignID gives d a free packet identifier. That of a stored message is derived from its consumer and sequence. So it
 // is nearly always the same after a crash, and the client recognizes a message of QoS 2 that it has received already.
-func (w *window) assignID(d *delivery) {
+func (w *deliveryWindow) assignID(d *delivery) {
 	if d.source.Seq != 0 {
 		d.id = uint16(d.source.Seq) + uint16(crc32.ChecksumIEEE([]byte(d.source.Consumer))) | (maxWindow + 1)
 		for w.byID[d.id] != nil {
@@ -188,7 +188,7 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 		}
 		if d.unloaded {
 			w.loading = true
-			c.server.deps.Broker.Go("mqtt load", func() { c.loadFirstWaiting(d) })
+			c.server.deps.Broker.Go("mqtt load", func() { c.loadFirstWaitingMsg(d) })
 			return
 		}
 		if w.waiting[0] = nil; len(w.waiting) == 1 && cap(w.waiting) == 1 {
@@ -196,9 +196,9 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 		} else {
 			w.waiting = w.waiting[1:]
 		}
-		w.count(d, -1)
+		w.adjustCounts(d, -1)
 		d.state = statePublished
-		w.count(d, 1)
+		w.adjustCounts(d, 1)
 		c.sendLocked(p, d)
 	}
 }
@@ -209,7 +209,7 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 	if d.id == 0 && d.qos > 0 {
 		w.assignID(d)
 	}
-	switch payload, refusal := c.encodeLocked(d); {
+	switch payload, refusal := c.encodePublishLocked(d); {
 	case d.subject == nil: // the stream no longer has the message, or the subscription leaves it out
 	case !c.maySubscribe(d.sub) && d.source.Seq != 0:
 		w.remove(d) // the message stays in the stream for a user who may have it
@@ -226,15 +226,15 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 			return
 		}
 	}
-	c.finishLocked(d)
+	c.finishDeliveryLocked(d)
 }
 
 func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
 	c.account.core.DropBetween(why, string(d.subject), nil, c.conn)
 }
 
-// finishLocked removes d from the window, and acknowledges what the streams hold for it.
-func (c *Conn) finishLocked(d *delivery) {
+// finishDeliveryLocked removes d from the window, and acknowledges what the streams hold for it.
+func (c *Conn) finishDeliveryLocked(d *delivery) {
 	w := &c.window
 	if w.remove(d); d.source.Seq != 0 && time.Now().After(d.quietUntil) {
 		w.ignoreRedeliveries(d.source, min(c.server.settings.Load().MaxAckPending*max(len(c.subs), 1), 2*maxWindow))
@@ -258,7 +258,7 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 		}
 	case d.state == statePublished && (kind == packet.PUBACK && d.qos == 1 || kind == packet.PUBREC && refused),
 		d.state == stateReleased && kind == packet.PUBCOMP:
-		c.finishLocked(d)
+		c.finishDeliveryLocked(d)
 		c.sendWaitingLocked(p)
 	case kind != packet.PUBREC || d.qos != 2:
 	case d.state == statePublished && d.source.Seq != 0:
@@ -282,7 +282,7 @@ func (c *Conn) sendPubrelLocked(p *core.Publisher, d *delivery) {
 func (c *Conn) awaitAckLocked(d *delivery) {
 	if w := &c.window; c.version != packet.V5 {
 		if d.sentAt = time.Now(); w.resendTimer == nil {
-			w.resendTimer = time.AfterFunc(c.server.settings.Load().AckWait, func() { c.whileOpen(c.resendLocked) })
+			w.resendTimer = time.AfterFunc(c.server.settings.Load().AckWait, func() { c.withLockIfOpen(c.resendLocked) })
 		}
 	}
 }
@@ -291,7 +291,7 @@ func (c *Conn) awaitAckLocked(d *delivery) {
 func (c *Conn) resendLocked(p *core.Publisher) {
 	w, wait := &c.window, c.server.settings.Load().AckWait
 	next, congested := wait, c.conn.Stats().Pending > 0 && c.conn.Stats().Pending >= w.inFlightBytes/2
-	for _, d := range w.listOpen() {
+	for _, d := range w.listUnacked() {
 		switch left := wait - time.Since(d.sentAt); {
 		case left > 0:
 			next = min(next, left)
@@ -310,18 +310,18 @@ func (c *Conn) resendLocked(p *core.Publisher) {
 	}
 }
 
-// listOpen returns the deliveries that have a packet identifier, in the order in which they were sent.
-func (w *window) listOpen() []*delivery {
+// listUnacked returns the deliveries that have a packet identifier, in the order in which they were sent.
+func (w *deliveryWindow) listUnacked() []*delivery {
 	return slices.SortedFunc(maps.Values(w.byID), func(a, b *delivery) int { return cmp.Compare(a.order, b.order) })
 }
 
 // closeWindow empties the window of a closed connection. It returns the deliveries that the session's next connection
 // has to complete. The messages of shared subscriptions go to another member, and those that exist only in memory are
 // counted as dropped.
-func (c *Conn) closeWindow(reason protocol.CloseReason) (open []openDelivery) {
+func (c *Conn) closeWindow(reason protocol.CloseReason) (open []unackedDelivery) {
 	c.mu.Lock()
 	w := c.window
-	c.window = window{}
+	c.window = deliveryWindow{}
 	c.mu.Unlock()
 	if w.resendTimer != nil {
 		w.resendTimer.Stop()
@@ -331,15 +331,15 @@ func (c *Conn) closeWindow(reason protocol.CloseReason) (open []openDelivery) {
 		why = drops.SlowConsumer
 	}
 	room := min(maxInlineBytes, int64(c.maxInputSize()-maxPacketOverhead)/4)
-	for _, d := range append(w.listOpen(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...) {
+	for _, d := range append(w.listUnacked(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...) {
 		switch {
 		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // the streams have all that is needed
 		case d.source.Seq != 0:
-			open = append(open, d.toOpen())
-		case d.sub.group != "" && c.offerToGroup(d):
+			open = append(open, d.toUnacked())
+		case d.sub.group != "" && c.offerToSharedGroup(d):
 		case c.session != nil && d.id != 0 && d.sub.group == "" && d.size() <= room:
 			room -= d.size()
-			open = append(open, d.toOpen())
+			open = append(open, d.toUnacked())
 		case d.state == stateWaiting && !d.isRetained:
 			c.dropDelivery(d, why)
 		}
@@ -347,8 +347,8 @@ func (c *Conn) closeWindow(reason protocol.CloseReason) (open []openDelivery) {
 	return open
 }
 
-// offerToGroup delivers d to another member of its shared subscription, and reports whether there was one.
-func (c *Conn) offerToGroup(d *delivery) (taken bool) {
+// offerToSharedGroup delivers d to another member of its shared subscription, and reports whether there was one.
+func (c *Conn) offerToSharedGroup(d *delivery) (taken bool) {
 	c.server.withPublisher(func(p *core.Publisher) {
 		m := c.account.pushMsg(p, d.subject, d.header, d.payload)
 		m.Reply = d.reply

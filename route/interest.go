@@ -34,7 +34,7 @@ func (t *sentAccounts) add(acc *core.Account) (already bool) {
 // Interest that arrived over other kinds of link is not passed on, because the servers where it originates announce it
 // themselves. SubscriptionChanged is called with the account's interest lock held, so the protocol lines are sent in
 // the order of the changes. [R-22] [R-23] [R-26] [L-12]
-func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
+func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 	if s.Private() {
 		return
 	}
@@ -47,7 +47,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	}
 	acc := s.Account()
 	all := m.tallies.ForAccount(acc)
-	before, now := all.Add(i, by)
+	before, now := all.Add(i, delta)
 	if !i.NeedsUpdate(before, now) {
 		return
 	}

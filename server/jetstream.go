@@ -265,9 +265,9 @@ func domainMappings(opts *Options, account string) []subject.Mapping {
 type jetStreamObserver struct{ server *Server }
 
 // SubscriptionChanged implements core.SubscriptionObserver.
-func (w jetStreamObserver) SubscriptionChanged(sub *core.Subscription, by int32) {
+func (w jetStreamObserver) SubscriptionChanged(sub *core.Subscription, delta int32) {
 	if e := w.server.jetstream.Load(); e != nil {
-		e.SubscriptionChanged(sub, by)
+		e.SubscriptionChanged(sub, delta)
 	}
 }
 

@@ -37,7 +37,7 @@ func (s *Server) LameDuckShutdown() {
 		if s.routes != nil {
 			s.routes.AnnounceLameDuck()
 		}
-		if s.pause(opts.LameDuckGracePeriod) {
+		if s.sleepUnlessStopped(opts.LameDuckGracePeriod) {
 			s.log.Noticef("Closing existing clients")
 			s.closeGradually(s.lameDuckConns(), opts.LameDuckDuration-opts.LameDuckGracePeriod)
 		}
@@ -78,14 +78,14 @@ func (s *Server) closeGradually(conns []*core.Conn, d time.Duration) {
 	}
 	for i, c := range conns {
 		c.Close(protocol.ServerShutdown)
-		if (i+1)%each == 0 && i+1 < len(conns) && !s.pause(gap) {
+		if (i+1)%each == 0 && i+1 < len(conns) && !s.sleepUnlessStopped(gap) {
 			return
 		}
 	}
 }
 
-// pause waits for d. It returns false at once if the server is stopped meanwhile.
-func (s *Server) pause(d time.Duration) bool {
+// sleepUnlessStopped waits for d. It returns false at once if the server is stopped meanwhile.
+func (s *Server) sleepUnlessStopped(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -21,15 +21,15 @@ func (a *leafAuth) authenticate(c *core.Conn, said *protocol.LinkConnect) (*core
 }
 
 // checkCredentials checks the credentials in a leafnode's CONNECT. The caller checks the proxy signature.
-func (a *leafAuth) checkCredentials(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error) {
+func (a *leafAuth) checkCredentials(c *core.Conn, connect *protocol.LinkConnect) (*core.Grant, error) {
 	if own := a.server.leafAuthRules(a.server.getOpts(), a.server.auth.Rules()); own != nil {
-		return auth.New(own).Authenticate(c, &said.Connect)
+		return auth.New(own).Authenticate(c, &connect.Connect)
 	}
 	if a.server.webSocket != nil && netx.IsWebSocket(c.Transport()) {
 		// Use the WebSocket authenticator, because the websocket block may have its own no_auth_user.
-		return a.server.webSocket.auth.Authenticate(c, &said.Connect)
+		return a.server.webSocket.auth.Authenticate(c, &connect.Connect)
 	}
-	return a.proxyAuth.Next.Authenticate(c, &said.Connect)
+	return a.proxyAuth.Next.Authenticate(c, &connect.Connect)
 }
 
 // leafAuthRules returns the authentication rules of the leafnodes block, or nil if leafnodes authenticate like clients.

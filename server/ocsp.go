@@ -65,7 +65,7 @@ func (s *Server) startOCSP(*Options) error {
 
 // prepareOCSPReload prepares OCSP for a reload. It replaces the TLS configurations in the new options, next, with
 // configurations that perform OCSP stapling and checks, and fetches their staples.
-func (s *Server) prepareOCSPReload(next *Options) (*revocation.Plan, error) {
+func (s *Server) prepareOCSPReload(next *Options) (*revocation.OCSPPlan, error) {
 	plan, err := s.revocation.Prepare(next)
 	if err != nil {
 		return nil, err

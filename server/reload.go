@@ -201,9 +201,9 @@ func (s *Server) applyLinkSettings(l linkSettings) {
 }
 
 // closeExcessClients closes the clients that exceed max_connections after a reload has lowered it. [C-18]
-func (s *Server) closeExcessClients(most int) {
-	over := s.NumClients() - most
-	if most <= 0 || over <= 0 {
+func (s *Server) closeExcessClients(limit int) {
+	over := s.NumClients() - limit
+	if limit <= 0 || over <= 0 {
 		return
 	}
 	closed := 0

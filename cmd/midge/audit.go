@@ -46,7 +46,7 @@ cannot be compared, and are listed.`,
 		Example: `  midge interest-audit --user admin --password secret
   midge interest-audit --creds sys.creds --json | jq '.differences'`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return p.audit(f) },
+		RunE: func(*cobra.Command, []string) error { return p.auditInterest(f) },
 	}
 	f.connect.register(c.Flags(), p.getenv)
 	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
@@ -56,8 +56,8 @@ cannot be compared, and are listed.`,
 	return c
 }
 
-// audit runs midge interest-audit.
-func (p *program) audit(f *auditFlags) error {
+// auditInterest runs midge interest-audit.
+func (p *program) auditInterest(f *auditFlags) error {
 	nc, err := f.connect.connect("midge interest-audit", f.timeout)
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ nats-server's words, and also uses the other flags.`,
 			if file == "" {
 				return remedy.With(errors.New("no configuration file to check"), "name it: midge check -c midge.conf")
 			}
-			return p.check(file)
+			return p.checkConfigFile(file)
 		},
 	}
 	c.Flags().StringVarP(&file, "config", "c", "", "configuration `file` ($MIDGE_CONFIG)")
@@ -59,9 +59,9 @@ nats-server's words, and also uses the other flags.`,
 	return c
 }
 
-// check validates a configuration file. It prints the problems that it finds to stderr. If there are no errors or
-// warnings, it confirms on stdout that the file is valid. [C-5]
-func (p *program) check(file string) error {
+// checkConfigFile validates a configuration file. It prints the problems that it finds to stderr. If there are no
+// errors or warnings, it confirms on stdout that the file is valid. [C-5]
+func (p *program) checkConfigFile(file string) error {
 	opts, report, err := conf.Load(file)
 	e := problemFormatter{file: file, lines: map[string][]string{}}
 	var unused []conf.Problem

@@ -275,7 +275,7 @@ func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSy
 	}
 	s := &demoSystem{dir: dir, otlp: otlp, servers: map[string]*server.Server{}}
 	for _, d := range servers {
-		if err := s.start(d); err != nil {
+		if err := s.startServer(d); err != nil {
 			return s, fmt.Errorf("server %q: %w", d.name, err)
 		}
 	}
@@ -350,7 +350,7 @@ func (s *demoSystem) addStream(config jetstream.StreamConfig, subjects ...string
 	return nil
 }
 
-func (s *demoSystem) start(d demoServer) error {
+func (s *demoSystem) startServer(d demoServer) error {
 	opts, _, err := conf.Parse(strings.ReplaceAll(d.config(s.servers), demoDirPlaceholder, s.dir), demoConfigName)
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)

@@ -113,8 +113,8 @@ func (t *demoTraffic) connect(server, user, name string, options ...nats.Option)
 	return nc, nil
 }
 
-// every calls work at the given interval until the traffic stops.
-func (t *demoTraffic) every(interval time.Duration, work func()) {
+// runPeriodically calls work at the given interval until the traffic stops.
+func (t *demoTraffic) runPeriodically(interval time.Duration, work func()) {
 	t.goroutines.Go("demo traffic", func() {
 		for tick := time.Tick(interval); ; {
 			select {
@@ -134,7 +134,7 @@ func (t *demoTraffic) startPublisher(p demoPublisher, period time.Duration) erro
 		return err
 	}
 	m, began, due := &nats.Msg{Subject: p.subject, Data: make([]byte, p.payloadBytes)}, time.Now(), 1.0
-	t.every(demoTick, func() {
+	t.runPeriodically(demoTick, func() {
 		load := 1 + 0.4*math.Sin(2*math.Pi*time.Since(began).Seconds()/period.Seconds())
 		for due += p.perSecond * demoTick.Seconds() * load * (0.5 + rand.Float64()); due >= 1; due-- {
 			if p.traceparent {
@@ -172,7 +172,7 @@ func (t *demoTraffic) startStreams() error {
 		if err != nil {
 			return err
 		}
-		t.every(interval, func() {
+		t.runPeriodically(interval, func() {
 			const batchSize = 5000
 			if batch, err := c.FetchNoWait(batchSize); err == nil {
 				for m := range batch.Messages() {

@@ -28,8 +28,8 @@ import (
 	"github.com/midge-nats/midge/internal/testbroker/assets"
 )
 
-// dev holds the settings for one run of midge dev.
-type dev struct {
+// devRunner holds the settings for one run of midge dev.
+type devRunner struct {
 	devAddresses
 	configFile, streamsFile, tlsDir string
 	seed                            uint64
@@ -58,7 +58,7 @@ type devServer struct {
 }
 
 func (p *program) devCommand() *cobra.Command {
-	d := &dev{inImage: p.getenv(imageConfigsEnvVar) != ""}
+	d := &devRunner{inImage: p.getenv(imageConfigsEnvVar) != ""}
 	c := &cobra.Command{
 		Use:   "dev [flags]",
 		Short: "Run servers for tests, with injected faults and a movable clock",
@@ -92,7 +92,7 @@ API's JSON. The API has no authentication: never use midge dev for real data.`,
 	f.BoolVar(&d.exitWithParent, "exit-with-parent", false, "end when the parent process ends")
 	f.BoolVar(&d.verbose, "verbose", false, "log the servers' notices, not only their warnings and errors")
 	for _, call := range devCalls {
-		c.AddCommand(p.devCallCommand(call))
+		c.AddCommand(p.controlCallCommand(call))
 	}
 	return c
 }
@@ -102,7 +102,7 @@ API's JSON. The API has no authentication: never use midge dev for real data.`,
 var startupParent = os.Getppid()
 
 // run runs the servers until a signal arrives or, with --exit-with-parent, the parent process ends.
-func (d *dev) run(p *program) (err error) {
+func (d *devRunner) run(p *program) (err error) {
 	// A write to a closed pipe would otherwise end the process before it has removed its store.
 	signal.Ignore(syscall.SIGPIPE)
 	ctx, stopSignals := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
@@ -150,7 +150,7 @@ func (d *dev) run(p *program) (err error) {
 }
 
 // buildConfig reads the files that the flags name, and returns the description of the servers.
-func (d *dev) buildConfig(p *program) (c testbroker.Config, err error) {
+func (d *devRunner) buildConfig(p *program) (c testbroker.Config, err error) {
 	c = testbroker.Config{
 		Servers: d.servers, ConfigFile: d.configFile, Seed: d.seed,
 		Configure: d.configureServer, Prepare: addCommandFeatures, Logger: newDevLoggers(p.stderr, d.verbose),
@@ -165,7 +165,7 @@ func (d *dev) buildConfig(p *program) (c testbroker.Config, err error) {
 		if info, err := os.Stat(c.ConfigFile); err == nil && !info.Mode().IsRegular() {
 			return c, fmt.Errorf("--config %s is not a regular file", c.ConfigFile)
 		}
-		if _, err := p.options(flagValues{"config": c.ConfigFile}); err != nil { // prints the file's warnings once
+		if _, err := p.loadServerOptions(flagValues{"config": c.ConfigFile}); err != nil { // prints the file's warnings once
 			return c, err
 		}
 	}
@@ -177,7 +177,7 @@ func (d *dev) buildConfig(p *program) (c testbroker.Config, err error) {
 	return c, d.prepareTLS()
 }
 
-func (d *dev) prepareTLS() (err error) {
+func (d *devRunner) prepareTLS() (err error) {
 	if d.tlsDir == "" {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (d *dev) prepareTLS() (err error) {
 }
 
 // configureServer applies the flags to the options of the server with the given index.
-func (d *dev) configureServer(index int, o *conf.Options) {
+func (d *devRunner) configureServer(index int, o *conf.Options) {
 	o.UI = true
 	d.setAddresses(index, o)
 	if d.tlsConfig != nil {
@@ -205,7 +205,7 @@ func (d *dev) configureServer(index int, o *conf.Options) {
 }
 
 // printReady prints the addresses: as JSON on standard output with --ready-json, and otherwise as text on standard error.
-func (d *dev) printReady(p *program, r *devReadyLine) error {
+func (d *devRunner) printReady(p *program, r *devReadyLine) error {
 	if d.readyJSON {
 		return json.NewEncoder(p.stdout).Encode(r)
 	}

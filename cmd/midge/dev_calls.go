@@ -17,38 +17,38 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
-// devCall describes a subcommand of midge dev that makes one call of the control API.
-type devCall struct {
+// controlCall describes a subcommand of midge dev that makes one call of the control API.
+type controlCall struct {
 	name, short, example string
 
 	route  string // method and path of the call
-	params []devParam
+	params []controlParam
 	// routeWithoutArgs, if set, replaces route when the command has no arguments.
 	routeWithoutArgs string
 }
 
-// devParam is a parameter of a call. It is sent in the path if the route names it. Otherwise it is sent in the query of
-// a GET, or in the body of a POST. Each parameter has a flag, unless it is in the path.
-type devParam struct {
+// controlParam is a parameter of a call. It is sent in the path if the route names it. Otherwise it is sent in the
+// query of a GET, or in the body of a POST. Each parameter has a flag, unless it is in the path.
+type controlParam struct {
 	name     string // the name in the API
 	help     string
 	arg      string // if set, the parameter may be a positional argument with this placeholder; optional if in brackets
 	isNumber bool
 }
 
-func (p devParam) flagName() string { return strings.ReplaceAll(p.name, "_", "-") }
+func (p controlParam) flagName() string { return strings.ReplaceAll(p.name, "_", "-") }
 
-func devServerCall(action, short string) devCall {
-	return devCall{name: action, short: short, example: "s2", route: "POST /servers/{name}/" + action, params: []devParam{{name: "name", arg: "SERVER"}}}
+func newServerActionCall(action, short string) controlCall {
+	return controlCall{name: action, short: short, example: "s2", route: "POST /servers/{name}/" + action, params: []controlParam{{name: "name", arg: "SERVER"}}}
 }
 
 var (
-	devAccountParam = devParam{name: "account", help: "only in the account with this `name`"}
-	devClientParam  = devParam{name: "client", help: "only messages from connections with this `name`"}
+	devAccountParam = controlParam{name: "account", help: "only in the account with this `name`"}
+	devClientParam  = controlParam{name: "client", help: "only messages from connections with this `name`"}
 )
 
-var devCalls = []devCall{
-	{name: "fault", short: "Inject a fault into messages that clients publish", example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []devParam{
+var devCalls = []controlCall{
+	{name: "fault", short: "Inject a fault into messages that clients publish", example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []controlParam{
 		{name: "subject", arg: "SUBJECT", help: "`subject` of the messages, wildcards allowed"},
 		{name: "action", arg: "ACTION", help: "`action`: drop, duplicate, delay, drop_reply, no_responders, reject or disconnect"},
 		devAccountParam, devClientParam,
@@ -59,22 +59,22 @@ var devCalls = []devCall{
 	}},
 	{name: "faults", short: "List the faults with their hits", route: "GET /faults"},
 	{name: "clear", short: "Remove one fault, or all", example: "1", route: "DELETE /faults/{id}", routeWithoutArgs: "DELETE /faults",
-		params: []devParam{{name: "id", arg: "[ID]"}}},
+		params: []controlParam{{name: "id", arg: "[ID]"}}},
 	{name: "servers", short: "List the servers with their states", route: "GET /servers"},
-	devServerCall("kill", "End a server without notice to clients or other servers; its store stays"),
-	devServerCall("stop", "Shut a server down in an orderly way"),
-	devServerCall("start", "Start a server again, with the same ports and store"),
-	devServerCall("lame-duck", "Shut a server down through lame duck mode"),
-	devServerCall("isolate", "Cut a server off from the other servers; its clients stay connected"),
-	devServerCall("heal", "Reconnect an isolated server"),
-	{name: "disconnect", short: "Close the connections that have a name", example: "worker", route: "POST /clients/disconnect", params: []devParam{
+	newServerActionCall("kill", "End a server without notice to clients or other servers; its store stays"),
+	newServerActionCall("stop", "Shut a server down in an orderly way"),
+	newServerActionCall("start", "Start a server again, with the same ports and store"),
+	newServerActionCall("lame-duck", "Shut a server down through lame duck mode"),
+	newServerActionCall("isolate", "Cut a server off from the other servers; its clients stay connected"),
+	newServerActionCall("heal", "Reconnect an isolated server"),
+	{name: "disconnect", short: "Close the connections that have a name", example: "worker", route: "POST /clients/disconnect", params: []controlParam{
 		{name: "client", arg: "CLIENT", help: "`name` of the connections"}, devAccountParam,
 	}},
 	{name: "step-down", short: "Make a stream elect another leader", example: "ORDERS", route: "POST /streams/{name}/step-down",
-		params: []devParam{{name: "name", arg: "STREAM"}, devAccountParam}},
+		params: []controlParam{{name: "name", arg: "STREAM"}, devAccountParam}},
 	{name: "clock", short: "Advance the streams' clock", example: "61m", route: "POST /clock",
-		params: []devParam{{name: "advance", arg: "DURATION", help: "`duration` by which the clock advances"}}},
-	{name: "messages", short: "Show what clients have published, and what became of it", example: "'orders.>' --wait 2s --count 1", route: "GET /messages", params: []devParam{
+		params: []controlParam{{name: "advance", arg: "DURATION", help: "`duration` by which the clock advances"}}},
+	{name: "messages", short: "Show what clients have published, and what became of it", example: "'orders.>' --wait 2s --count 1", route: "GET /messages", params: []controlParam{
 		{name: "subject", arg: "[SUBJECT]", help: "only messages on this `subject`, wildcards allowed"},
 		devAccountParam, devClientParam,
 		{name: "wait", help: "wait up to this `duration` for the messages"},
@@ -84,10 +84,10 @@ var devCalls = []devCall{
 	{name: "openapi", short: "Print the OpenAPI description of the control API", route: "GET /openapi.json"},
 }
 
-func (d devCall) isInPath(p devParam) bool { return strings.Contains(d.route, "{"+p.name+"}") }
+func (d controlCall) isInPath(p controlParam) bool { return strings.Contains(d.route, "{"+p.name+"}") }
 
-// devCallCommand returns the subcommand for a call. The command prints the JSON of the response.
-func (p *program) devCallCommand(d devCall) *cobra.Command {
+// controlCallCommand returns the subcommand for a call. The command prints the JSON of the response.
+func (p *program) controlCallCommand(d controlCall) *cobra.Command {
 	c := &cobra.Command{Use: d.name, Short: d.short, Example: strings.TrimRight("  midge dev "+d.name+" "+d.example, " ")}
 	defaultURL := "http://127.0.0.1:" + strconv.Itoa(defaultControlPort)
 	base := c.Flags().String("control", cmp.Or(p.getenv("MIDGE_CONTROL"), defaultURL), "`url` of the control API ($MIDGE_CONTROL)")
@@ -114,7 +114,7 @@ func (p *program) devCallCommand(d devCall) *cobra.Command {
 }
 
 // collectValues returns the parameters that the command line gives, by name.
-func (d devCall) collectValues(c *cobra.Command, args []string) (map[string]string, error) {
+func (d controlCall) collectValues(c *cobra.Command, args []string) (map[string]string, error) {
 	values := map[string]string{}
 	for _, param := range d.params {
 		switch {
@@ -132,7 +132,7 @@ func (d devCall) collectValues(c *cobra.Command, args []string) (map[string]stri
 	return values, nil
 }
 
-func (d devCall) newRequest(base string, values map[string]string) (*http.Request, error) {
+func (d controlCall) newRequest(base string, values map[string]string) (*http.Request, error) {
 	route := d.route
 	if len(values) == 0 {
 		route = cmp.Or(d.routeWithoutArgs, route)

@@ -10,7 +10,7 @@ import (
 
 // addLivePage registers the live page, the web UI at /ui/, on the monitoring port of srv. Call it before srv starts.
 func addLivePage(srv *server.Server, o *conf.Options) {
-	source := func(receive func(page string, response []byte)) (livepage.Survey, error) {
+	source := func(receive func(page string, response []byte)) (livepage.MonitorPoller, error) {
 		return srv.NewSurvey(receive)
 	}
 	system := livepage.System{StartSurvey: source, Watch: srv.WatchTraces, WatchSamples: srv.WatchSamples, Trace: pageTracer{srv}.trace}

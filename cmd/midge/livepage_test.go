@@ -17,7 +17,7 @@ func TestPageTracesAsUser(t *testing.T) {
 	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
 	t.Cleanup(s.stop)
 	accounts := strings.Replace(demoAccounts, `"orders.new": "orders.v2.new"`, `"orders.new": "orders.v2.new", "ask": "$JS.API.INFO"`, 1)
-	if err := s.start(demoServer{"one", func(map[string]*server.Server) string { return accounts }}); err != nil {
+	if err := s.startServer(demoServer{"one", func(map[string]*server.Server) string { return accounts }}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.connect(demoClient{"one", "shop", "warehouse", "orders.*.new", ""}); err != nil {
@@ -67,7 +67,7 @@ func startPageServer(t *testing.T, config string) *server.Server {
 	t.Helper()
 	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
 	t.Cleanup(s.stop)
-	if err := s.start(demoServer{"one", func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config }}); err != nil {
+	if err := s.startServer(demoServer{"one", func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config }}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.connect(demoClient{"one", "shop", "packer", "orders.>", ""}); err != nil {

@@ -39,7 +39,7 @@ func (p *program) printTraceMermaid(_ tracer.Request, s *tracer.Message) error {
 func (p *program) printTraceJSON(r tracer.Request, s *tracer.Message) error {
 	e := json.NewEncoder(p.stdout)
 	e.SetIndent("", "  ")
-	err := e.Encode(&recording{
+	err := e.Encode(&recordedTrace{
 		Subject: r.Subject, Reply: r.Reply, Size: len(r.Payload), Delivered: r.Deliver, Complete: s.Collector.Complete(), Messages: s.Raw,
 	})
 	if err != nil {

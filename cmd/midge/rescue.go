@@ -70,8 +70,8 @@ This needs a user of the system account.`,
 	return c
 }
 
-// survivor is a replica of a Raft group on a server that is still online, that is, one that responded to RAFTZ.
-type survivor struct {
+// survivingReplica is a replica of a Raft group on a server that is still online, that is, one that responded to RAFTZ.
+type survivingReplica struct {
 	server, id string // the server's name and ID
 	*api.RaftGroup
 }
@@ -79,8 +79,8 @@ type survivor struct {
 // stuckGroup describes a Raft group that may have lost its majority. It lists the surviving replicas, and the servers
 // that did not respond.
 type stuckGroup struct {
-	account, name  string     // the group's account, and its Raft group name
-	survivors      []survivor // replicas that responded, most up-to-date first
+	account, name  string             // the group's account, and its Raft group name
+	survivors      []survivingReplica // replicas that responded, most up-to-date first
 	missingServers []string
 	sinceLastSeen  time.Duration // time since the most recent contact with any of the missing servers
 }
@@ -161,7 +161,7 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 				if groups[k] == nil {
 					groups[k] = &stuckGroup{account: account, name: name}
 				}
-				groups[k].survivors = append(groups[k].survivors, survivor{a.Server.Name, a.Server.ID, x})
+				groups[k].survivors = append(groups[k].survivors, survivingReplica{a.Server.Name, a.Server.ID, x})
 			}
 		}
 		return nil
@@ -240,7 +240,7 @@ func (f *rescueFlags) selectStuckGroups(groups []*stuckGroup, streams []string) 
 // countLeaderless returns the number of groups without a leader.
 func countLeaderless(groups []*stuckGroup) (n int) {
 	for _, g := range groups {
-		if !slices.ContainsFunc(g.survivors, func(c survivor) bool { return c.Leader != "" }) {
+		if !slices.ContainsFunc(g.survivors, func(c survivingReplica) bool { return c.Leader != "" }) {
 			n++
 		}
 	}
@@ -250,8 +250,8 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 // whyNoRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the
 // surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers are missing.
 func (g *stuckGroup) whyNoRescue() (why string) {
-	slices.SortFunc(g.survivors, func(a, b survivor) int {
-		whole := func(c survivor) int {
+	slices.SortFunc(g.survivors, func(a, b survivingReplica) int {
+		whole := func(c survivingReplica) int {
 			if c.CatchingUp {
 				return 0
 			}
@@ -269,7 +269,7 @@ func (g *stuckGroup) whyNoRescue() (why string) {
 		return fmt.Sprintf("enough of its %d replicas are online, or were a moment ago, to elect a leader", best.Size)
 	}
 	for id, peer := range best.Peers {
-		if slices.ContainsFunc(g.survivors, func(c survivor) bool { return c.ID == id }) {
+		if slices.ContainsFunc(g.survivors, func(c survivingReplica) bool { return c.ID == id }) {
 			continue
 		}
 		g.missingServers = append(g.missingServers, peer.Name)

@@ -99,9 +99,9 @@ func (p *program) reportConfigError(err error) int {
 	return status
 }
 
-// options loads the configuration file, if there is one, and applies the flags and environment variables on top of
-// it.
-func (p *program) options(values flagValues) (*conf.Options, error) {
+// loadServerOptions loads the configuration file, if there is one, and applies the flags and environment variables on
+// top of it.
+func (p *program) loadServerOptions(values flagValues) (*conf.Options, error) {
 	opts := &conf.Options{Logtime: true}
 	if file, _ := values.text("config"); file != "" {
 		loaded, report, err := conf.Load(file)
@@ -133,7 +133,7 @@ func (v flagValues) overrideAll(o *conf.Options) error {
 // serve runs a server until it is stopped, and returns the exit status.
 // [C-8] [C-15]
 func (p *program) serve(values flagValues) int {
-	opts, err := p.options(values)
+	opts, err := p.loadServerOptions(values)
 	if err != nil {
 		return p.reportConfigError(err)
 	}

@@ -41,7 +41,7 @@ traced, so nobody receives it.`,
 
 // compareWithRecording traces a new message on the subject of a recorded trace, and compares its path with the recorded one.
 func (p *program) compareWithRecording(f *traceFlags, file string, servers bool) error {
-	recorded, err := readRecording(file)
+	recorded, err := readRecordedTrace(file)
 	if err != nil {
 		return remedy.With(fmt.Errorf("recorded trace: %w", err), "record one with midge trace SUBJECT --json >%s", file)
 	}
@@ -61,7 +61,7 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 		return err
 	}
 	topic, root := recorded.Subject, result.Collector.Root()
-	stable := stableNames(recorded.root, root)
+	stable := newNameNormalizer(recorded.root, root)
 	want, got := comparableSteps(recorded.root, servers, stable), comparableSteps(root, servers, stable)
 	gone, added := subtractLines(want, got), subtractLines(got, want)
 	if len(gone)+len(added) == 0 {
@@ -131,16 +131,16 @@ func clusterOrDomainName(n *link.Node) string {
 }
 
 // generatedClusterName matches the random name that an unnamed cluster gets at each start. A configured name can match
-// too, so stableNames applies further checks.
+// too, so newNameNormalizer applies further checks.
 var generatedClusterName = regexp.MustCompile(`^[0-9A-Za-z]{22}$`)
 
 // minGeneratedCapitals is the minimum number of capitals and digits for a name to be considered random. A random name
 // has 22 characters, of which 13 are capitals or digits on average. Only one in thousands falls below this minimum.
 const minGeneratedCapitals = 5
 
-// stableNames returns a function that replaces randomly generated server and cluster names with fixed ones, so that the
-// traces a and b compare equal across a restart.
-func stableNames(a, b *link.Node) func(string) string {
+// newNameNormalizer returns a function that replaces randomly generated server and cluster names with fixed ones, so
+// that the traces a and b compare equal across a restart.
+func newNameNormalizer(a, b *link.Node) func(string) string {
 	inA, inBoth := map[string]bool{}, map[string]bool{}
 	a.Walk(func(n *link.Node) { inA[n.Message.Server.Cluster] = true })
 	isCluster := maps.Clone(inA)

@@ -38,7 +38,7 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 		}
 		return writeErr != nil
 	}
-	if err := t.Follow(f.follow, f.timeout, show); err != nil {
+	if err := t.FollowStreamEvents(f.follow, f.timeout, show); err != nil {
 		return remedy.With(err, "the message was published, but its later events are not shown")
 	}
 	if writeErr != nil {

@@ -21,9 +21,9 @@ import (
 // maxRecordingBytes is the maximum size of a recorded trace file, and of the payload that it describes, in bytes.
 const maxRecordingBytes = 64 << 20
 
-// recording is what midge trace --json prints and midge trace expect reads. The message's headers are only in the trace
-// messages, so that a value that servers redact does not end up in a file.
-type recording struct {
+// recordedTrace is what midge trace --json prints and midge trace expect reads. The message's headers are only in the
+// trace messages, so that a value that servers redact does not end up in a file.
+type recordedTrace struct {
 	Subject   string            `json:"subject"`
 	Reply     string            `json:"reply,omitempty"`
 	Size      int               `json:"size,omitempty"` // payload size in bytes
@@ -31,12 +31,12 @@ type recording struct {
 	Complete  bool              `json:"complete"`
 	Messages  []json.RawMessage `json:"messages"`
 
-	root *link.Node // set by readRecording
+	root *link.Node // set by readRecordedTrace
 }
 
-// readRecording reads a file written by midge trace --json. It ignores the stream events that --follow appends.
-func readRecording(file string) (*recording, error) {
-	r := new(recording)
+// readRecordedTrace reads a file written by midge trace --json. It ignores the stream events that --follow appends.
+func readRecordedTrace(file string) (*recordedTrace, error) {
+	r := new(recordedTrace)
 	if err := textfile.ReadJSON(file, maxRecordingBytes, r); err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func readRecording(file string) (*recording, error) {
 }
 
 // request rebuilds the recorded message. A header given with --header replaces the recorded header of the same name.
-func (r *recording) request(f *traceFlags) (tracer.Request, error) {
+func (r *recordedTrace) request(f *traceFlags) (tracer.Request, error) {
 	f.reply = r.Reply
 	request, err := f.request([]string{r.Subject})
 	if err != nil {
@@ -82,7 +82,7 @@ func (r *recording) request(f *traceFlags) (tracer.Request, error) {
 
 // header returns the headers that the user set on the recorded message. If a stream stored that message, single-use
 // headers such as Nats-Msg-Id are left out, because the stream would reject a second message with them.
-func (r *recording) header() nats.Header {
+func (r *recordedTrace) header() nats.Header {
 	var header nats.Header
 	stored := false
 	r.root.Walk(func(n *link.Node) {

@@ -179,7 +179,7 @@ func (l *watchLease) checkAccount() error {
 // keepAlive renews the watch until ctx ends or the connection fails for good.
 func (l *watchLease) keepAlive(ctx context.Context) error {
 	for {
-		l.send()
+		l.sendLeaseRequest()
 		err := l.receiveUntil(ctx, watch.RenewInterval, func() bool { return false })
 		if errors.Is(err, errNoWatchService) {
 			l.log.Warnf("Server %q cannot watch; trying another", link.ShortName(l.nc.ConnectedServerName()))
@@ -201,7 +201,7 @@ func (l *watchLease) keepAlive(ctx context.Context) error {
 // stop ends the watch, and waits until the servers have finished their pending messages and sent their final counts.
 func (l *watchLease) stop() {
 	l.request.Stop = true
-	l.send() // even if no server is known to watch, because a response may be on its way
+	l.sendLeaseRequest() // even if no server is known to watch, because a response may be on its way
 	// After an error, the leases expire by themselves, and the summary says that final counts are missing.
 	_ = l.requestUntil(context.Background(), l.timeout, func() bool { return l.numWatching() == 0 || !l.nc.IsConnected() })
 }
@@ -216,8 +216,8 @@ func (l *watchLease) numWatching() (n int) {
 	return n
 }
 
-// send publishes the request, unless the connection is down.
-func (l *watchLease) send() {
+// sendLeaseRequest publishes the request, unless the connection is down.
+func (l *watchLease) sendLeaseRequest() {
 	l.request.ListPeers = !l.running
 	reply := l.inbox + "run"
 	if l.request.Stop {
@@ -235,7 +235,7 @@ func (l *watchLease) send() {
 // requestUntil is like receiveUntil, but also sends the request repeatedly.
 func (l *watchLease) requestUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
 	for start := time.Now(); !done() && time.Since(start) < timeout; {
-		l.send()
+		l.sendLeaseRequest()
 		if err := l.receiveUntil(ctx, watchRetryInterval, done); err != nil {
 			return err
 		}

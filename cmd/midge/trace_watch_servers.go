@@ -65,16 +65,18 @@ func (l *watchLease) reportAbsentPeers() {
 // reportSilentServers warns about the servers that have stopped responding to renewals.
 func (l *watchLease) reportSilentServers() {
 	for _, s := range l.servers {
-		if s.watching && time.Since(s.lastSeen) > watch.LeaseDuration && !l.wasRecentlyAway() {
+		if s.watching && time.Since(s.lastSeen) > watch.LeaseDuration && !l.wasRecentlyDisconnected() {
 			s.watching = false
 			l.reportAbsence(s.name, "no longer responds", s.lastSeen)
 		}
 	}
 }
 
-// wasRecentlyAway reports whether the command was suspended or disconnected so recently that a server's silence, or the
-// expiry of its lease, is no fault of the server.
-func (l *watchLease) wasRecentlyAway() bool { return time.Since(l.lastAway) < watch.LeaseDuration }
+// wasRecentlyDisconnected reports whether the command was suspended or disconnected so recently that a server's
+// silence, or the expiry of its lease, is no fault of the server.
+func (l *watchLease) wasRecentlyDisconnected() bool {
+	return time.Since(l.lastAway) < watch.LeaseDuration
+}
 
 // detectSuspension records a gap if the command has not run for so long that the leases may have expired.
 func (l *watchLease) detectSuspension() {
@@ -134,7 +136,7 @@ func (l *watchLease) reportChange(s *watchServer, r *watchResponse) {
 	case r.Data.Ended == watch.EndShutdown:
 		l.reportAbsence(s.name, "has shut down", time.Now())
 	case r.Data.Ended != "":
-		if s.watching && !l.wasRecentlyAway() {
+		if s.watching && !l.wasRecentlyDisconnected() {
 			l.reportAbsence(s.name, "has ended the watch: "+displayText(r.Data.Ended), s.lastSeen)
 		}
 	case !s.watching:

@@ -72,7 +72,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
 func (c *Clock) stepThroughDeadlines(ctx context.Context, left time.Duration) error {
 	// Publishes and acknowledgements that a server has already received belong to the time before the advance.
 	record := c.sandbox.Record
-	record.awaitOutcomes(ctx, record.find((*entry).isInFlight))
+	record.awaitOutcomes(ctx, record.find((*messageEntry).isInFlight))
 	r := newTimerRunner(c.sandbox)
 	for range c.maxSteps + 1 {
 		next := r.runDueTimers(ctx, c.Now().Add(left))

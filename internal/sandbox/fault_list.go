@@ -82,8 +82,8 @@ func (fs *Faults) reset() {
 	fs.list, fs.lastID = nil, 0
 }
 
-// candidate describes a message that a fault may hit.
-type candidate struct {
+// faultCandidate describes a message that a fault may hit.
+type faultCandidate struct {
 	from       *core.Conn
 	subject    string // as published
 	wantsReply bool   // the publisher expects a response, or an MQTT acknowledgement
@@ -92,7 +92,7 @@ type candidate struct {
 
 // choose returns the fault that hits m, or nil if there is none. For a trace-only message, it returns the first fault
 // that could hit, and neither counts a hit nor draws a random number.
-func (fs *Faults) choose(m candidate) *addedFault {
+func (fs *Faults) choose(m faultCandidate) *addedFault {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, f := range fs.list {
@@ -109,7 +109,7 @@ func (fs *Faults) choose(m candidate) *addedFault {
 }
 
 // matches reports whether the fault could hit m.
-func (f *addedFault) matches(m candidate) bool {
+func (f *addedFault) matches(m faultCandidate) bool {
 	return (f.Count == 0 || f.Hits < f.Count) &&
 		(f.Account == "" || f.Account == m.from.Account().Name()) &&
 		(f.Client == "" || f.Client == m.from.Name()) &&

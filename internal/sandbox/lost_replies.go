@@ -72,8 +72,8 @@ func (l *lostReplies) addLocked(key replyKey) *lostReply {
 	return r
 }
 
-// loses reports whether a message with the given subject is a reply that must not reach the client c.
-func (l *lostReplies) loses(c *core.Conn, subject []byte) bool {
+// shouldDropReply reports whether a message with the given subject is a reply that must not reach the client c.
+func (l *lostReplies) shouldDropReply(c *core.Conn, subject []byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.subjects) == 0 {

@@ -23,16 +23,16 @@ const maxQueryWait = 10 * time.Minute
 // waiting call for every message.
 const pollInterval = 2 * time.Millisecond
 
-// Record holds the most recent messages that clients have published on any server of the sandbox.
-type Record struct {
-	mu      sync.Mutex // guards the fields below, and the entries
-	entries []*entry   // the oldest first
-	firstID uint64     // id of entries[0]; ids are never reused, because a report may arrive after Clear
+// MessageRecord holds the most recent messages that clients have published on any server of the sandbox.
+type MessageRecord struct {
+	mu      sync.Mutex      // guards the fields below, and the entries
+	entries []*messageEntry // the oldest first
+	firstID uint64          // id of entries[0]; ids are never reused, because a report may arrive after Clear
 	lastSeq uint64
 	bytes   int
 }
 
-func newRecord() *Record { return &Record{firstID: 1} }
+func newMessageRecord() *MessageRecord { return &MessageRecord{firstID: 1} }
 
 // Query selects messages from the record.
 type Query struct {
@@ -57,7 +57,7 @@ func (q *Query) validate() error {
 	return nil
 }
 
-func (q *Query) matches(e *entry) bool {
+func (q *Query) matches(e *messageEntry) bool {
 	m := &e.msg
 	return (q.Account == "" || q.Account == m.Account) && (q.Client == "" || q.Client == m.Client) &&
 		(q.Subject == "" || subject.Matches(m.Subject, q.Subject))
@@ -65,7 +65,7 @@ func (q *Query) matches(e *entry) bool {
 
 // Messages waits up to q.Wait for q.Count matching messages, and then returns all that match, the oldest first. It is
 // no error if there are fewer. If some of the messages are on their way, Messages also waits for their outcomes.
-func (r *Record) Messages(ctx context.Context, q Query) ([]Message, error) {
+func (r *MessageRecord) Messages(ctx context.Context, q Query) ([]Message, error) {
 	if err := q.validate(); err != nil {
 		return nil, err
 	}
@@ -81,13 +81,13 @@ func (r *Record) Messages(ctx context.Context, q Query) ([]Message, error) {
 }
 
 // Undelivered returns the messages that have reached nobody, have missed a receiver, or were made to lose their reply.
-func (r *Record) Undelivered() []Message {
-	r.awaitOutcomes(context.Background(), r.find((*entry).isInFlight))
-	return r.describe(r.find(func(e *entry) bool { return !e.isInFlight() && e.isUndelivered() }))
+func (r *MessageRecord) Undelivered() []Message {
+	r.awaitOutcomes(context.Background(), r.find((*messageEntry).isInFlight))
+	return r.describe(r.find(func(e *messageEntry) bool { return !e.isInFlight() && e.isUndelivered() }))
 }
 
 // Clear empties the record.
-func (r *Record) Clear() {
+func (r *MessageRecord) Clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.firstID += uint64(len(r.entries))
@@ -95,7 +95,7 @@ func (r *Record) Clear() {
 }
 
 // add appends an entry and returns its id.
-func (r *Record) add(e *entry) uint64 {
+func (r *MessageRecord) add(e *messageEntry) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	id := r.firstID + uint64(len(r.entries))
@@ -108,7 +108,7 @@ func (r *Record) add(e *entry) uint64 {
 }
 
 // update calls change for the entry with the given id, if the record still has it.
-func (r *Record) update(id uint64, change func(*entry)) {
+func (r *MessageRecord) update(id uint64, change func(*messageEntry)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id < r.firstID || id-r.firstID >= uint64(len(r.entries)) {
@@ -122,7 +122,7 @@ func (r *Record) update(id uint64, change func(*entry)) {
 }
 
 // trimLocked removes the oldest entries until the record is within its limits.
-func (r *Record) trimLocked() {
+func (r *MessageRecord) trimLocked() {
 	for len(r.entries) > maxRecordMsgs || r.bytes > maxRecordBytes {
 		r.bytes -= r.entries[0].size()
 		r.entries[0] = nil
@@ -132,7 +132,7 @@ func (r *Record) trimLocked() {
 }
 
 // find returns the entries that match, the oldest first.
-func (r *Record) find(matches func(*entry) bool) (found []*entry) {
+func (r *MessageRecord) find(matches func(*messageEntry) bool) (found []*messageEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.entries {
@@ -144,7 +144,7 @@ func (r *Record) find(matches func(*entry) bool) (found []*entry) {
 }
 
 // describe returns the messages of the given entries. The result is never nil.
-func (r *Record) describe(entries []*entry) []Message {
+func (r *MessageRecord) describe(entries []*messageEntry) []Message {
 	list := make([]Message, len(entries))
 	for i, e := range entries {
 		r.mu.Lock()
@@ -156,10 +156,10 @@ func (r *Record) describe(entries []*entry) []Message {
 }
 
 // awaitOutcomes waits until none of the given messages is on its way, or ctx ends.
-func (r *Record) awaitOutcomes(ctx context.Context, entries []*entry) {
+func (r *MessageRecord) awaitOutcomes(ctx context.Context, entries []*messageEntry) {
 	for {
 		r.mu.Lock()
-		i := slices.IndexFunc(entries, (*entry).isInFlight)
+		i := slices.IndexFunc(entries, (*messageEntry).isInFlight)
 		r.mu.Unlock()
 		if i < 0 || !awaitNextPoll(ctx) {
 			return

@@ -23,9 +23,9 @@ const (
 	receiverOverhead = 128
 )
 
-// entry is a message in the record. The slices of msg are only appended to, so a copy of an entry can be read without
-// the record's lock.
-type entry struct {
+// messageEntry is a message in the record. The slices of msg are only appended to, so a copy of an entry can be read
+// without the record's lock.
+type messageEntry struct {
 	msg            Message   // without Headers, Outcome and Reason, which describe fills in
 	header         string    // the header block as published
 	sentAt         time.Time // when delivery begins, in real time; in the future while the message is delayed
@@ -36,8 +36,8 @@ type entry struct {
 	undecided      bool      // a stream has put the message aside, for a batch or for its next leader
 }
 
-func newEntry(server string, c *core.Conn, m *core.Msg, now time.Time) *entry {
-	e := &entry{header: string(m.Header()), sentAt: time.Now(), missingReports: 1, msg: Message{
+func newMessageEntry(server string, c *core.Conn, m *core.Msg, now time.Time) *messageEntry {
+	e := &messageEntry{header: string(m.Header()), sentAt: time.Now(), missingReports: 1, msg: Message{
 		Time: now, Server: server, Account: m.Account.Name(), Subject: string(m.Subject), Reply: string(m.Reply),
 		Data: bytes.Clone(m.Payload()), Client: c.Name(), ClientID: c.ID(),
 	}}
@@ -48,13 +48,13 @@ func newEntry(server string, c *core.Conn, m *core.Msg, now time.Time) *entry {
 }
 
 // size returns the estimated memory of the entry, in bytes.
-func (e *entry) size() int {
+func (e *messageEntry) size() int {
 	m := &e.msg
 	return entryOverhead + len(m.Subject) + len(m.Reply) + len(e.header) + len(m.Data) + receiverOverhead*(len(m.Deliveries)+len(m.Streams))
 }
 
 // addReport adds the named server's report.
-func (e *entry) addReport(server string, h core.Handling) {
+func (e *messageEntry) addReport(server string, h core.Handling) {
 	m := &e.msg
 	e.missingReports--
 	e.accepted = e.accepted || h.Accepted
@@ -81,22 +81,22 @@ func (e *entry) addReport(server string, h core.Handling) {
 	}
 }
 
-func (e *entry) addDrop(reason string) {
+func (e *messageEntry) addDrop(reason string) {
 	if !slices.Contains(e.msg.Drops, reason) {
 		e.msg.Drops = append(e.msg.Drops, reason)
 	}
 }
 
-func (e *entry) hasMissedStream(name string) bool {
+func (e *messageEntry) hasMissedStream(name string) bool {
 	return !slices.ContainsFunc(e.msg.Streams, func(s StreamResult) bool { return s.Stream == name })
 }
 
 // isInFlight reports whether the message is on its way, so that its outcome will be known in a moment.
-func (e *entry) isInFlight() bool {
+func (e *messageEntry) isInFlight() bool {
 	return e.missingReports > 0 && !e.sentAt.After(time.Now()) && time.Since(e.sentAt) < reportTimeout
 }
 
-func (e *entry) outcome() string {
+func (e *messageEntry) outcome() string {
 	switch {
 	case e.missingReports > 0 && time.Since(e.sentAt) < reportTimeout:
 		return Pending
@@ -111,12 +111,12 @@ func (e *entry) outcome() string {
 }
 
 // isUndelivered reports whether the message has reached nobody, has missed a receiver, or was made to lose its reply.
-func (e *entry) isUndelivered() bool {
+func (e *messageEntry) isUndelivered() bool {
 	return e.missingReports > 0 || e.outcome() == Dropped || e.msg.Fault == DropReply || slices.ContainsFunc(e.msg.Drops, drops.IsLoss)
 }
 
 // describe returns the complete Message, which shares no mutable memory with the entry.
-func (e *entry) describe() Message {
+func (e *messageEntry) describe() Message {
 	m := e.msg
 	m.Data, m.Deliveries, m.Streams, m.Drops = bytes.Clone(m.Data), slices.Clone(m.Deliveries), slices.Clone(m.Streams), slices.Clone(m.Drops)
 	m.Headers, m.Outcome = parseHeaders(e.header), e.outcome()

@@ -20,7 +20,7 @@ const ControlClient = "midge-sandbox-control"
 // Sandbox is the shared state of a test cluster. Its methods, and those of its fields, are safe for concurrent use.
 type Sandbox struct {
 	Faults *Faults
-	Record *Record
+	Record *MessageRecord
 	Clock  *Clock
 
 	mu      sync.Mutex // guards the field below
@@ -45,7 +45,7 @@ type Server struct {
 
 // New returns a sandbox without servers. The seed determines which messages are hit by faults that have a probability.
 func New(seed uint64) *Sandbox {
-	sb := &Sandbox{Faults: &Faults{seed: seed}, Record: newRecord()}
+	sb := &Sandbox{Faults: &Faults{seed: seed}, Record: newMessageRecord()}
 	sb.Clock = &Clock{sandbox: sb, maxSteps: maxAdvanceSteps, advancing: make(chan struct{}, 1)}
 	return sb
 }
@@ -96,7 +96,7 @@ func (h brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
 	if c.Name() == ControlClient {
 		return 0
 	}
-	return h.Record.add(newEntry(h.server, c, m, h.Clock.Now()))
+	return h.Record.add(newMessageEntry(h.server, c, m, h.Clock.Now()))
 }
 
 // ExpectReport implements core.Sandbox.
@@ -104,18 +104,18 @@ func (h brokerHooks) ExpectReport(id uint64, serverID string) bool {
 	if !slices.ContainsFunc(h.listServers(), func(s *Server) bool { return s.ID == serverID }) {
 		return false
 	}
-	h.Record.update(id, func(e *entry) { e.missingReports++ })
+	h.Record.update(id, func(e *messageEntry) { e.missingReports++ })
 	return true
 }
 
 // Report implements core.Sandbox.
 func (h brokerHooks) Report(id uint64, handling core.Handling) {
-	h.Record.update(id, func(e *entry) { e.addReport(h.server, handling) })
+	h.Record.update(id, func(e *messageEntry) { e.addReport(h.server, handling) })
 }
 
 // ChooseFault implements core.Sandbox.
 func (h brokerHooks) ChooseFault(id uint64, c *core.Conn, m *core.Msg) *core.Fault {
-	f := h.Faults.choose(candidate{from: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
+	f := h.Faults.choose(faultCandidate{from: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
 	if id != 0 && len(m.Reply) > 0 {
 		h.Faults.lostReplies.noteRequest(c, m, f != nil && f.Action == DropReply)
 	}
@@ -130,7 +130,7 @@ func (h brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool) 
 	if c.Name() == ControlClient {
 		return nil
 	}
-	if f := h.Faults.choose(candidate{from: c, subject: subject, wantsReply: hasAck}); f != nil {
+	if f := h.Faults.choose(faultCandidate{from: c, subject: subject, wantsReply: hasAck}); f != nil {
 		return &f.effect
 	}
 	return nil
@@ -138,10 +138,12 @@ func (h brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool) 
 
 // RecordFault implements core.Sandbox.
 func (h brokerHooks) RecordFault(id uint64, f *core.Fault) {
-	h.Record.update(id, func(e *entry) { e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay) })
+	h.Record.update(id, func(e *messageEntry) {
+		e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay)
+	})
 }
 
 // LosesReply implements core.Sandbox.
 func (h brokerHooks) LosesReply(c *core.Conn, subject []byte) bool {
-	return h.Faults.lostReplies.loses(c, subject)
+	return h.Faults.lostReplies.shouldDropReply(c, subject)
 }

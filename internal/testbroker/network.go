@@ -29,7 +29,7 @@ func (nw *network) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 		return nil, errIsolated
 	}
 	nc, err := netx.Sockets{}.Dial(addr, timeout)
-	if err == nil && !nw.admit(nc) {
+	if err == nil && !nw.trackConn(nc) {
 		return nil, errIsolated
 	}
 	return nc, err
@@ -53,14 +53,14 @@ type listener struct {
 // Accept implements net.Listener.
 func (l listener) Accept() (net.Conn, error) {
 	for {
-		if nc, err := l.Listener.Accept(); err != nil || l.network.admit(nc) {
+		if nc, err := l.Listener.Accept(); err != nil || l.network.trackConn(nc) {
 			return nc, err
 		}
 	}
 }
 
-// admit records a new connection and returns true. If the network is isolated, it closes the connection instead.
-func (nw *network) admit(nc net.Conn) bool {
+// trackConn records a new connection and returns true. If the network is isolated, it closes the connection instead.
+func (nw *network) trackConn(nc net.Conn) bool {
 	nw.mu.Lock()
 	defer nw.mu.Unlock()
 	if nw.isolated {

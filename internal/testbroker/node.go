@@ -34,11 +34,11 @@ type Node struct {
 	configureLeaf func(*conf.Options)
 
 	ports    portSet // guarded by System.operationMu
-	instance atomic.Pointer[instance]
+	instance atomic.Pointer[serverInstance]
 }
 
-// instance is one run of a node's server, from a start to the next stop.
-type instance struct {
+// serverInstance is one run of a node's server, from a start to the next stop.
+type serverInstance struct {
 	*sandbox.Server
 	server        *server.Server
 	options       *conf.Options
@@ -101,7 +101,7 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
-	in := &instance{options: o, network: newNetwork(), lameDuckLimit: shortenLameDuck(o)}
+	in := &serverInstance{options: o, network: newNetwork(), lameDuckLimit: shortenLameDuck(o)}
 	o.Network = in.network
 	if in.server, err = server.NewSandboxServer(o, n.system.Sandbox); err != nil {
 		return err

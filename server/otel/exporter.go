@@ -277,7 +277,7 @@ func (s *activeConfig) spanIDs(e *trace.Export, m *trace.Message) spans.IDs {
 		return e.Streams[n]
 	}}
 	if s.settings.Collector {
-		if p, ok := spans.FindPlace(m); ok {
+		if p, ok := spans.FindTracePosition(m); ok {
 			ids.Parent = p.ParentSpanID()
 		}
 	}

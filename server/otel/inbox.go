@@ -66,8 +66,8 @@ type inbox struct {
 	// Guarded by mu.
 	mu   sync.Mutex
 	list []inboxItem
-	free otlp.Load            // unused capacity
-	used map[string]otlp.Load // capacity in use, by account name
+	free otlp.QueueUsage            // unused capacity
+	used map[string]otlp.QueueUsage // capacity in use, by account name
 	// pending counts the items that were added and are not finished yet, by account name. It includes items that
 	// takeAll has returned, because their spans will still need space in the sender's queue.
 	pending    map[string]int
@@ -75,15 +75,15 @@ type inbox struct {
 }
 
 // inboxCapacity is the size of the inbox.
-var inboxCapacity = otlp.Load{Count: maxInboxItems, Bytes: maxInboxBytes}
+var inboxCapacity = otlp.QueueUsage{Count: maxInboxItems, Bytes: maxInboxBytes}
 
 func newInbox() *inbox {
-	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.Load), pending: make(map[string]int)}
+	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.QueueUsage), pending: make(map[string]int)}
 }
 
 // add queues an item, and reports whether there was space for it.
 func (b *inbox) add(w inboxItem) bool {
-	account, more := w.account(), otlp.Load{Count: 1, Bytes: w.memoryBytes()}
+	account, more := w.account(), otlp.QueueUsage{Count: 1, Bytes: w.memoryBytes()}
 	b.mu.Lock()
 	own := b.used[account]
 	if !otlp.MayQueue(own, more, b.free) {

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// fakeSurvey is a fake livepage.Survey. It generates the monitoring responses of a supercluster with the given number of
-// clusters, and of servers per cluster. Each server has routes within its cluster, and a gateway to the first server of
-// every other cluster.
+// fakeSurvey is a fake livepage.MonitorPoller. It generates the monitoring responses of a supercluster with the given
+// number of clusters, and of servers per cluster. Each server has routes within its cluster, and a gateway to the first
+// server of every other cluster.
 type fakeSurvey struct {
 	clusters, servers int
 	name              string // prefix of each cluster's name
@@ -59,7 +59,7 @@ func checkManyServers(t *testing.T, b *browser) {
 	}{{3, 3, 9, ""}, {3, 3, 9, `<script>document.title="taken"</script>`}, {3, 3, 9, "القاهرة الجديدة "}, {4, 10, 40, ""}, {4, 50, 0, ""}} {
 		mux := http.NewServeMux()
 		for path, h := range livepage.Handlers("", livepage.System{
-			StartSurvey: func(receive func(string, []byte)) (livepage.Survey, error) {
+			StartSurvey: func(receive func(string, []byte)) (livepage.MonitorPoller, error) {
 				return fakeSurvey{c.clusters, c.servers, c.name, receive}, nil
 			},
 			Watch:        func(func(string, []byte, string)) (func(), error) { return func() {}, nil },

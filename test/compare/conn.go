@@ -52,7 +52,7 @@ func dial(addr string) (*conn, error) {
 // dial connects to a server. If a subject is given, optionally followed by a queue group, it subscribes with sid 1. A
 // server may send an INFO after its first PONG, so dial makes a second round trip to keep those bytes out of the
 // measurement.
-func (e *env) dial(s *server, subject ...string) (*conn, error) {
+func (e *benchEnv) dial(s *server, subject ...string) (*conn, error) {
 	c, err := dial(s.addr)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (e *env) dial(s *server, subject ...string) (*conn, error) {
 
 // awaitInterest waits until the server from knows all current subscriptions of the server to. Links carry subscriptions
 // in order, so it is enough to wait until a new subscription receives a message.
-func (e *env) awaitInterest(from, to *server) error {
+func (e *benchEnv) awaitInterest(from, to *server) error {
 	if from == to {
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 // stallTimeout is how long a workload waits for anything before it fails.
 const stallTimeout = time.Minute
 
-// env holds the servers and connections of one benchmark round on one binary.
-type env struct {
+// benchEnv holds the servers and connections of one benchmark round on one binary.
+type benchEnv struct {
 	ctx    context.Context
 	binary serverBinary
 	dir    string // for configurations, logs and stores
@@ -33,7 +33,7 @@ func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f metr
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	e := &env{ctx: ctx, binary: b, dir: dir}
+	e := &benchEnv{ctx: ctx, binary: b, dir: dir}
 	if err = w.topology(e); err == nil {
 		f, err = w.load(e, n)
 	}
@@ -53,16 +53,16 @@ func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f metr
 }
 
 // usage returns the total CPU time and memory of all servers.
-func (e *env) usage() (sum resources) {
+func (e *benchEnv) usage() (sum resourceUsage) {
 	for _, s := range e.servers {
 		r := readUsage(s.process.Pid)
-		sum = resources{sum.cpu + r.cpu, sum.kernelCPU + r.kernelCPU, sum.memoryBytes + r.memoryBytes}
+		sum = resourceUsage{sum.cpu + r.cpu, sum.kernelCPU + r.kernelCPU, sum.memoryBytes + r.memoryBytes}
 	}
 	return sum
 }
 
 // measureTasks runs tasks that together move n messages, and measures the rate and the servers' resource usage.
-func (e *env) measureTasks(n int, tasks ...func() error) (metricValues, error) {
+func (e *benchEnv) measureTasks(n int, tasks ...func() error) (metricValues, error) {
 	// The kernel reports system time in steps of 10 ms, so below this CPU time its share would be off by more than 10%.
 	const minForKernelShare = 100 * time.Millisecond
 	before, began := e.usage(), time.Now()
@@ -77,20 +77,20 @@ func (e *env) measureTasks(n int, tasks ...func() error) (metricValues, error) {
 			f[kernelShare] = 100 * float64(after.kernelCPU-before.kernelCPU) / float64(used)
 		}
 	}
-	e.addMemory(f, memory, resources{}, 1<<20)
+	e.addMemory(f, memory, resourceUsage{}, 1<<20)
 	return f, nil
 }
 
 // addMemory records in f[name] how much the servers' memory has grown, compared with the earlier measurement in before.
 // The value is in units of unitBytes.
-func (e *env) addMemory(f metricValues, name metric, before resources, unitBytes float64) {
+func (e *benchEnv) addMemory(f metricValues, name metric, before resourceUsage, unitBytes float64) {
 	if now := e.usage().memoryBytes; now > 0 {
 		f[name] = float64(now-before.memoryBytes) / unitBytes
 	}
 }
 
 // idle leaves the servers idle for a while.
-func (e *env) idle(d time.Duration) error {
+func (e *benchEnv) idle(d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -100,7 +100,7 @@ func (e *env) idle(d time.Duration) error {
 }
 
 // awaitCount waits until count is at least want.
-func (e *env) awaitCount(count *atomic.Int64, want int) error {
+func (e *benchEnv) awaitCount(count *atomic.Int64, want int) error {
 	return retry(e.ctx, 200*time.Microsecond, func() error {
 		if got := count.Load(); got < int64(want) {
 			return fmt.Errorf("stalled at %d of %d", got, want)

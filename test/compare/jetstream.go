@@ -19,7 +19,7 @@ const (
 )
 
 // connect returns a nats.go connection that does not move to another server.
-func (e *env) connect(url string, options ...nats.Option) (*nats.Conn, error) {
+func (e *benchEnv) connect(url string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(url, append(options, nats.NoReconnect(), nats.Timeout(stallTimeout))...)
 	if err == nil {
 		e.closers = append(e.closers, nc.Close)
@@ -28,7 +28,7 @@ func (e *env) connect(url string, options ...nats.Option) (*nats.Conn, error) {
 }
 
 // jetStream returns a JetStream client on the server that publishers use.
-func (e *env) jetStream() (jetstream.JetStream, error) {
+func (e *benchEnv) jetStream() (jetstream.JetStream, error) {
 	nc, err := e.connect("nats://" + e.entryServer.addr)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (e *env) jetStream() (jetstream.JetStream, error) {
 }
 
 // awaitMetaLeader waits until the cluster can place a replica on each server.
-func (e *env) awaitMetaLeader() error {
+func (e *benchEnv) awaitMetaLeader() error {
 	const (
 		name    = "READY"
 		timeout = time.Second // without a leader nobody may respond
@@ -58,7 +58,7 @@ func (e *env) awaitMetaLeader() error {
 }
 
 // createStream creates a stream with a replica on each server, and waits until all are current.
-func (e *env) createStream(js jetstream.JetStream, config jetstream.StreamConfig) (jetstream.Stream, error) {
+func (e *benchEnv) createStream(js jetstream.JetStream, config jetstream.StreamConfig) (jetstream.Stream, error) {
 	config.Replicas = len(e.servers)
 	s, err := js.CreateStream(e.ctx, config)
 	if err != nil || config.Replicas == 1 {
@@ -68,7 +68,7 @@ func (e *env) createStream(js jetstream.JetStream, config jetstream.StreamConfig
 }
 
 // checkReplicas returns an error unless a stream has a leader, and a current replica on each server.
-func (e *env) checkReplicas(s jetstream.Stream) error {
+func (e *benchEnv) checkReplicas(s jetstream.Stream) error {
 	ctx, cancel := context.WithTimeout(e.ctx, 5*time.Second) // without a leader nobody may respond
 	defer cancel()
 	info, err := s.Info(ctx)
@@ -87,7 +87,7 @@ func (e *env) checkReplicas(s jetstream.Stream) error {
 }
 
 // createFilledStream creates the stream of most workloads, with n small messages.
-func (e *env) createFilledStream(storage jetstream.StorageType, n int) (jetstream.Stream, error) {
+func (e *benchEnv) createFilledStream(storage jetstream.StorageType, n int) (jetstream.Stream, error) {
 	js, err := e.jetStream()
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (e *env) createFilledStream(storage jetstream.StorageType, n int) (jetstrea
 const ackInbox = "_INBOX.js"
 
 // dialPublisher returns a connection for publishAll.
-func (e *env) dialPublisher() (*conn, error) { return e.dial(e.entryServer, ackInbox) }
+func (e *benchEnv) dialPublisher() (*conn, error) { return e.dial(e.entryServer, ackInbox) }
 
 // publishAll publishes n messages to the stream, with a limited number of acknowledgements outstanding.
 func (c *conn) publishAll(n, outstanding, size int) error {
@@ -132,7 +132,7 @@ func (c *conn) readAck() error {
 }
 
 // publishAsync publishes n small messages with the client library, 256 at a time.
-func (e *env) publishAsync(js jetstream.JetStream, n int, subject func(i int) string) error {
+func (e *benchEnv) publishAsync(js jetstream.JetStream, n int, subject func(i int) string) error {
 	futures := make([]jetstream.PubAckFuture, 0, 256)
 	for i := range n {
 		future, err := js.PublishAsync(subject(i), payload)

@@ -18,16 +18,18 @@ import (
 // clientCount is the number of client goroutines in a concurrent workload.
 const clientCount = 8
 
-func connectOverTLS(e *env) (*nats.Conn, error) {
+func connectOverTLS(e *benchEnv) (*nats.Conn, error) {
 	return e.connect("tls://"+e.entryServer.addr, nats.RootCAs(e.certificateFile()))
 }
 
-func connectOverWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.webSocketAddr) }
+func connectOverWebSocket(e *benchEnv) (*nats.Conn, error) {
+	return e.connect("ws://" + e.webSocketAddr)
+}
 
 // libraryPubSub publishes to some subscribers. It counts deliveries.
-func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load {
+func libraryPubSub(connect func(*benchEnv) (*nats.Conn, error), subscribers int) workloadFunc {
 	const maxAhead = 20_000 // a publisher's lead in messages; nats.go drops messages if a subscriber lags far
-	return func(e *env, n int) (metricValues, error) {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		var got atomic.Int64
 		for range subscribers {
 			nc, err := connect(e)
@@ -60,8 +62,8 @@ func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load
 }
 
 // withJetStream returns a workload function that first connects a JetStream client.
-func withJetStream(run func(e *env, js jetstream.JetStream, n int) (metricValues, error)) load {
-	return func(e *env, n int) (metricValues, error) {
+func withJetStream(run func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error)) workloadFunc {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		js, err := e.jetStream()
 		if err != nil {
 			return nil, err
@@ -72,8 +74,8 @@ func withJetStream(run func(e *env, js jetstream.JetStream, n int) (metricValues
 
 // manyStreams returns a workload with up to most streams. Each stream has one publisher, which waits for every
 // acknowledgement.
-func manyStreams(most int) load {
-	return withJetStream(func(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func manyStreams(most int) workloadFunc {
+	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		names := make([]string, min(most, n))
 		for i := range names {
 			names[i] = fmt.Sprint("S", i)
@@ -90,7 +92,7 @@ func manyStreams(most int) load {
 }
 
 // consume passes a consumer's messages to handle until the round ends.
-func (e *env) consume(s jetstream.Stream, config jetstream.ConsumerConfig, handle jetstream.MessageHandler, options ...jetstream.PullConsumeOpt) error {
+func (e *benchEnv) consume(s jetstream.Stream, config jetstream.ConsumerConfig, handle jetstream.MessageHandler, options ...jetstream.PullConsumeOpt) error {
 	c, err := s.CreateOrUpdateConsumer(e.ctx, config)
 	if err != nil {
 		return err
@@ -103,7 +105,7 @@ func (e *env) consume(s jetstream.Stream, config jetstream.ConsumerConfig, handl
 }
 
 // workQueue measures workers that consume a work queue, and wait for the server to confirm each acknowledgement.
-func workQueue(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func workQueue(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy})
 	if err != nil {
 		return nil, err
@@ -123,7 +125,7 @@ func workQueue(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 }
 
 // measureDelivery publishes n messages and waits until consumers have counted them.
-func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (metricValues, error) {
+func (e *benchEnv) measureDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (metricValues, error) {
 	return e.measureTasks(n, func() error {
 		if err := e.publishAsync(js, n, subject); err != nil {
 			return err
@@ -134,8 +136,8 @@ func (e *env) measureDelivery(js jetstream.JetStream, n int, subject func(i int)
 
 // manyConsumers returns a workload with up to most consumers on one stream. Each consumer filters on a different
 // subject.
-func manyConsumers(most int) load {
-	return withJetStream(func(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func manyConsumers(most int) workloadFunc {
+	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})
 		if err != nil {
 			return nil, err
@@ -158,7 +160,7 @@ func manyConsumers(most int) load {
 }
 
 // consumerChurn creates a consumer, fetches one message and deletes the consumer, n times.
-func consumerChurn(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func consumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "LOG"})
 	if err != nil {
 		return nil, err
@@ -181,7 +183,7 @@ func consumerChurn(e *env, js jetstream.JetStream, n int) (metricValues, error) 
 }
 
 // keyValuePut measures synchronous puts to a key-value bucket.
-func keyValuePut(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func keyValuePut(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	const keys = 10_000
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B", History: 5})
 	if err != nil {
@@ -194,7 +196,7 @@ func keyValuePut(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 }
 
 // keyValueGet reads the keys of a bucket out of order.
-func keyValueGet(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func keyValueGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	const stride = 7919 // a prime
 	keys, each := min(20_000, n), max(1, n/clientCount)
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B"})
@@ -211,7 +213,7 @@ func keyValueGet(e *env, js jetstream.JetStream, n int) (metricValues, error) {
 }
 
 // objectPutGet puts objects and gets them back. It counts megabytes.
-func objectPutGet(e *env, js jetstream.JetStream, n int) (metricValues, error) {
+func objectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	store, err := js.CreateObjectStore(e.ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: len(e.servers)})
 	if err != nil {
 		return nil, err

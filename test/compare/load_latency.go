@@ -11,9 +11,9 @@ import (
 )
 
 // requestReply measures request-reply latency, with one responder and a fixed number of outstanding requests.
-func requestReply(outstanding int) load {
+func requestReply(outstanding int) workloadFunc {
 	const inbox = "_INBOX.perf."
-	return func(e *env, n int) (metricValues, error) {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		responder, err := e.dial(e.exitServer, "perf.svc")
 		if err != nil {
 			return nil, err
@@ -81,8 +81,8 @@ func (s schedule) await(i int) {
 }
 
 // fixedRate publishes to one subscriber on a schedule.
-func fixedRate(perSecond int) load {
-	return func(e *env, n int) (metricValues, error) {
+func fixedRate(perSecond int) workloadFunc {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		sub, err := e.dial(e.exitServer, "perf.rate")
 		if err != nil {
 			return nil, err

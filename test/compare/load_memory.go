@@ -9,14 +9,14 @@ import (
 )
 
 // startup measures a server that has only just started.
-func startup(e *env, _ int) (metricValues, error) {
+func startup(e *benchEnv, _ int) (metricValues, error) {
 	f := metricValues{startTime: milliseconds(e.entryServer.startupDuration)}
-	e.addMemory(f, memory, resources{}, 1<<20)
+	e.addMemory(f, memory, resourceUsage{}, 1<<20)
 	return f, nil
 }
 
 // idleConnections opens n connections with one subscription each.
-func idleConnections(e *env, n int) (metricValues, error) {
+func idleConnections(e *benchEnv, n int) (metricValues, error) {
 	const restEach = 500 * time.Microsecond // wait per connection, for the server to free its handshake buffers
 	before := e.usage()
 	f, err := e.measureTasks(n, func() error {
@@ -34,7 +34,7 @@ func idleConnections(e *env, n int) (metricValues, error) {
 }
 
 // subscriptions subscribes one connection to n subjects.
-func subscriptions(e *env, n int) (metricValues, error) {
+func subscriptions(e *benchEnv, n int) (metricValues, error) {
 	c, err := e.dial(e.entryServer)
 	if err != nil {
 		return nil, err

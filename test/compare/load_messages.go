@@ -17,8 +17,8 @@ const (
 )
 
 // publishOnly publishes messages that nobody subscribes to.
-func publishOnly(size int) load {
-	return func(e *env, n int) (metricValues, error) {
+func publishOnly(size int) workloadFunc {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		pub, err := e.dial(e.entryServer)
 		if err != nil {
 			return nil, err
@@ -33,12 +33,12 @@ func publishOnly(size int) load {
 }
 
 // pubSub gives each publisher a subject and subscribers of its own. It counts deliveries.
-func pubSub(publishers, subscribers, size int) load {
+func pubSub(publishers, subscribers, size int) workloadFunc {
 	return deliver(publishers, subscribers, func(subject string) string { return pubLine(subject, size) })
 }
 
 // withHeader publishes messages with a header block to one subscriber.
-func withHeader(header string) load {
+func withHeader(header string) workloadFunc {
 	return deliver(1, 1, func(subject string) string { return hpubLine(subject, header) })
 }
 
@@ -46,8 +46,8 @@ func hpubLine(subject, header string) string {
 	return fmt.Sprintf("HPUB %s %d %d\r\n%s%s\r\n", subject, len(header), len(header)+len(payload), header, payload)
 }
 
-func deliver(publishers, subscribers int, operation func(subject string) string) load {
-	return func(e *env, n int) (metricValues, error) {
+func deliver(publishers, subscribers int, operation func(subject string) string) workloadFunc {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		each := max(1, n/(publishers*subscribers))
 		var tasks []func() error
 		for i := range publishers {
@@ -74,7 +74,7 @@ func deliver(publishers, subscribers int, operation func(subject string) string)
 }
 
 // tracedPubSub publishes traced messages to one subscriber, and also waits for all their trace messages.
-func tracedPubSub(e *env, n int) (metricValues, error) {
+func tracedPubSub(e *benchEnv, n int) (metricValues, error) {
 	sub, err := e.dial(e.exitServer, "perf.h")
 	if err != nil {
 		return nil, err
@@ -97,8 +97,8 @@ func tracedPubSub(e *env, n int) (metricValues, error) {
 }
 
 // queueGroup publishes to a queue group.
-func queueGroup(size int) load {
-	return func(e *env, n int) (metricValues, error) {
+func queueGroup(size int) workloadFunc {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		members := make([]*conn, size)
 		if err := repeat(size, func(i int) (err error) {
 			members[i], err = e.dial(e.exitServer, "perf.q", "workers")
@@ -122,14 +122,14 @@ func queueGroup(size int) load {
 
 // manySubjects measures subject matching. It publishes to random subjects that match the wildcard subscriptions of one
 // connection.
-func manySubjects(most int) load {
+func manySubjects(limit int) workloadFunc {
 	const (
 		chunks   = 64
 		perChunk = 1024    // messages
 		firstSID = 100_000 // gives all sids six digits, and so all deliveries the same size
 	)
-	return func(e *env, n int) (metricValues, error) {
-		subjects := min(most, n)
+	return func(e *benchEnv, n int) (metricValues, error) {
+		subjects := min(limit, n)
 		prefix := func(i int) string { return fmt.Sprintf("perf.%d.%06d", i%64, i) }
 		sub, err := e.dial(e.exitServer)
 		if err != nil {

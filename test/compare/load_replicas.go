@@ -15,7 +15,7 @@ import (
 )
 
 // idleStreams creates n replicated streams and measures what they cost while nobody uses them.
-func idleStreams(e *env, n int) (metricValues, error) {
+func idleStreams(e *benchEnv, n int) (metricValues, error) {
 	window := time.Duration(n) * 10 * time.Millisecond
 	js, err := e.jetStream()
 	if err != nil {
@@ -41,7 +41,7 @@ func idleStreams(e *env, n int) (metricValues, error) {
 }
 
 // leaderAndFollowers returns the server that leads a stream, and the others.
-func (e *env) leaderAndFollowers(s jetstream.Stream) (leader *server, followers []*server, err error) {
+func (e *benchEnv) leaderAndFollowers(s jetstream.Stream) (leader *server, followers []*server, err error) {
 	info, err := s.Info(e.ctx)
 	if err != nil {
 		return nil, nil, err
@@ -55,7 +55,7 @@ func (e *env) leaderAndFollowers(s jetstream.Stream) (leader *server, followers 
 
 // failover kills the leader of a stream with n messages, and measures until a publish on another
 // server is acknowledged.
-func failover(e *env, n int) (metricValues, error) {
+func failover(e *benchEnv, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func failover(e *env, n int) (metricValues, error) {
 }
 
 // publishUntilAcknowledged repeats a publish that is refused or lost, as happens during an election.
-func (e *env) publishUntilAcknowledged(js jetstream.JetStream, data []byte) error {
+func (e *benchEnv) publishUntilAcknowledged(js jetstream.JetStream, data []byte) error {
 	return retry(e.ctx, 5*time.Millisecond, func() error {
 		ctx, cancel := context.WithTimeout(e.ctx, 500*time.Millisecond)
 		defer cancel()
@@ -95,7 +95,7 @@ const (
 
 // catchUp lets a follower miss n messages, and measures the latency of a steady publisher before the
 // follower returns and while it catches up.
-func catchUp(e *env, n int) (metricValues, error) {
+func catchUp(e *benchEnv, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, 0)
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ func catchUp(e *env, n int) (metricValues, error) {
 
 // restartAndAwaitCatchUp starts a server and waits until its replica has n messages. It times out only if the replica
 // stops growing.
-func (e *env) restartAndAwaitCatchUp(s *server, n int) error {
+func (e *benchEnv) restartAndAwaitCatchUp(s *server, n int) error {
 	if err := s.start(e.ctx); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (s *server) storedMessages() (int, error) {
 
 // publishSteadily publishes at a fixed rate, at least once and until more returns false. It returns each message's
 // latency from its scheduled time to its acknowledgement.
-func (e *env) publishSteadily(js jetstream.JetStream, more func(sent int) bool) (latencies []time.Duration, err error) {
+func (e *benchEnv) publishSteadily(js jetstream.JetStream, more func(sent int) bool) (latencies []time.Duration, err error) {
 	data, plan := make([]byte, catchUpBytes), newSchedule(catchUpRate)
 	for i := 0; i == 0 || more(i); i++ {
 		plan.await(i)

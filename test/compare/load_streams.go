@@ -12,8 +12,8 @@ import (
 )
 
 // streamPublish publishes to a stream over a raw connection.
-func streamPublish(storage jetstream.StorageType, outstanding, size int) load {
-	return func(e *env, n int) (metricValues, error) {
+func streamPublish(storage jetstream.StorageType, outstanding, size int) workloadFunc {
+	return func(e *benchEnv, n int) (metricValues, error) {
 		if _, err := e.createFilledStream(storage, 0); err != nil {
 			return nil, err
 		}
@@ -26,7 +26,7 @@ func streamPublish(storage jetstream.StorageType, outstanding, size int) load {
 }
 
 // streamFetch reads a stream in batches, and acknowledges each message.
-func streamFetch(e *env, n int) (metricValues, error) {
+func streamFetch(e *benchEnv, n int) (metricValues, error) {
 	const batch = 500
 	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
@@ -66,7 +66,7 @@ func fetch(c jetstream.Consumer, n int, handle func(jetstream.Msg) error) error 
 }
 
 // streamReplay reads a whole stream with an ordered consumer.
-func streamReplay(e *env, n int) (metricValues, error) {
+func streamReplay(e *benchEnv, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func streamReplay(e *env, n int) (metricValues, error) {
 
 // streamFiltered reads single subjects of a stream. A server that scans the whole stream for them is
 // slower by orders of magnitude.
-func streamFiltered(e *env, n int) (metricValues, error) {
+func streamFiltered(e *benchEnv, n int) (metricValues, error) {
 	const consumers = 20
 	each := max(1, n/streamSubjects)
 	s, err := e.createFilledStream(jetstream.FileStorage, each*streamSubjects)
@@ -106,7 +106,7 @@ func streamFiltered(e *env, n int) (metricValues, error) {
 }
 
 // streamRestart measures from stopping a server until it serves its stream's last message again.
-func streamRestart(e *env, n int) (metricValues, error) {
+func streamRestart(e *benchEnv, n int) (metricValues, error) {
 	if _, err := e.createFilledStream(jetstream.FileStorage, n); err != nil {
 		return nil, err
 	}
@@ -131,6 +131,6 @@ func streamRestart(e *env, n int) (metricValues, error) {
 		return err
 	})
 	f := metricValues{startTime: milliseconds(time.Since(began))}
-	e.addMemory(f, memory, resources{}, 1<<20)
+	e.addMemory(f, memory, resourceUsage{}, 1<<20)
 	return f, err
 }

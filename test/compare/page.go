@@ -20,8 +20,8 @@ const (
 	pageColumns   = 5
 )
 
-// page is a Markdown file with a table of performance ratios.
-type page struct {
+// resultsPage is a Markdown file with a table of performance ratios.
+type resultsPage struct {
 	before, after string // the text around the markers
 	rows          []pageRow
 }
@@ -36,7 +36,7 @@ type pageRow struct {
 // pageRun records the date, the versions and the machine of a measurement.
 type pageRun struct{ date, servers, method, machine string }
 
-func readPage(file string) (*page, error) {
+func readPage(file string) (*resultsPage, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func readPage(file string) (*page, error) {
 }
 
 // parsePage parses a results page. It rejects unknown text between the markers, because a rewrite would lose it.
-func parsePage(text string) (*page, error) {
+func parsePage(text string) (*resultsPage, error) {
 	before, rest, _ := strings.Cut(text, beginMarker)
 	tables, after, ok := strings.Cut(rest, endMarker)
 	if !ok {
@@ -71,7 +71,7 @@ func parsePage(text string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &page{before: before, after: after}
+	p := &resultsPage{before: before, after: after}
 	for _, cells := range figureRows {
 		row := pageRow{title: cells[0], workload: strings.Trim(cells[1], "`"), rate: cells[2], cpu: cells[3]}
 		if row.workload != "" && !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == row.workload }) {
@@ -104,13 +104,13 @@ func splitRows(table string) (rows [][]string, err error) {
 }
 
 // has reports whether the page shows a workload.
-func (p *page) has(workload string) bool {
+func (p *resultsPage) has(workload string) bool {
 	return slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.workload == workload })
 }
 
 // set replaces the ratios of a workload, and reports whether the page lists that workload. A ratio of 0 clears its
 // cell, so that no figure of an earlier run remains.
-func (p *page) set(workload string, rate, cpu float64, run pageRun) bool {
+func (p *resultsPage) set(workload string, rate, cpu float64, run pageRun) bool {
 	for i := range p.rows {
 		if r := &p.rows[i]; r.workload == workload {
 			r.rate, r.cpu, r.run = formatFactor(rate), formatFactor(cpu), run
@@ -134,7 +134,7 @@ func formatFactor(x float64) string {
 
 // String returns the whole page. Runs are numbered in the order of the rows, and those that no row
 // refers to are left out.
-func (p *page) String() string {
+func (p *resultsPage) String() string {
 	var figureTable, runTable strings.Builder
 	numbers := map[pageRun]string{{}: ""}
 	for _, r := range p.rows {

@@ -31,16 +31,16 @@ type server struct {
 	startupDuration time.Duration // from exec to the first PONG
 }
 
-// resources are the CPU time and memory that processes have used. They are zero if the operating system does not report
-// them.
-type resources struct {
+// resourceUsage are the CPU time and memory that processes have used. They are zero if the operating system does not
+// report them.
+type resourceUsage struct {
 	cpu         time.Duration // user and system time
 	kernelCPU   time.Duration // system time, in steps of 10 ms
 	memoryBytes int64         // resident set size
 }
 
 // addServer starts a server with the given configuration and a free client port.
-func (e *env) addServer(name, config string) (*server, error) {
+func (e *benchEnv) addServer(name, config string) (*server, error) {
 	addr, err := freeAddrs(1)
 	if err != nil {
 		return nil, err

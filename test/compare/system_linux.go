@@ -22,23 +22,23 @@ func processAttributes() *syscall.SysProcAttr {
 }
 
 // readUsage returns what a process has used, or zero if it has ended.
-func readUsage(pid int) resources {
+func readUsage(pid int) resourceUsage {
 	// The process's clock has the id that clock_getcpuclockid(3) returns. The ticks of /proc would be
 	// too coarse: a million messages take only a few of them.
 	var clock syscall.Timespec
 	if _, _, errno := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(^pid<<3|2), uintptr(unsafe.Pointer(&clock)), 0); errno != 0 {
-		return resources{}
+		return resourceUsage{}
 	}
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
-		return resources{}
+		return resourceUsage{}
 	}
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	field := func(number int) int64 { // fields are numbered as in proc_pid_stat(5)
 		n, _ := strconv.ParseInt(fields[number-3], 10, 64) // the field is always a number
 		return n
 	}
-	return resources{
+	return resourceUsage{
 		cpu:         time.Duration(clock.Nano()),
 		kernelCPU:   time.Duration(field(15)) * clockTick,
 		memoryBytes: field(24) * int64(os.Getpagesize()),

@@ -11,7 +11,7 @@ import (
 func processAttributes() *syscall.SysProcAttr { return nil }
 
 // readUsage returns zero, which leaves out the figures of processor time and memory.
-func readUsage(int) resources { return resources{} }
+func readUsage(int) resourceUsage { return resourceUsage{} }
 
 func describeMachine() string {
 	return fmt.Sprintf("%d cores, %s/%s", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH)

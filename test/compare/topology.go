@@ -15,7 +15,7 @@ import (
 )
 
 // topology starts the servers of a workload, and chooses the servers for publishers and subscribers.
-type topology func(*env) error
+type topology func(*benchEnv) error
 
 // syncInterval is a sync_interval setting. The defaults of midge and nats-server differ in durability, so both get the
 // same explicit setting.
@@ -27,19 +27,19 @@ const (
 	syncDefault      syncInterval = ""
 )
 
-func oneServer(e *env) error { return e.addSingleServer("") }
+func oneServer(e *benchEnv) error { return e.addSingleServer("") }
 
-func (e *env) addSingleServer(config string) (err error) {
+func (e *benchEnv) addSingleServer(config string) (err error) {
 	e.entryServer, err = e.addServer("A", config)
 	e.exitServer = e.entryServer
 	return err
 }
 
 func oneJetStreamServer(sync syncInterval) topology {
-	return func(e *env) error { return e.addSingleServer(e.jetStreamConfig("A", sync)) }
+	return func(e *benchEnv) error { return e.addSingleServer(e.jetStreamConfig("A", sync)) }
 }
 
-func (e *env) jetStreamConfig(server string, sync syncInterval) string {
+func (e *benchEnv) jetStreamConfig(server string, sync syncInterval) string {
 	if sync == syncPeriodically && !e.binary.hasSyncInterval() {
 		sync = syncDefault
 	}
@@ -48,7 +48,7 @@ func (e *env) jetStreamConfig(server string, sync syncInterval) string {
 
 // jetStreamCluster is a cluster of three servers with JetStream.
 func jetStreamCluster(sync syncInterval) topology {
-	return func(e *env) error {
+	return func(e *benchEnv) error {
 		addrs, err := freeAddrs(6)
 		if err != nil {
 			return err
@@ -71,7 +71,7 @@ func jetStreamCluster(sync syncInterval) topology {
 // first server and subscribers to the second, which starts first. In the configurations, $IN and $OUT stand for the
 // link addresses of the two servers.
 func linkedPair(in, out string) topology {
-	return func(e *env) error {
+	return func(e *benchEnv) error {
 		addrs, err := freeAddrs(2)
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ var (
 )
 
 // tlsAndWebSocketServer is one server that offers TLS beside plain connections, and WebSocket.
-func tlsAndWebSocketServer(e *env) error {
+func tlsAndWebSocketServer(e *benchEnv) error {
 	addrs, err := freeAddrs(1)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func tlsAndWebSocketServer(e *env) error {
 		e.certificateFile(), e.webSocketAddr))
 }
 
-func (e *env) certificateFile() string { return filepath.Join(e.dir, "server.pem") }
+func (e *benchEnv) certificateFile() string { return filepath.Join(e.dir, "server.pem") }
 
 // writeCertificate writes a self-signed certificate for the loopback address, and its key.
 func writeCertificate(file string) error {

@@ -11,12 +11,12 @@ type workload struct {
 	name, doc string
 	count     int // number of messages or other operations at scale 1
 	topology  topology
-	load      load
+	load      workloadFunc
 }
 
-// load runs and measures about n operations, for any n of at least 1. It creates at most n subjects, streams or
+// workloadFunc runs and measures about n operations, for any n of at least 1. It creates at most n subjects, streams or
 // consumers, so a small n runs quickly.
-type load func(e *env, n int) (metricValues, error)
+type workloadFunc func(e *benchEnv, n int) (metricValues, error)
 
 // payload is the default message payload.
 var payload = bytes.Repeat([]byte("x"), 128)

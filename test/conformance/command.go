@@ -39,7 +39,7 @@ type fileSpec struct {
 }
 
 // runCommand runs the program and returns its exit code, output and files.
-func (r *run) runCommand(spec cliSpec) any {
+func (r *scenarioRun) runCommand(spec cliSpec) any {
 	r.serial++
 	stdout, stderr := r.path(fmt.Sprintf("%d.stdout", r.serial)), r.path(fmt.Sprintf("%d.stderr", r.serial))
 	p := r.launch(r.programs.main, spec.Args, spec.Env, stdout, stderr)
@@ -73,7 +73,7 @@ func (r *run) runCommand(spec cliSpec) any {
 }
 
 // awaitFiles waits until each pattern matches a file that is not empty.
-func (r *run) awaitFiles(patterns []string) {
+func (r *scenarioRun) awaitFiles(patterns []string) {
 	for _, pattern := range patterns {
 		r.await(func() error {
 			if names := r.glob(pattern); len(names) == 0 || readText(names[0]) == "" {
@@ -84,7 +84,7 @@ func (r *run) awaitFiles(patterns []string) {
 	}
 }
 
-func (r *run) describeFiles(shown map[string]any, key string, patterns []string, pid int) {
+func (r *scenarioRun) describeFiles(shown map[string]any, key string, patterns []string, pid int) {
 	files := make(map[string]any)
 	for _, pattern := range patterns {
 		files[pattern] = r.matchingFiles(fileSpec{Path: pattern}, pid)
@@ -92,7 +92,7 @@ func (r *run) describeFiles(shown map[string]any, key string, patterns []string,
 	}
 }
 
-func (r *run) outputLines(spec cliSpec, output string, pid int) []string {
+func (r *scenarioRun) outputLines(spec cliSpec, output string, pid int) []string {
 	lines := r.matchingLines(output, spec.Match, pid)
 	for i, line := range lines {
 		if !ipv4Address.MatchString(line) { // an IPv4 address would be mistaken for a version
@@ -111,7 +111,7 @@ func (r *run) outputLines(spec cliSpec, output string, pid int) []string {
 	return lines
 }
 
-func (r *run) glob(pattern string) []string {
+func (r *scenarioRun) glob(pattern string) []string {
 	names, err := filepath.Glob(r.path(r.expand(pattern)))
 	r.check(err)
 	return names
@@ -119,7 +119,7 @@ func (r *run) glob(pattern string) []string {
 
 // matchingFiles returns the files that match a pattern, for an outcome. pid is the process that wrote them, unless a
 // server did.
-func (r *run) matchingFiles(spec fileSpec, pid int) any {
+func (r *scenarioRun) matchingFiles(spec fileSpec, pid int) any {
 	var files []any
 	for _, name := range r.glob(spec.Path) {
 		text, err := os.ReadFile(name)
@@ -147,7 +147,7 @@ func (r *run) matchingFiles(spec fileSpec, pid int) any {
 }
 
 // newLogLines returns the lines that a server has logged since the last log step.
-func (r *run) newLogLines(spec logSpec) any {
+func (r *scenarioRun) newLogLines(spec logSpec) any {
 	if len(spec.Match) == 0 {
 		spec.Match = []string{`Reload|reload`, `\[ERR\]`, `\[FTL\]`}
 	}
@@ -177,7 +177,7 @@ var (
 
 // matchingLines returns the non-empty lines of a text, normalized. If expressions are given, a line must match one of
 // them.
-func (r *run) matchingLines(text string, match []string, pid int) (matchingLines []string) {
+func (r *scenarioRun) matchingLines(text string, match []string, pid int) (matchingLines []string) {
 	wanted := regexp.MustCompile(strings.Join(match, "|"))
 	pids := map[string]string{strconv.Itoa(pid): "<pid>"}
 	for name, s := range r.servers {
@@ -194,7 +194,7 @@ func (r *run) matchingLines(text string, match []string, pid int) (matchingLines
 
 // normalizeText replaces the run's directory, ports, digests, server ids and the name of
 // the program.
-func (r *run) normalizeText(text string) string {
+func (r *scenarioRun) normalizeText(text string) string {
 	text = strings.NewReplacer(r.dir+"/", "", r.dir, ".", r.programs.main, "<bin>").Replace(text)
 	text = connLabel.ReplaceAllString(text, "<conn>")
 	text = portsFileName.ReplaceAllString(text, "<bin>_<pid>.ports")
@@ -206,7 +206,7 @@ func (r *run) normalizeText(text string) string {
 }
 
 // addressName replaces the port in an address with the name of its server and listener.
-func (r *run) addressName(address string) string {
+func (r *scenarioRun) addressName(address string) string {
 	host, port, _ := strings.Cut(address, ":")
 	for _, variables := range r.variables {
 		for _, listener := range listeners {

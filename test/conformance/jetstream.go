@@ -35,7 +35,7 @@ var errorPaths = []string{"error.code", "error.err_code", "error.description"}
 
 // requestJetStream sends a JetStream API request, and returns the selected fields of the response. A request with side
 // effects is retried only if it had no responders, or if the step has an "until" condition.
-func (r *run) requestJetStream(spec jsSpec, until condition, onlyReads bool) any {
+func (r *scenarioRun) requestJetStream(spec jsSpec, until condition, onlyReads bool) any {
 	c := r.conn(spec.Conn)
 	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
 	limit := waitTimeout
@@ -56,7 +56,7 @@ func (r *run) requestJetStream(spec jsSpec, until condition, onlyReads bool) any
 
 // requestPayload returns the payload of the first response to a request. The response is not part of the step's
 // outcome.
-func (r *run) requestPayload(c *client, subject, body string, limit time.Duration) ([]byte, error) {
+func (r *scenarioRun) requestPayload(c *client, subject, body string, limit time.Duration) ([]byte, error) {
 	responses := make(chan *message, 1)
 	reply := r.newReplySubject()
 	sid := c.subscribe(reply, "", 0, func(m *message) {
@@ -78,7 +78,7 @@ func (r *run) requestPayload(c *client, subject, body string, limit time.Duratio
 	}
 }
 
-func (r *run) awaitJetStream(c *client) {
+func (r *scenarioRun) awaitJetStream(c *client) {
 	r.requestJetStream(jsSpec{Conn: c.spec.ID, API: "INFO"}, condition{"error": json.RawMessage("null")}, true)
 }
 
@@ -107,7 +107,7 @@ type replicaInfo struct {
 	Lag     uint64 `json:"lag"`
 }
 
-func (r *run) awaitLeader(spec leaderSpec) {
+func (r *scenarioRun) awaitLeader(spec leaderSpec) {
 	not := ""
 	if spec.Not != "" {
 		not = r.server(spec.Not).name
@@ -122,7 +122,7 @@ func (r *run) awaitLeader(spec leaderSpec) {
 	r.assignRoles(spec, group)
 }
 
-func (r *run) fetchGroupInfo(spec leaderSpec) (groupInfo, error) {
+func (r *scenarioRun) fetchGroupInfo(spec leaderSpec) (groupInfo, error) {
 	if spec.Of == "meta" {
 		return r.metaGroup(), nil
 	}
@@ -140,7 +140,7 @@ func (r *run) fetchGroupInfo(spec leaderSpec) (groupInfo, error) {
 
 // metaGroup returns the state of the meta group. It asks the meta leader, because only the leader knows the followers'
 // progress.
-func (r *run) metaGroup() groupInfo {
+func (r *scenarioRun) metaGroup() groupInfo {
 	for name, s := range r.servers {
 		var jsz struct {
 			Meta groupInfo `json:"meta_cluster"`
@@ -176,7 +176,7 @@ func (g groupInfo) checkReady(followers int, not string) error {
 
 // assignRoles assigns the role names in spec.Others to servers. Running servers come first, then those with a replica;
 // ties are broken by name.
-func (r *run) assignRoles(spec leaderSpec, group groupInfo) {
+func (r *scenarioRun) assignRoles(spec leaderSpec, group groupInfo) {
 	rank := func(name string) int {
 		switch {
 		case !r.servers[name].running():
@@ -196,7 +196,7 @@ func (r *run) assignRoles(spec leaderSpec, group groupInfo) {
 	}
 }
 
-func (r *run) assignRole(role, server string) {
+func (r *scenarioRun) assignRole(role, server string) {
 	r.normalizer.assignRole(role, server)
 	r.variables[role] = r.variables[server]
 }

@@ -34,7 +34,7 @@ type keyPair struct{ public, seed string }
 
 // deriveNKey derives an nkey from a name such as "A:APP". The derivation must not change, because recorded outcomes
 // contain the keys.
-func (r *run) deriveNKey(name string) keyPair {
+func (r *scenarioRun) deriveNKey(name string) keyPair {
 	kind, rest, _ := strings.Cut(name, ":")
 	prefix, ok := keyKinds[kind]
 	if !ok {
@@ -59,7 +59,7 @@ func sign(seed, text string) ([]byte, error) {
 }
 
 // token returns the named JWT, and signs it at its first use. Times in its claims are relative to that moment.
-func (r *run) token(name string) string {
+func (r *scenarioRun) token(name string) string {
 	if token, ok := r.tokens[name]; ok {
 		return token
 	}
@@ -90,7 +90,7 @@ func (r *run) token(name string) string {
 
 // natsClaims returns the "nats" claims of a JWT. Limits that the scenario omits are set to unlimited, because they
 // would otherwise be 0.
-func (r *run) natsClaims(spec jwtSpec) map[string]any {
+func (r *scenarioRun) natsClaims(spec jwtSpec) map[string]any {
 	claims := map[string]any{"type": spec.Type, "version": 2}
 	if len(spec.NATS) > 0 {
 		r.check(json.Unmarshal([]byte(r.expand(string(spec.NATS))), &claims))

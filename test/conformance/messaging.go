@@ -59,7 +59,7 @@ type subscription struct {
 }
 
 // connect opens a connection of the scenario.
-func (r *run) connect(spec connSpec) error {
+func (r *scenarioRun) connect(spec connSpec) error {
 	for _, field := range []*string{&spec.User, &spec.Pass, &spec.Token, &spec.JWT, &spec.Seed, &spec.NKey} {
 		*field = r.expand(*field)
 	}
@@ -82,7 +82,7 @@ func (r *run) connect(spec connSpec) error {
 }
 
 // dial connects to the server that spec names.
-func (r *run) dial(spec connSpec, report func(event)) (*client, error) {
+func (r *scenarioRun) dial(spec connSpec, report func(event)) (*client, error) {
 	c := newClient(spec, report)
 	if spec.TLS != "" {
 		c.tls = r.certificates.clientConfig(spec.TLSCert)
@@ -91,7 +91,7 @@ func (r *run) dial(spec connSpec, report func(event)) (*client, error) {
 }
 
 // refusalReason returns why a connection failed, without addresses.
-func (r *run) refusalReason(err error) string {
+func (r *scenarioRun) refusalReason(err error) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		r.check(err)
 	}
@@ -101,7 +101,7 @@ func (r *run) refusalReason(err error) string {
 	return err.Error()
 }
 
-func (r *run) subscribe(spec subSpec) {
+func (r *scenarioRun) subscribe(spec subSpec) {
 	c := r.conn(spec.Conn)
 	sid := c.subscribe(r.expand(spec.Subject), spec.Queue, spec.Max, func(m *message) {
 		if strings.Contains(m.subject, probeToken) {
@@ -126,7 +126,7 @@ func (spec subSpec) responses(m *message) string {
 	return strings.Repeat(publishOp(m.reply, "", headerBlock(spec.RespondHeaders), data), max(1, spec.RespondCount))
 }
 
-func (r *run) unsubscribe(spec unsubSpec) {
+func (r *scenarioRun) unsubscribe(spec unsubSpec) {
 	sub, ok := r.subs[spec.Sub]
 	if !ok {
 		r.fatalf("no subscription %q", spec.Sub)
@@ -134,7 +134,7 @@ func (r *run) unsubscribe(spec unsubSpec) {
 	sub.client.send(unsubscribeOp(sub.sid, spec.Max))
 }
 
-func (r *run) publish(spec pubSpec) {
+func (r *scenarioRun) publish(spec pubSpec) {
 	subject, reply, data := r.expand(spec.Subject), r.expand(spec.Reply), r.expand(spec.Data)
 	if spec.Size > 0 {
 		data = strings.Repeat("x", spec.Size)
@@ -153,14 +153,14 @@ func (r *run) publish(spec pubSpec) {
 
 // request publishes with a reply subject of its own. The subscription stays, so
 // that a late response is seen.
-func (r *run) request(spec pubSpec) {
+func (r *scenarioRun) request(spec pubSpec) {
 	spec.Reply = r.newReplySubject()
 	r.subscribe(subSpec{ID: replyID, Conn: spec.Conn, Subject: spec.Reply, Pick: spec.Pick})
 	r.publish(spec)
 }
 
 // forgetLastRequest forgets the last request and its responses.
-func (r *run) forgetLastRequest() {
+func (r *scenarioRun) forgetLastRequest() {
 	sub := r.subs[replyID]
 	sub.client.unsubscribe(sub.sid)
 	r.check(sub.client.flush())
@@ -168,19 +168,19 @@ func (r *run) forgetLastRequest() {
 }
 
 // newReplySubject returns a unique reply subject. All have the same length, because recorded message sizes include it.
-func (r *run) newReplySubject() string {
+func (r *scenarioRun) newReplySubject() string {
 	r.serial++
 	return fmt.Sprintf("_INBOX.CONF%07d", r.serial)
 }
 
-func (r *run) sendRaw(spec rawSpec) {
+func (r *scenarioRun) sendRaw(spec rawSpec) {
 	c := r.conn(spec.Conn)
 	c.sendInChunks(r.expandFor(spec.Send, c), spec.Chunk)
 }
 
 // flushAll makes PING round trips on all connections. Afterwards each server has read its clients' input, and the
 // clients have read their pending messages.
-func (r *run) flushAll() {
+func (r *scenarioRun) flushAll() {
 	for _, id := range sortedKeys(r.conns) {
 		if c := r.conns[id]; !c.spec.Raw {
 			r.check(c.flush())

@@ -68,7 +68,7 @@ func (s *server) getPage(path string, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-func (r *run) queryMonitor(spec monitorSpec, until condition) any {
+func (r *scenarioRun) queryMonitor(spec monitorSpec, until condition) any {
 	s := r.server(spec.Server)
 	return selectPaths(r.awaitCondition(until, func() (any, error) {
 		var page any
@@ -78,7 +78,7 @@ func (r *run) queryMonitor(spec monitorSpec, until condition) any {
 }
 
 // requestHTTP requests a monitoring page, and returns the response as an outcome, whatever its status.
-func (r *run) requestHTTP(spec httpSpec) any {
+func (r *scenarioRun) requestHTTP(spec httpSpec) any {
 	spec.Path = r.expand(spec.Path)
 	status, headers, body, err := r.server(spec.Server).fetch(spec)
 	if err != nil {
@@ -100,7 +100,7 @@ func (r *run) requestHTTP(spec httpSpec) any {
 }
 
 // awaitLinks waits until servers, by name or role, have their links.
-func (r *run) awaitLinks(ready map[string]expectedLinks) {
+func (r *scenarioRun) awaitLinks(ready map[string]expectedLinks) {
 	for _, name := range sortedKeys(ready) {
 		s := r.server(name)
 		r.await(func() error { return s.missingLinks(ready[name]) })
@@ -157,7 +157,7 @@ func (s *server) missingLinks(want expectedLinks) error {
 
 // awaitInterest waits until servers know of the given remote subscriptions. Scenarios use it where a probe message
 // (probe.go) cannot take the same path as their own messages.
-func (r *run) awaitInterest(interest map[string][]string) {
+func (r *scenarioRun) awaitInterest(interest map[string][]string) {
 	for _, name := range sortedKeys(interest) {
 		s := r.server(name)
 		r.await(func() error {

@@ -96,7 +96,7 @@ func (in *inbox) drop(source string) {
 type outcome map[string]any
 
 // buildOutcome combines the direct result of a step with the events that clients observed.
-func (r *run) buildOutcome(direct outcome, events []event) outcome {
+func (r *scenarioRun) buildOutcome(direct outcome, events []event) outcome {
 	lists := make(map[string]map[string][]any) // by kind and source
 	add := func(kind, source string, values ...any) {
 		if lists[kind] == nil {
@@ -141,7 +141,7 @@ func (r *run) buildOutcome(direct outcome, events []event) outcome {
 	return all
 }
 
-func (r *run) tracesBySource(events []event) map[string][]*message {
+func (r *scenarioRun) tracesBySource(events []event) map[string][]*message {
 	traces := make(map[string][]*message)
 	for _, e := range events {
 		if source := r.normalizer.displayName(e.source); e.trace {

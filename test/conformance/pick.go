@@ -185,7 +185,7 @@ func (c condition) evaluate(v any) error {
 }
 
 // awaitCondition calls look until its result satisfies a condition, and returns that result.
-func (r *run) awaitCondition(c condition, look func() (any, error)) (v any) {
+func (r *scenarioRun) awaitCondition(c condition, look func() (any, error)) (v any) {
 	r.await(func() (err error) {
 		if v, err = look(); err != nil {
 			return err

@@ -42,15 +42,16 @@ type probePath struct {
 	arrived       atomic.Bool
 }
 
-// probe sends a message between each pair of servers that the recording lists, and waits until all have arrived.
-func (r *run) probe() {
+// probeInterest sends a message between each pair of servers that the recording lists, and waits until all have
+// arrived.
+func (r *scenarioRun) probeInterest() {
 	if _, stuck := r.probePairs(r.reachablePairs, waitTimeout); len(stuck) > 0 {
 		r.fatalf("no message passes for %q", stuck)
 	}
 }
 
 // findReachablePairs finds out, for each set of credentials, between which servers a message can travel.
-func (r *run) findReachablePairs() {
+func (r *scenarioRun) findReachablePairs() {
 	var pairs []string
 	for _, login := range sortedKeys(r.logins) {
 		for _, from := range sortedKeys(r.servers) {
@@ -66,7 +67,7 @@ func (r *run) findReachablePairs() {
 
 // probePairs sends a message between pairs of servers. It returns the pairs where it arrived, and those where it timed
 // out. It omits a pair if one of its servers refuses the client.
-func (r *run) probePairs(pairs []string, limit time.Duration) (passed, stuck []string) {
+func (r *scenarioRun) probePairs(pairs []string, limit time.Duration) (passed, stuck []string) {
 	clients := make(map[string]*client) // by login and server; nil if refused
 	var paths []*probePath
 	for _, pair := range pairs {
@@ -103,7 +104,7 @@ func (r *run) probePairs(pairs []string, limit time.Duration) (passed, stuck []s
 }
 
 // probeClient returns a connection to a server with the given credentials, or nil if the server refuses it.
-func (r *run) probeClient(clients map[string]*client, login, server string) *client {
+func (r *scenarioRun) probeClient(clients map[string]*client, login, server string) *client {
 	key := login + " " + server
 	spec, known := r.logins[login]
 	if _, tried := clients[key]; !tried && known && r.server(server).running() {

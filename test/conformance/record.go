@@ -47,7 +47,7 @@ func record(t *testing.T, sc *scenario, p programs) {
 	rec := &recording{Recorded: strings.TrimSpace(string(version))}
 	for range recordRuns {
 		passed := t.Run("run", func(t *testing.T) {
-			r := newRun(t, sc, p)
+			r := newScenarioRun(t, sc, p)
 			for i, got := range r.collectOutcomes() {
 				if i == len(rec.Steps) {
 					rec.Steps = append(rec.Steps, before.mergeExpectation(i, got))
@@ -74,7 +74,7 @@ func (rec *recording) mergeExpectation(i int, got outcome) expectation {
 }
 
 // collectOutcomes runs the scenario and returns its outcomes, without comparing them with a recording.
-func (r *run) collectOutcomes() (outcomes []outcome) {
+func (r *scenarioRun) collectOutcomes() (outcomes []outcome) {
 	r.setUp()
 	r.findReachablePairs()
 	sleepMillis(quietPeriodMillis)

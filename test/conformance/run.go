@@ -31,8 +31,8 @@ func (p programs) binaryFor(sc *scenario, server string) string {
 	return p.main
 }
 
-// run is one execution of a scenario. An error that keeps it from continuing ends the test.
-type run struct {
+// scenarioRun is one execution of a scenario. An error that keeps it from continuing ends the test.
+type scenarioRun struct {
 	t          testing.TB
 	scenario   *scenario
 	programs   programs
@@ -54,9 +54,9 @@ type run struct {
 	activity       string              // what the run is doing, for failure messages
 }
 
-// newRun writes the files of a scenario and starts nothing yet.
-func newRun(t testing.TB, sc *scenario, p programs) *run {
-	r := &run{
+// newScenarioRun writes the files of a scenario and starts nothing yet.
+func newScenarioRun(t testing.TB, sc *scenario, p programs) *scenarioRun {
+	r := &scenarioRun{
 		t: t, scenario: sc, programs: p, dir: t.TempDir(), inbox: newInbox(), normalizer: newNormalizer(sc.Alias),
 		servers:   make(map[string]*server),
 		variables: make(map[string]map[string]string),
@@ -87,7 +87,7 @@ func newRun(t testing.TB, sc *scenario, p programs) *run {
 
 // serverVariables returns the template variables of a server. It allocates ports only for listeners that the scenario
 // may use, because a test process has just a few hundred.
-func (r *run) serverVariables(name string) map[string]string {
+func (r *scenarioRun) serverVariables(name string) map[string]string {
 	variables := map[string]string{"name": name, "store": r.path("store-" + name), "dir": r.dir}
 	for _, listener := range listeners {
 		if r.scenario.mentions("." + name + "." + listener) {
@@ -98,7 +98,7 @@ func (r *run) serverVariables(name string) map[string]string {
 }
 
 // setUp does all that precedes the first step. Events that arrive meanwhile are part of that step's outcome.
-func (r *run) setUp() {
+func (r *scenarioRun) setUp() {
 	sc := r.scenario
 	for _, stage := range sc.Start {
 		r.start(stage.Up)
@@ -118,13 +118,13 @@ func (r *run) setUp() {
 
 // verify plays the scenario and fails the test at the first step whose outcome is
 // not the recorded one: later steps would only show the consequences.
-func (r *run) verify(want *recording) {
+func (r *scenarioRun) verify(want *recording) {
 	if len(want.Steps) != len(r.scenario.Steps) {
 		r.fatalf("%s has %d steps, the scenario %d", recordingFile, len(want.Steps), len(r.scenario.Steps))
 	}
 	r.reachablePairs = want.Reach
 	r.setUp()
-	r.probe()
+	r.probeInterest()
 	for i, expected := range want.Steps {
 		if diff := expected.diff(r.runStep(r.beginStep(i), expected)); diff != "" {
 			r.fatalf("- recorded, + now\n%s", diff)
@@ -140,7 +140,7 @@ func (r *run) verify(want *recording) {
 }
 
 // cleanUp closes the connections and stops the servers.
-func (r *run) cleanUp() {
+func (r *scenarioRun) cleanUp() {
 	for _, c := range r.conns {
 		c.abort()
 	}
@@ -156,10 +156,10 @@ func (r *run) cleanUp() {
 	}
 }
 
-func (r *run) path(name string) string { return filepath.Join(r.dir, name) }
+func (r *scenarioRun) path(name string) string { return filepath.Join(r.dir, name) }
 
 // server returns a server by its name or by its role.
-func (r *run) server(name string) *server {
+func (r *scenarioRun) server(name string) *server {
 	s, ok := r.servers[r.variables[name]["name"]]
 	if !ok {
 		r.fatalf("no server %q", name)
@@ -167,7 +167,7 @@ func (r *run) server(name string) *server {
 	return s
 }
 
-func (r *run) conn(id string) *client {
+func (r *scenarioRun) conn(id string) *client {
 	c, ok := r.conns[id]
 	if !ok {
 		r.fatalf("no connection %q", id)
@@ -175,12 +175,12 @@ func (r *run) conn(id string) *client {
 	return c
 }
 
-func (r *run) fatalf(format string, args ...any) {
+func (r *scenarioRun) fatalf(format string, args ...any) {
 	r.t.Helper()
 	r.t.Fatalf("%s: %s", r.activity, fmt.Sprintf(format, args...))
 }
 
-func (r *run) check(err error) {
+func (r *scenarioRun) check(err error) {
 	r.t.Helper()
 	if err != nil {
 		r.fatalf("%v", err)

@@ -61,7 +61,7 @@ func eachScenario(t *testing.T, oldServer string) {
 			if *recordFrom != "" {
 				record(t, sc, p)
 			} else {
-				newRun(t, sc, p).verify(loadRecording(t, sc))
+				newScenarioRun(t, sc, p).verify(loadRecording(t, sc))
 			}
 		})
 	}

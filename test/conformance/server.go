@@ -28,7 +28,7 @@ type process struct {
 
 // launch starts a program in the run's directory, and kills it when the test ends. Its stdout and stderr are appended
 // to the given files, which may be the same.
-func (r *run) launch(program string, args []string, env map[string]string, stdout, stderr string) *process {
+func (r *scenarioRun) launch(program string, args []string, env map[string]string, stdout, stderr string) *process {
 	cmd := exec.Command(program)
 	for _, arg := range args {
 		cmd.Args = append(cmd.Args, r.expand(arg))
@@ -51,7 +51,7 @@ func (r *run) launch(program string, args []string, env map[string]string, stdou
 	return p
 }
 
-func (r *run) appendTo(name string) *os.File {
+func (r *scenarioRun) appendTo(name string) *os.File {
 	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	r.check(err)
 	return file
@@ -67,7 +67,7 @@ func (p *process) signal(sig syscall.Signal) {
 }
 
 // stop sends a signal that ends a process, and returns the exit code.
-func (r *run) stop(p *process, sig syscall.Signal) int {
+func (r *scenarioRun) stop(p *process, sig syscall.Signal) int {
 	p.signal(sig)
 	if !closedInTime(p.ended) {
 		r.fatalf("the process did not end after the signal %q", sig)
@@ -86,7 +86,7 @@ type server struct {
 }
 
 // start starts the named servers in parallel, and waits until each accepts clients.
-func (r *run) start(names []string) {
+func (r *scenarioRun) start(names []string) {
 	for _, name := range names {
 		s := r.server(name)
 		args := append([]string{"-c", s.config}, r.scenario.Args[s.name]...)
@@ -174,7 +174,7 @@ type signalSpec struct {
 }
 
 // signal sends a signal to a server. It returns the exit code if that belongs in the outcome, and otherwise nil.
-func (r *run) signal(spec signalSpec) any {
+func (r *scenarioRun) signal(spec signalSpec) any {
 	switch s := r.server(spec.Server); spec.How {
 	case "kill":
 		r.stop(s.process, syscall.SIGKILL)
@@ -204,7 +204,7 @@ type reloadSpec struct {
 }
 
 // reload replaces a configuration and waits until the log says how that went.
-func (r *run) reload(spec reloadSpec) {
+func (r *scenarioRun) reload(spec reloadSpec) {
 	s := r.server(spec.Server)
 	if spec.With != "" {
 		text, err := os.ReadFile(r.path(spec.With))

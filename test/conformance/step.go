@@ -12,7 +12,7 @@ import (
 const rawGraceMillis = 50
 
 // beginStep notes that step i starts now, and returns it.
-func (r *run) beginStep(i int) step {
+func (r *scenarioRun) beginStep(i int) step {
 	steps := r.scenario.Steps
 	r.activity = fmt.Sprintf("step %d (%s)", i+1, steps[i].title())
 	r.nextStepStart = time.Time{}
@@ -26,7 +26,7 @@ func (r *run) beginStep(i int) step {
 //
 // To detect unexpected events, it then flushes the links with a probe message, and each connection with a PING. An
 // event that arrives even later fails the next step.
-func (r *run) runStep(st step, want expectation) outcome {
+func (r *scenarioRun) runStep(st step, want expectation) outcome {
 	var direct outcome
 	if st.onlyReads() && !st.Ignore {
 		direct = r.readUntil(st, want)
@@ -40,7 +40,7 @@ func (r *run) runStep(st step, want expectation) outcome {
 
 // performWhenAvailable runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
 // may hold an election at any time.
-func (r *run) performWhenAvailable(st step, want expectation) (direct outcome) {
+func (r *scenarioRun) performWhenAvailable(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		direct = r.performAction(st)
 		result := direct["result"]
@@ -51,7 +51,7 @@ func (r *run) performWhenAvailable(st step, want expectation) (direct outcome) {
 
 // readUntil repeats a read-only step until it has the expected outcome. Counters, mirrors and followers may lag behind
 // the responses that a client has received.
-func (r *run) readUntil(st step, want expectation) (direct outcome) {
+func (r *scenarioRun) readUntil(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		if direct != nil && st.Request != nil {
 			r.forgetLastRequest()
@@ -66,18 +66,18 @@ func (r *run) readUntil(st step, want expectation) (direct outcome) {
 }
 
 // synchronize waits until the servers have processed a step's input, and until the step's own wait conditions hold.
-func (r *run) synchronize(st step) {
+func (r *scenarioRun) synchronize(st step) {
 	r.flushAll()
 	r.awaitLinks(st.Ready)
 	r.awaitInterest(st.Interest)
 	if !st.onlyReads() {
-		r.probe()
+		r.probeInterest()
 	}
 	sleepMillis(st.WaitMillis)
 }
 
 // collectOutcome waits for the expected number of events, and takes all events since the previous step.
-func (r *run) collectOutcome(st step, direct outcome, expected int) outcome {
+func (r *scenarioRun) collectOutcome(st step, direct outcome, expected int) outcome {
 	sleepMillis(st.QuietMillis)
 	r.flushAll()
 	if st.Log != nil {
@@ -91,17 +91,17 @@ func (r *run) collectOutcome(st step, direct outcome, expected int) outcome {
 }
 
 // lateEvents returns what arrives after the last step.
-func (r *run) lateEvents() outcome {
+func (r *scenarioRun) lateEvents() outcome {
 	if slices.ContainsFunc(slices.Collect(maps.Values(r.conns)), func(c *client) bool { return c.spec.Raw && !isClosed(c.ended) }) {
 		sleepMillis(rawGraceMillis)
 	}
-	r.probe()
+	r.probeInterest()
 	r.flushAll()
 	return r.buildOutcome(outcome{}, r.inbox.peek())
 }
 
 // performAction performs a step's action and returns its direct result, without asynchronous events.
-func (r *run) performAction(st step) outcome {
+func (r *scenarioRun) performAction(st step) outcome {
 	direct := outcome{"step": st.title()}
 	switch {
 	case st.Connect != nil:
@@ -142,7 +142,7 @@ func (r *run) performAction(st step) outcome {
 }
 
 // performQuery performs a step that yields a value, such as an API request, and returns the value for the outcome.
-func (r *run) performQuery(st step) any {
+func (r *scenarioRun) performQuery(st step) any {
 	switch {
 	case st.JS != nil:
 		return r.requestJetStream(*st.JS, st.Until, st.onlyReads())

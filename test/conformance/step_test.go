@@ -48,7 +48,7 @@ func TestStepsThatOnlyRead(t *testing.T) {
 }
 
 func TestRolesFollowTheLeader(t *testing.T) {
-	r := newRun(t, &scenario{files: map[string]string{"N1.conf": "", "N2.conf": "", "N3.conf": ""}}, programs{})
+	r := newScenarioRun(t, &scenario{files: map[string]string{"N1.conf": "", "N2.conf": "", "N3.conf": ""}}, programs{})
 	roles := func() string { return canonicalJSON(r.normalizer.withRoles([]any{"N1", "N2", "N3", "N4"})) }
 	r.assignRoles(leaderSpec{As: "L", Others: []string{"F1", "F2"}}, groupInfo{Leader: "N2"})
 	if got := roles(); got != `["F1","L","F2","N4"]` {
@@ -79,7 +79,7 @@ func TestGroupIsSettled(t *testing.T) {
 }
 
 func TestSubjectTransformsAreNotExpandedAsTemplates(t *testing.T) {
-	r := newRun(t, &scenario{Ports: []string{"A"}}, programs{})
+	r := newScenarioRun(t, &scenario{Ports: []string{"A"}}, programs{})
 	for text, want := range map[string]string{"a.{{wildcard(1)}}": "a.{{wildcard(1)}}", "{{.A.name}}": "A", "{{rep `x` 3}}": "xxx"} {
 		if got := r.expand(text); got != want {
 			t.Errorf("%s becomes %s, want %s", text, got, want)

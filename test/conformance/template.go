@@ -12,17 +12,17 @@ import (
 var templateAction = regexp.MustCompile("\\{\\{(\\.|`|(key|seed|jwt|cid|rep|sig|sigstd|slice) )")
 
 // expand renders a string of scenario.json, if it is a template.
-func (r *run) expand(text string) string { return r.expandFor(text, nil) }
+func (r *scenarioRun) expand(text string) string { return r.expandFor(text, nil) }
 
 // expandFor is like expand, for text that a raw connection sends. The template may sign that connection's nonce.
-func (r *run) expandFor(text string, sender *client) string {
+func (r *scenarioRun) expandFor(text string, sender *client) string {
 	if !templateAction.MatchString(text) {
 		return text
 	}
 	return r.render(text, sender)
 }
 
-func (r *run) render(text string, sender *client) string {
+func (r *scenarioRun) render(text string, sender *client) string {
 	signNonce := func(key string) []byte {
 		signature, err := sign(r.deriveNKey(key).seed, sender.serverInfo().Nonce)
 		r.check(err)

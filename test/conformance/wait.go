@@ -25,7 +25,7 @@ func poll(limit time.Duration, done func() bool) bool {
 }
 
 // await polls until missing returns nil. After a timeout, it fails the test with the last error.
-func (r *run) await(missing func() error) {
+func (r *scenarioRun) await(missing func() error) {
 	r.t.Helper()
 	var err error
 	if !poll(waitTimeout, func() bool { err = missing(); return err == nil }) {

@@ -115,7 +115,7 @@ func serverLabel(n *link.Node) string {
 	return strings.Join(lines, "<br/>")
 }
 
-func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
+func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) {
 	arrow, ok := mermaidArrows[e.Kind]
 	if !ok {
 		arrow = "-->"
@@ -127,7 +127,7 @@ func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
 		if e.Queue != "" {
 			text += " queue " + e.Queue
 		}
-		c.writeLink(me, to, arrow, text+mqttLabel(e.MQTT), e.Error)
+		c.writeLink(serverNodeID, to, arrow, text+mqttLabel(e.MQTT), e.Error)
 		return
 	}
 	text := e.Kind.String()
@@ -137,7 +137,7 @@ func (c *chart) writeEgress(n *link.Node, me string, e *trace.Event) {
 	if d, ok := child.Travel(); ok && !child.Missing && !n.Missing {
 		text += ", " + formatDuration(d)
 	}
-	c.writeLink(me, c.writeServer(child), arrow, text, e.Error)
+	c.writeLink(serverNodeID, c.writeServer(child), arrow, text, e.Error)
 }
 
 // writeLink writes the arrow for an egress or a stream event. The arrow is labeled with text, unless the failure

@@ -141,7 +141,7 @@ func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher
 		}
 		r := &claimsRequest{account: accountFromSubject(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
 		return s.jobs.Push(func(p *core.Publisher) {
-			if err := p.Guard("claims request", subject, func() { handle(p, r) }); err != nil {
+			if err := p.RunWithRecovery("claims request", subject, func() { handle(p, r) }); err != nil {
 				s.replyError(p, r, r.account, "request failed", err)
 			}
 		})

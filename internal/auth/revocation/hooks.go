@@ -11,7 +11,7 @@ import (
 // tlsHooks implements the OCSP callbacks that are installed in one TLS configuration.
 type tlsHooks struct {
 	manager    *Manager
-	plan       *Plan
+	plan       *OCSPPlan
 	original   *tls.Config // the configuration without OCSP callbacks
 	kind       string      // the kind of connection: "Client", "Leafnode", "Router" or "Gateway"
 	peerPolicy *peerPolicy // nil without ocsp_peer

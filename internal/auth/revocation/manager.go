@@ -40,7 +40,7 @@ type Manager struct {
 	stapleCache *cache        // this server's staples, used at startup if the responder is down
 	wake        chan struct{} // tells the run goroutine that the plan has changed
 
-	plan         atomic.Pointer[Plan]
+	plan         atomic.Pointer[OCSPPlan]
 	startOnce    sync.Once
 	hits, misses atomic.Int64 // statistics of peerCache
 
@@ -57,7 +57,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 		deps: deps, client: newClient(), peerCache: newCache(deps.Log), stapleCache: newCache(deps.Log), wake: make(chan struct{}, 1),
 		flights: make(map[requestKey]*inFlightRequest), timedOutCerts: make(map[fingerprint]bool),
 	}
-	m.plan.Store(new(Plan))
+	m.plan.Store(new(OCSPPlan))
 	p, err := m.Prepare(o)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 func (m *Manager) Start() error {
 	p := m.plan.Load()
 	m.stapleCache.configure(p.stapleCacheSettings)
-	if err := m.fetchStaples(p, new(Plan)); err != nil {
+	if err := m.fetchStaples(p, new(OCSPPlan)); err != nil {
 		return err
 	}
 	m.Apply(p)
@@ -80,11 +80,11 @@ func (m *Manager) Start() error {
 
 // FetchNewStaples fetches the staples that a configuration reload adds; p is the plan for the new configuration. If
 // FetchNewStaples returns an error, p must not be applied.
-func (m *Manager) FetchNewStaples(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
+func (m *Manager) FetchNewStaples(p *OCSPPlan) error { return m.fetchStaples(p, m.plan.Load()) }
 
 // fetchStaples fetches the OCSP responses that the plan p needs for stapling. It skips a certificate if the old plan
 // staples it with the same settings, so that an outage of the responder does not block unrelated reloads.
-func (m *Manager) fetchStaples(p, old *Plan) error {
+func (m *Manager) fetchStaples(p, old *OCSPPlan) error {
 	for key, s := range p.staples {
 		unchanged := old.staples[key] == s && old.mode == p.mode && old.stapleRequired == p.stapleRequired
 		if r := s.latest(); unchanged || r.isFresh(stapleWindow) && !r.revoked() {
@@ -106,7 +106,7 @@ func (m *Manager) fetchStaples(p, old *Plan) error {
 }
 
 // Apply puts the OCSP settings and staples of p into effect, replacing the current plan.
-func (m *Manager) Apply(p *Plan) {
+func (m *Manager) Apply(p *OCSPPlan) {
 	m.plan.Store(p)
 	m.peerCache.configure(p.peerCacheSettings)
 	m.stapleCache.configure(p.stapleCacheSettings)
@@ -160,7 +160,7 @@ func (m *Manager) run() {
 }
 
 // renewDueStaples renews the staples that are due for renewal.
-func (m *Manager) renewDueStaples(p *Plan) {
+func (m *Manager) renewDueStaples(p *OCSPPlan) {
 	for key, s := range p.staples {
 		if s.untilRenewal() > 0 {
 			continue

@@ -21,9 +21,9 @@ const (
 	KindGateway  = "Gateway"
 )
 
-// Plan holds the OCSP settings and staples derived from one set of server options. It is immutable once Prepare has
+// OCSPPlan holds the OCSP settings and staples derived from one set of server options. It is immutable once Prepare has
 // returned it.
-type Plan struct {
+type OCSPPlan struct {
 	mode           conf.OCSPMode
 	stapleRequired bool               // the ocsp option is set, so an unavailable staple is an error, not a warning
 	urls           []string           // responder URLs that override those in the certificates
@@ -89,9 +89,9 @@ func cloneAll[T any](list []*T) []*T {
 // Prepare returns the plan for the options o, which must be valid. It replaces the TLS configurations in o with
 // configurations that check peers and staple as the options specify. It sends no request and changes nothing else, so
 // that a reload can still be refused afterwards.
-func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
+func (m *Manager) Prepare(o *conf.Options) (*OCSPPlan, error) {
 	old := m.plan.Load()
-	p := &Plan{staples: make(map[string]*staple), staplingKinds: make(map[string]bool), originalConfigs: make(map[*tls.Config]*tls.Config)}
+	p := &OCSPPlan{staples: make(map[string]*staple), staplingKinds: make(map[string]bool), originalConfigs: make(map[*tls.Config]*tls.Config)}
 	if c := o.OCSPConfig; c != nil {
 		p.mode, p.stapleRequired, p.urls = c.Mode, true, httpResponderURLs(c.OverrideURLs)
 	}
@@ -128,7 +128,7 @@ func (m *Manager) OriginalConfig(cfg *tls.Config) *tls.Config {
 }
 
 // addStaples adds a staple to the plan for each certificate of a tls block that needs one. [V-10]
-func (p *Plan) addStaples(e endpoint, old *Plan) error {
+func (p *OCSPPlan) addStaples(e endpoint, old *OCSPPlan) error {
 	cfg := *e.config
 	if !e.canStaple || p.mode == conf.OCSPModeNever {
 		return nil
@@ -160,7 +160,7 @@ func (p *Plan) addStaples(e endpoint, old *Plan) error {
 
 // newStaple returns the staple for a certificate. If this plan or the old plan already has a staple for the certificate
 // with the same responders, that staple is reused.
-func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *Plan) (*staple, error) {
+func (p *OCSPPlan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *OCSPPlan) (*staple, error) {
 	urls := p.responderURLs(leaf)
 	if len(urls) == 0 {
 		return nil, errors.New("no available ocsp servers: the certificate names no responder, so set one with ocsp { url: ... }")
@@ -177,7 +177,7 @@ func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config
 
 // responderURLs returns the URLs from which the status of a server's certificate is requested: the configured URLs, or
 // else those in the certificate.
-func (p *Plan) responderURLs(cert *x509.Certificate) []string {
+func (p *OCSPPlan) responderURLs(cert *x509.Certificate) []string {
 	if len(p.urls) > 0 {
 		return p.urls
 	}
@@ -185,13 +185,13 @@ func (p *Plan) responderURLs(cert *x509.Certificate) []string {
 }
 
 // stopsOnRevocation reports whether the server must not run with a revoked certificate. [V-11]
-func (p *Plan) stopsOnRevocation() bool {
+func (p *OCSPPlan) stopsOnRevocation() bool {
 	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
 }
 
 // planCaches determines the settings of both response caches. The peer cache gets a directory only if peers are
 // checked, and the staple cache only if there are staples. [V-5]
-func (p *Plan) planCaches(o *conf.Options) {
+func (p *OCSPPlan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
 	p.peerCacheSettings = cacheSettings{disabled: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
 	if p.checksPeers && !p.peerCacheSettings.disabled {

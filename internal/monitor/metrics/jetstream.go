@@ -3,7 +3,7 @@ package metrics
 import "github.com/midge-nats/midge/jetstream/api"
 
 // emitJsz emits the JetStream metrics of the server and of its accounts, streams and consumers.
-func (s *sink) emitJsz(z *api.Jsz) {
+func (s *metricEmitter) emitJsz(z *api.Jsz) {
 	s.gauge("jetstream_server_jetstream_disabled", boolToFloat(z.Disabled))
 	if z.Disabled {
 		return
@@ -31,7 +31,7 @@ func (s *sink) emitJsz(z *api.Jsz) {
 	}
 }
 
-func (s *sink) emitJetStreamAccount(a *api.AccountDetail, labels []label) {
+func (s *metricEmitter) emitJetStreamAccount(a *api.AccountDetail, labels []label) {
 	labels = appendLabels(labels, label{"account", a.Name}, label{"account_id", a.ID})
 	s.gauge("jetstream_account_memory_used", float64(a.Memory), labels...)
 	s.gauge("jetstream_account_storage_used", float64(a.Storage), labels...)
@@ -42,7 +42,7 @@ func (s *sink) emitJetStreamAccount(a *api.AccountDetail, labels []label) {
 	}
 }
 
-func (s *sink) emitStream(st *api.StreamDetail, labels []label) {
+func (s *metricEmitter) emitStream(st *api.StreamDetail, labels []label) {
 	labels = appendLabels(labels, label{"stream_name", st.Name}, label{"stream_leader", leaderName(st.Cluster)})
 	if n := st.State; n != nil {
 		s.gauge("jetstream_stream_total_messages", float64(n.Messages), labels...)

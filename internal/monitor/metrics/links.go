@@ -13,7 +13,7 @@ type traffic struct {
 }
 
 // emitTraffic emits the message and byte counts of a connection as four gauges.
-func (s *sink) emitTraffic(prefix string, t traffic, labels ...label) {
+func (s *metricEmitter) emitTraffic(prefix string, t traffic, labels ...label) {
 	s.gauge(prefix+"in_msgs", float64(t.inMsgs), labels...)
 	s.gauge(prefix+"out_msgs", float64(t.outMsgs), labels...)
 	s.gauge(prefix+"in_bytes", float64(t.inBytes), labels...)
@@ -22,7 +22,7 @@ func (s *sink) emitTraffic(prefix string, t traffic, labels ...label) {
 
 // emitRoutez emits metrics for each route connection. With route pooling there are several connections to the same
 // server.
-func (s *sink) emitRoutez(z *monitor.Routez) {
+func (s *metricEmitter) emitRoutez(z *monitor.Routez) {
 	s.gauge("gnatsd_routez_num_routes", float64(z.Num))
 	for _, r := range z.Routes {
 		labels := []label{{"rid", formatConnID(r.RID)}, {"remote_id", r.RemoteID}, {"remote_name", r.RemoteName}, {"account", r.Account}}
@@ -34,7 +34,7 @@ func (s *sink) emitRoutez(z *monitor.Routez) {
 }
 
 // emitGatewayz emits metrics for each outbound and inbound gateway connection.
-func (s *sink) emitGatewayz(z *monitor.Gatewayz) {
+func (s *metricEmitter) emitGatewayz(z *monitor.Gatewayz) {
 	local := label{"gateway_name", z.Name}
 	for name, g := range z.OutboundGateways {
 		s.emitGateway("gnatsd_gatewayz_outbound_gateway_", g, local, label{"remote_gateway_name", name})
@@ -46,7 +46,7 @@ func (s *sink) emitGatewayz(z *monitor.Gatewayz) {
 	}
 }
 
-func (s *sink) emitGateway(prefix string, g *monitor.RemoteGatewayz, labels ...label) {
+func (s *metricEmitter) emitGateway(prefix string, g *monitor.RemoteGatewayz, labels ...label) {
 	c := g.Connection
 	labels = appendLabels(labels, label{"cid", formatConnID(c.Cid)})
 	s.gauge(prefix+"configured", boolToFloat(g.IsConfigured), labels...)
@@ -62,7 +62,7 @@ func (s *sink) emitGateway(prefix string, g *monitor.RemoteGatewayz, labels ...l
 }
 
 // emitLeafz emits metrics for each leafnode connection.
-func (s *sink) emitLeafz(z *monitor.Leafz) {
+func (s *metricEmitter) emitLeafz(z *monitor.Leafz) {
 	s.gauge("gnatsd_leafz_conn_nodes_total", float64(z.NumLeafs))
 	for _, l := range z.Leafs {
 		labels := []label{{"id", formatConnID(l.ID)}, {"name", l.Name}, {"account", l.Account}, {"ip", l.IP}, {"port", strconv.Itoa(l.Port)}}
@@ -76,13 +76,13 @@ func (s *sink) emitLeafz(z *monitor.Leafz) {
 func formatConnID(id uint64) string { return strconv.FormatUint(id, 10) }
 
 // emitDuration parses text as a duration and emits it as a gauge in seconds. It emits nothing if text is empty or invalid.
-func (s *sink) emitDuration(name, text string, labels ...label) {
+func (s *metricEmitter) emitDuration(name, text string, labels ...label) {
 	if v, ok := parseDurationSeconds(text); ok && text != "" {
 		s.gauge(name, v, labels...)
 	}
 }
 
 // emitTimestamp emits t as a gauge in seconds since the Unix epoch.
-func (s *sink) emitTimestamp(name string, t time.Time, labels ...label) {
+func (s *metricEmitter) emitTimestamp(name string, t time.Time, labels ...label) {
 	s.gauge(name, float64(t.UnixNano())/1e9, labels...)
 }

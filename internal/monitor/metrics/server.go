@@ -22,7 +22,7 @@ var varzSkippedKeys = []string{"tags", "metadata", "feature_flags", "trusted_ope
 
 // emitVarz emits every number in /varz as a gauge. Fields of nested objects are prefixed with the object's key, as in
 // gnatsd_varz_jetstream_stats_storage. A field that is added to the page becomes a metric automatically.
-func (s *sink) emitVarz(z *monitor.Varz) {
+func (s *metricEmitter) emitVarz(z *monitor.Varz) {
 	for path, n := range z.HTTPReqStats {
 		s.gauge("gnatsd_varz_http_req_stats", float64(n), label{"path", path})
 	}
@@ -31,7 +31,7 @@ func (s *sink) emitVarz(z *monitor.Varz) {
 
 // emitStruct emits the numeric fields of the struct o and of its nested structs, named after their JSON keys. Fields that
 // the JSON encoding would omit are skipped.
-func (s *sink) emitStruct(prefix string, o reflect.Value) {
+func (s *metricEmitter) emitStruct(prefix string, o reflect.Value) {
 	for f, v := range o.Fields() {
 		key, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if !f.IsExported() || key == "-" || slices.Contains(varzSkippedKeys, key) || strings.HasPrefix(options, "omit") && v.IsZero() {
@@ -61,7 +61,7 @@ func (s *sink) emitStruct(prefix string, o reflect.Value) {
 
 // emitConnz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because their
 // number would be unbounded.
-func (s *sink) emitConnz(z *monitor.Connz) {
+func (s *metricEmitter) emitConnz(z *monitor.Connz) {
 	s.gauge("gnatsd_connz_num_connections", float64(z.NumConns))
 	s.gauge("gnatsd_connz_total", float64(z.Total))
 	s.gauge("gnatsd_connz_offset", float64(z.Offset))
@@ -84,13 +84,13 @@ func (s *sink) emitConnz(z *monitor.Connz) {
 }
 
 // emitMQTTConns emits the number of MQTT connections of each version. [Q-64]
-func (s *sink) emitMQTTConns(counts map[string]int) {
+func (s *metricEmitter) emitMQTTConns(counts map[string]int) {
 	for version, n := range counts {
 		s.gauge("midge_mqtt_connections", float64(n), label{"version", version})
 	}
 }
 
-func (s *sink) emitSubsz(z *monitor.Subsz) {
+func (s *metricEmitter) emitSubsz(z *monitor.Subsz) {
 	s.gauge("gnatsd_subsz_num_subscriptions", float64(z.NumSubs))
 	s.gauge("gnatsd_subsz_num_cache", float64(z.NumCache))
 	s.gauge("gnatsd_subsz_num_inserts", float64(z.NumInserts))
@@ -105,7 +105,7 @@ func (s *sink) emitSubsz(z *monitor.Subsz) {
 }
 
 // emitAccstatz emits the connection counts, traffic and dropped messages of each account.
-func (s *sink) emitAccstatz(z *monitor.Accstatz) {
+func (s *metricEmitter) emitAccstatz(z *monitor.Accstatz) {
 	for _, a := range z.Accounts {
 		labels := []label{{"account", a.Account}, {"account_name", a.Name}}
 		s.gauge("gnatsd_accstatz_current_connections", float64(a.Conns), labels...)
@@ -125,7 +125,7 @@ func (s *sink) emitAccstatz(z *monitor.Accstatz) {
 
 // emitHealthz emits a gauge that is 1 if the server is healthy, and a gauge labeled with the status text. It returns
 // false and emits nothing if /healthz produced no health status, as happens while the server is not ready.
-func (s *sink) emitHealthz(h *monitor.HealthStatus, status int) bool {
+func (s *metricEmitter) emitHealthz(h *monitor.HealthStatus, status int) bool {
 	if status != http.StatusOK && status != http.StatusServiceUnavailable {
 		return false
 	}

@@ -30,7 +30,7 @@ func (s *System) serveExplain(r *request) (any, error) {
 		defer s.numExplaining.Add(-1)
 		var answer *explain.Answer
 		var err error
-		if failed := s.broker.NewPublisher(core.KindSystem).Guard("system request", r.subject, func() { answer, err = s.Explain(q) }); failed != nil {
+		if failed := s.broker.NewPublisher(core.KindSystem).RunWithRecovery("system request", r.subject, func() { answer, err = s.Explain(q) }); failed != nil {
 			err = failed
 		}
 		s.jobs.Push(func(p *core.Publisher) {

@@ -58,13 +58,13 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a h
 }
 
 // sendResponse runs a handler and sends its result or its error. [M-16] [M-21]
-func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, a handler) {
+func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, handle handler) {
 	if !s.isAddressed(r) {
 		return
 	}
 	var data any
 	var err error
-	if failed := p.Guard("system request", r.subject, func() { data, err = a(r) }); failed != nil {
+	if failed := p.RunWithRecovery("system request", r.subject, func() { data, err = handle(r) }); failed != nil {
 		err = failed
 	}
 	switch {

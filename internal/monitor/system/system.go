@@ -142,8 +142,8 @@ func (s *System) loop() {
 		}
 		batch = s.jobs.PopAll(batch[:0])
 		for _, do := range batch {
-			// Guard logs a panic, and no caller waits for the job, so the error can be ignored.
-			_ = p.Guard("an event or request of", s.account.Name(), func() { do(p) })
+			// RunWithRecovery logs a panic, and no caller waits for the job, so the error can be ignored.
+			_ = p.RunWithRecovery("an event or request of", s.account.Name(), func() { do(p) })
 		}
 		clear(batch)
 		p.EndBatch()

@@ -28,10 +28,10 @@ const (
 // overloadQuietPeriod is the time without a refused message after which an overload is considered over.
 const overloadQuietPeriod = 10 * time.Second
 
-// admission limits how many published messages per second are converted to spans. The decision made for the first
-// server's trace message also applies to the trace messages of all later servers, because a partial trace is worse
-// than none. [O-6]
-type admission struct {
+// admissionControl limits how many published messages per second are converted to spans. The decision made for the
+// first server's trace message also applies to the trace messages of all later servers, because a partial trace is
+// worse than none. [O-6]
+type admissionControl struct {
 	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
@@ -54,7 +54,7 @@ type tracedMessageKey struct {
 
 // admit reports whether a trace message should be converted to spans. p identifies the traced message and the server.
 // hasSpace says whether the send queue has space for the spans of a newly published message.
-func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
+func (a *admissionControl) admit(p *spans.TracePosition, hasSpace bool, now time.Time) bool {
 	a.rotateGenerations(now)
 	id := tracedMessageKey{p.Trace, p.HeaderSpan, p.MessageKey}
 	admitted, known := a.decisions[id]
@@ -74,7 +74,7 @@ func (a *admission) admit(p *spans.Place, hasSpace bool, now time.Time) bool {
 }
 
 // countRefusal counts a message that is not exported. It logs a warning for the first such message of an overload. [O-34]
-func (a *admission) countRefusal(now time.Time) {
+func (a *admissionControl) countRefusal(now time.Time) {
 	if a.lastRefused.IsZero() {
 		a.log.Warnf("Some traced messages are not exported: more of them come than --limit allows, or than the collector takes")
 	}
@@ -84,7 +84,7 @@ func (a *admission) countRefusal(now time.Time) {
 
 // rotateGenerations forgets old export decisions: when the current map of decisions is old or full, it replaces the
 // older map. The method also logs the end of an overload.
-func (a *admission) rotateGenerations(now time.Time) {
+func (a *admissionControl) rotateGenerations(now time.Time) {
 	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > overloadQuietPeriod {
 		a.log.Noticef("All traced messages are exported again; left out: %d", a.numRefused)
 		a.numRefused, a.lastRefused = 0, time.Time{}

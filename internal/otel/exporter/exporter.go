@@ -72,13 +72,13 @@ type Exporter struct {
 	unsentBytes   int
 	registry      spans.Registry
 	maker         spans.Maker
-	admission     admission
+	admission     admissionControl
 }
 
 // bufferedMessage is a trace message that is buffered so that the trace messages of upstream servers have time to arrive.
 type bufferedMessage struct {
 	message   *trace.Message
-	place     spans.Place
+	place     spans.TracePosition
 	bytes     int
 	arrivedAt time.Time
 	done      func()
@@ -100,7 +100,7 @@ func New(s *otlp.Settings, o Options) *Exporter {
 		settings: s, opts: o, closing: make(chan struct{}),
 		sender:    otlp.NewSender(&own, otlp.Options{Version: o.Version, Log: o.Log, RetryForever: o.RetryForever, Transport: o.Transport}),
 		registry:  spans.Registry{SeesPartialTraces: o.SeesPartialTraces},
-		admission: admission{limit: s.Limit, log: o.Log},
+		admission: admissionControl{limit: s.Limit, log: o.Log},
 		maker: spans.Maker{
 			Version: o.Version, Service: s.Service, Attributes: s.Attributes,
 			RedactSubjects: s.RedactSubjects, RedactNames: s.RedactNames,
@@ -118,7 +118,7 @@ func (x *Exporter) Add(in Message) {
 		x.skipMessage(nil, in.Done, err.Error())
 		return
 	}
-	place, ok := spans.FindPlace(m)
+	place, ok := spans.FindTracePosition(m)
 	switch {
 	case m.Span != "":
 		x.skipMessage(m, in.Done, "its server exports it")
@@ -221,7 +221,7 @@ func (x *Exporter) export(list []bufferedMessage) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
-		ids, ok := x.registry.AssignIDsWithPlace(h.message, &h.place, h.arrivedAt)
+		ids, ok := x.registry.AssignIDsAtPosition(h.message, &h.place, h.arrivedAt)
 		if !ok {
 			x.skipMessage(h.message, h.done, "it came twice")
 			continue

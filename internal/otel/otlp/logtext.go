@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// statusText extracts the error message from the body of an error response. The message is field 2 of a
+// decodeRPCStatusMessage extracts the error message from the body of an error response. The message is field 2 of a
 // google.rpc.Status, or the whole body if the body is plain text. The protobuf is decoded by hand, because importing
 // the Status type would pull in the gRPC packages for a single string.
-func statusText(body []byte) string {
+func decodeRPCStatusMessage(body []byte) string {
 	for rest := body; len(rest) > 0; {
 		number, kind, n := protowire.ConsumeTag(rest)
 		if n < 0 {
@@ -41,15 +41,15 @@ func statusText(body []byte) string {
 // maxLoggedTextBytes is the maximum number of bytes of a response's text that is logged. [O-34]
 const maxLoggedTextBytes = 200
 
-// secrets are texts that must not be logged, longest first. [O-13]
-type secrets []string
+// secretRedactor are texts that must not be logged, longest first. [O-13]
+type secretRedactor []string
 
 // minSecretLen is the minimum length of a secret that is redacted from log texts. Redacting shorter strings, such as a
 // short user name or a short word of a header, would only make the texts unreadable.
 const minSecretLen = 4
 
-func newSecrets(s *Settings) secrets {
-	var list secrets
+func newSecretRedactor(s *Settings) secretRedactor {
+	var list secretRedactor
 	add := func(text string) {
 		if len(text) >= minSecretLen {
 			list = append(list, text, url.QueryEscape(text), url.PathEscape(text), base64.StdEncoding.EncodeToString([]byte(text)))
@@ -83,14 +83,14 @@ func newSecrets(s *Settings) secrets {
 }
 
 // quote makes untrusted text safe to log: it redacts the secrets, and then shortens and quotes the text.
-func (list secrets) quote(text string) string {
+func (list secretRedactor) quote(text string) string {
 	if text = list.redact(text); len(text) > maxLoggedTextBytes {
 		text = strings.ToValidUTF8(text[:maxLoggedTextBytes], "") + "..."
 	}
 	return strconv.Quote(text)
 }
 
-func (list secrets) redact(text string) string {
+func (list secretRedactor) redact(text string) string {
 	for _, s := range list {
 		text = strings.ReplaceAll(text, s, "***")
 	}

@@ -9,32 +9,32 @@ import (
 	"time"
 )
 
-// outage tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when it
-// starts and when it ends. [O-34]
-type outage struct {
+// collectorOutage tracks an ongoing failure to deliver spans to the collector, so that the failure is logged only when
+// it starts and when it ends. [O-34]
+type collectorOutage struct {
 	kind      string // HTTP status, HTML flag and collector address of the latest failure; empty if there is none
 	lostSpans int    // number of spans lost during the failure
 }
 
 // recordFailure records a failed request. It logs the failure unless it repeats the previous one, with the same kind of
 // response from the same collector address.
-func (t *outage) recordFailure(log Log, to *target, a response) {
-	kind := fmt.Sprint(a.status, a.isHTML, to.settings.Address())
+func (t *collectorOutage) recordFailure(log Log, to *collectorClient, resp response) {
+	kind := fmt.Sprint(resp.status, resp.isHTML, to.settings.Address())
 	if t.kind == kind {
 		return
 	}
 	t.kind = kind
 	if log != nil {
-		log.Warnf("Spans do not reach %s: %s", to.settings.Address(), to.describeFailure(a))
+		log.Warnf("Spans do not reach %s: %s", to.settings.Address(), to.describeFailure(resp))
 	}
 }
 
 // end logs the given text and the number of lost spans, and resets the outage. It logs nothing if there was no failure.
-func (t *outage) end(log Log, what string) {
+func (t *collectorOutage) end(log Log, what string) {
 	if log != nil && (t.kind != "" || t.lostSpans > 0) {
 		log.Noticef("%s; lost: %d", what, t.lostSpans)
 	}
-	*t = outage{}
+	*t = collectorOutage{}
 }
 
 // warningInterval is the minimum time between two log lines that report a warning from the collector.
@@ -48,7 +48,7 @@ type lastWarning struct {
 }
 
 // record logs a warning, unless it is empty, repeats the last one or follows it too soon.
-func (w *lastWarning) record(log Log, from *target, text string, now time.Time) {
+func (w *lastWarning) record(log Log, from *collectorClient, text string, now time.Time) {
 	if log == nil || text == "" || now.Sub(w.at) < warningInterval {
 		return
 	}
@@ -59,21 +59,21 @@ func (w *lastWarning) record(log Log, from *target, text string, now time.Time) 
 }
 
 // describeFailure describes a failed request for the log, with advice for the operator if there is any.
-func (t *target) describeFailure(a response) string {
-	if a.err != nil {
-		if errors.Is(a.err, context.Canceled) {
+func (t *collectorClient) describeFailure(resp response) string {
+	if resp.err != nil {
+		if errors.Is(resp.err, context.Canceled) {
 			return "no response before shutdown"
 		}
-		if errors.Is(a.err, context.DeadlineExceeded) || errors.Is(a.err, os.ErrDeadlineExceeded) {
+		if errors.Is(resp.err, context.DeadlineExceeded) || errors.Is(resp.err, os.ErrDeadlineExceeded) {
 			return fmt.Sprintf("no response within %v", t.settings.Timeout)
 		}
-		return t.secrets.quote(a.err.Error())
+		return t.secrets.quote(resp.err.Error())
 	}
-	said := fmt.Sprintf("it responds with %d", a.status)
-	if a.errorText != "" {
-		said += " " + t.secrets.quote(a.errorText)
+	said := fmt.Sprintf("it responds with %d", resp.status)
+	if resp.errorText != "" {
+		said += " " + t.secrets.quote(resp.errorText)
 	}
-	if remedy := a.remedy(); remedy != "" {
+	if remedy := resp.remedy(); remedy != "" {
 		said += "; " + remedy
 	}
 	return said

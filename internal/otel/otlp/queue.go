@@ -56,12 +56,12 @@ type accountQueue struct {
 	bytes   int
 }
 
-// load returns the number and size of the spans in l. A nil l is empty.
-func (l *accountQueue) load() Load {
+// usage returns the number and size of the spans in l. A nil l is empty.
+func (l *accountQueue) usage() QueueUsage {
 	if l == nil {
-		return Load{}
+		return QueueUsage{}
 	}
-	return Load{len(l.entries), l.bytes}
+	return QueueUsage{len(l.entries), l.bytes}
 }
 
 // queue holds the spans that are waiting to be sent. Accounts are served round-robin, so that one account's backlog
@@ -71,7 +71,7 @@ type queue struct {
 	mu        sync.Mutex
 	accounts  []*accountQueue // accounts with queued spans, in round-robin order; the first is served next
 	byAccount map[string]*accountQueue
-	total     Load
+	total     QueueUsage
 	maxSpans  int
 }
 
@@ -84,11 +84,11 @@ func Size(rs *tracepb.ResourceSpans) int { return proto.Size(rs) }
 func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, wake bool) {
 	m := &submission{done: done}
 	var list []queuedSpan
-	var more Load
+	var more QueueUsage
 	for _, scope := range rs.ScopeSpans {
 		for _, s := range scope.Spans {
 			e := queuedSpan{span: s, resourceSpans: rs, scope: scope, bytes: proto.Size(s), addedAt: now, submission: m}
-			list, more = append(list, e), more.Plus(Load{1, e.bytes})
+			list, more = append(list, e), more.Plus(QueueUsage{1, e.bytes})
 		}
 	}
 	if m.pendingSpans = len(list); len(list) == 0 {
@@ -97,7 +97,7 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l := q.byAccount[account]
-	if !MayQueue(l.load(), more, q.freeSpaceLocked()) {
+	if !MayQueue(l.usage(), more, q.freeSpaceLocked()) {
 		return false, false
 	}
 	if l == nil {
@@ -112,7 +112,9 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	return true, before.Count == 0 || before.Count/batch != q.total.Count/batch || before.Bytes/maxBatchBytes != q.total.Bytes/maxBatchBytes
 }
 
-func (q *queue) freeSpaceLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus(q.total) }
+func (q *queue) freeSpaceLocked() QueueUsage {
+	return QueueUsage{q.maxSpans, maxQueueBytes}.Minus(q.total)
+}
 
 // takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil and
 // the time until the oldest span is due. The returned duration is negative if the queue is empty.
@@ -141,7 +143,7 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 			n++
 		}
 		batch, bytes = append(batch, l.entries[:n]...), bytes+size
-		if q.endTurnLocked(Load{n, size}); alone {
+		if q.endTurnLocked(QueueUsage{n, size}); alone {
 			break
 		}
 	}
@@ -150,7 +152,7 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 
 // endTurnLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
 // from that account for a batch, and moves the account to the end if it has more spans.
-func (q *queue) endTurnLocked(taken Load) {
+func (q *queue) endTurnLocked(taken QueueUsage) {
 	l := q.accounts[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
 	q.accounts[0], q.accounts = nil, q.accounts[1:]
@@ -167,7 +169,7 @@ func (q *queue) endTurnLocked(taken Load) {
 func (q *queue) hasSpace(account string, accountPending, totalPending int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return MayAdmit(q.byAccount[account].load().Plus(Load{Count: accountPending}), q.freeSpaceLocked().Minus(Load{Count: totalPending}))
+	return MayAdmit(q.byAccount[account].usage().Plus(QueueUsage{Count: accountPending}), q.freeSpaceLocked().Minus(QueueUsage{Count: totalPending}))
 }
 
 func (q *queue) len() int {

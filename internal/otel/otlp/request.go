@@ -24,13 +24,13 @@ const (
 	maxResponseHeaderBytes = 64 << 10
 )
 
-// target holds the collector's address and everything else needed to post spans to it. Each new configuration creates
-// a new target. Only the sender's goroutine uses it.
-type target struct {
+// collectorClient holds the collector's address and everything else needed to post spans to it. Each new configuration
+// creates a new target. Only the sender's goroutine uses it.
+type collectorClient struct {
 	settings   *Settings
 	version    string // midge's version, for the User-Agent header
 	transport  http.RoundTripper
-	secrets    secrets
+	secrets    secretRedactor
 	ctx        context.Context    // context of all requests to this target
 	cancel     context.CancelFunc // may be called from any goroutine
 	gzipWriter *gzip.Writer       // reused, because a gzip.Writer is far larger than a request
@@ -60,7 +60,7 @@ type response struct {
 }
 
 // post sends a batch once and waits for the response.
-func (t *target) post(batch []queuedSpan) response {
+func (t *collectorClient) post(batch []queuedSpan) response {
 	ctx, cancel := context.WithTimeout(t.ctx, t.settings.Timeout)
 	defer cancel()
 	body, err := proto.Marshal(newRequest(batch))
@@ -85,7 +85,7 @@ func (t *target) post(batch []queuedSpan) response {
 }
 
 // setHeaders sets the headers of a request.
-func (t *target) setHeaders(req *http.Request) {
+func (t *collectorClient) setHeaders(req *http.Request) {
 	if u := t.settings.Endpoint.User; u != nil {
 		password, _ := u.Password()
 		req.SetBasicAuth(u.Username(), password)
@@ -101,7 +101,7 @@ func (t *target) setHeaders(req *http.Request) {
 }
 
 // compress returns body compressed with gzip. Writing to a bytes.Buffer cannot fail, so compress returns no error.
-func (t *target) compress(body []byte) []byte {
+func (t *collectorClient) compress(body []byte) []byte {
 	out := bytes.NewBuffer(make([]byte, 0, len(body)/4+64))
 	if t.gzipWriter == nil {
 		t.gzipWriter = gzip.NewWriter(out)
@@ -151,7 +151,7 @@ func readResponse(res *http.Response) response {
 	}
 	a.isHTML = bytes.HasPrefix([]byte(res.Header.Get("Content-Type")), []byte("text/html"))
 	if a.status/100 != 2 {
-		a.errorText = statusText(body)
+		a.errorText = decodeRPCStatusMessage(body)
 		return a
 	}
 	var done collectorpb.ExportTraceServiceResponse

@@ -47,8 +47,8 @@ type retryState struct {
 
 // postpone schedules the next request after a failure. It uses the response's Retry-After header if there is one, and
 // exponential backoff with jitter otherwise.
-func (t *retryState) postpone(a response, now time.Time) {
-	if wait, ok := parseRetryAfter(a.retryAfter, now); ok {
+func (t *retryState) postpone(resp response, now time.Time) {
+	if wait, ok := parseRetryAfter(resp.retryAfter, now); ok {
 		t.notBefore, t.fromRetryAfter = now.Add(min(wait, maxRetryAfter)), true
 		return
 	}

@@ -44,15 +44,15 @@ type Sender struct {
 	stop  context.CancelFunc
 
 	queue         queue
-	target        atomic.Pointer[target]
+	target        atomic.Pointer[collectorClient]
 	closeDeadline atomic.Pointer[time.Time] // deadline set by Close; nil until Close is called
 	counts        [numOutcomes]atomic.Int64 // number of spans, by Outcome
 
 	// Used only by the goroutine that executes run.
-	currentTarget *target // target of the latest request
+	currentTarget *collectorClient // target of the latest request
 	retry         retryState
 	batchSize     batchSize
-	outage        outage
+	outage        collectorOutage
 	warning       lastWarning
 }
 
@@ -67,7 +67,7 @@ func NewSender(s *Settings, o Options) *Sender {
 
 // Configure replaces the settings. Spans that are already queued are sent to the new address. [O-13]
 func (s *Sender) Configure(next *Settings) {
-	t := &target{settings: next, version: s.opts.Version, transport: s.opts.Transport, secrets: newSecrets(next)}
+	t := &collectorClient{settings: next, version: s.opts.Version, transport: s.opts.Transport, secrets: newSecretRedactor(next)}
 	if t.transport == nil {
 		t.transport = newTransport(next.TLS)
 	}
@@ -248,24 +248,24 @@ func (s *Sender) waitForBackoff() bool {
 }
 
 // finishBatch records the outcome of a batch after a response that is not retried.
-func (s *Sender) finishBatch(batch []queuedSpan, a response) {
-	if !a.isAccepted() {
-		if a.status == http.StatusRequestEntityTooLarge {
+func (s *Sender) finishBatch(batch []queuedSpan, resp response) {
+	if !resp.isAccepted() {
+		if resp.status == http.StatusRequestEntityTooLarge {
 			s.batchSize.shrink(len(batch), time.Now())
 		}
-		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
+		s.outage.recordFailure(s.opts.Log, s.currentTarget, resp)
 		s.recordOutcome(batch, Refused, 0)
 		return
 	}
 	s.retry = retryState{}
-	rejected := min(a.rejectedSpans, len(batch))
+	rejected := min(resp.rejectedSpans, len(batch))
 	if rejected > 0 {
-		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
+		s.outage.recordFailure(s.opts.Log, s.currentTarget, resp)
 	}
 	s.recordOutcome(batch, Sent, rejected)
 	if rejected == 0 {
 		s.outage.end(s.opts.Log, "Spans reach the collector again")
-		s.warning.record(s.opts.Log, s.currentTarget, a.errorText, time.Now())
+		s.warning.record(s.opts.Log, s.currentTarget, resp.errorText, time.Now())
 	}
 }
 

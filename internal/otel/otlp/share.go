@@ -1,13 +1,17 @@
 package otlp
 
-// Load is an amount of queued data, as a number of items and their size in bytes.
-type Load struct{ Count, Bytes int }
+// QueueUsage is an amount of queued data, as a number of items and their size in bytes.
+type QueueUsage struct{ Count, Bytes int }
 
 // Plus returns the sum of two loads.
-func (l Load) Plus(o Load) Load { return Load{l.Count + o.Count, l.Bytes + o.Bytes} }
+func (l QueueUsage) Plus(o QueueUsage) QueueUsage {
+	return QueueUsage{l.Count + o.Count, l.Bytes + o.Bytes}
+}
 
 // Minus returns the difference of two loads.
-func (l Load) Minus(o Load) Load { return Load{l.Count - o.Count, l.Bytes - o.Bytes} }
+func (l QueueUsage) Minus(o QueueUsage) QueueUsage {
+	return QueueUsage{l.Count - o.Count, l.Bytes - o.Bytes}
+}
 
 // These factors keep one account from filling the span queue: an account may occupy at most the factor times the space
 // that is still free. A single account can therefore use most of the queue. Yet an account with only a small backlog
@@ -19,13 +23,13 @@ const (
 
 // MayAdmit reports whether an account may start to export another message. The queued argument is the load that the
 // account already has in the queue, and the free argument is the queue's free space.
-func MayAdmit(queued, free Load) bool {
+func MayAdmit(queued, free QueueUsage) bool {
 	return queued.Count < admitFactor*free.Count && queued.Bytes < admitFactor*free.Bytes
 }
 
 // MayQueue reports whether an account stays within its share of the queue if it adds the extra load. The queued
 // argument is the load that the account already has in the queue, and the free argument is the queue's free space.
-func MayQueue(queued, extra, free Load) bool {
+func MayQueue(queued, extra, free QueueUsage) bool {
 	after, left := queued.Plus(extra), free.Minus(extra)
 	// In a very small queue, an account's share could be too small for even one message. An account with nothing queued
 	// may therefore use all free slots.

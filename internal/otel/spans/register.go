@@ -44,12 +44,12 @@ type Registry struct {
 	SeesPartialTraces bool
 
 	// The assigned ids are kept in two generations, so that the older generation can be dropped as a whole.
-	current, older  generation
+	current, older  registryGeneration
 	generationStart time.Time // start of the current generation
 }
 
-// generation holds what a Registry has recorded during one period of about generationLifetime.
-type generation struct {
+// registryGeneration holds what a Registry has recorded during one period of about generationLifetime.
+type registryGeneration struct {
 	assignedIDs map[spanKey]bool
 
 	// forwards maps a server that a message was forwarded to, to the spans of the servers that forwarded it, oldest
@@ -57,9 +57,9 @@ type generation struct {
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
 
-	// lastForwards is like forwards, but ignores Place.MessageKey and holds only the latest span. It is the fallback
-	// for servers that redact headers: MessageKey is a hash of the headers, so it then differs between two servers that
-	// handled the same message. [D-12]
+	// lastForwards is like forwards, but ignores TracePosition.MessageKey and holds only the latest span. It is the
+	// fallback for servers that redact headers: MessageKey is a hash of the headers, so it then differs between two
+	// servers that handled the same message. [D-12]
 	lastForwards map[forwardKey]forwardingSpan
 }
 
@@ -86,8 +86,8 @@ type forwardKey struct {
 // whole message.
 func hashServerName(name string) trace.SpanID { return hashToSpanID([]string{name}) }
 
-func newGeneration() generation {
-	return generation{
+func newGeneration() registryGeneration {
+	return registryGeneration{
 		assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID), lastForwards: make(map[forwardKey]forwardingSpan),
 	}
 }
@@ -95,20 +95,21 @@ func newGeneration() generation {
 // AssignIDs returns the ids for the spans of a trace message. It returns false if the message has no trace context, or
 // if the Registry has already seen it. Messages should be passed in the order of [ByPosition].
 func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
-	p, ok := FindPlace(m)
+	p, ok := FindTracePosition(m)
 	if !ok {
 		return IDs{}, false
 	}
-	return r.AssignIDsWithPlace(m, &p, now)
+	return r.AssignIDsAtPosition(m, &p, now)
 }
 
-// AssignIDsWithPlace is like AssignIDs, but saves computing the Place of m again. p must be the result of FindPlace(m).
-func (r *Registry) AssignIDsWithPlace(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
+// AssignIDsAtPosition is like AssignIDs, but saves computing the TracePosition of m again. p must be the result of
+// FindTracePosition(m).
+func (r *Registry) AssignIDsAtPosition(m *trace.Message, p *TracePosition, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()
 	parent, noted := r.takeForwardingSpan(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
 	if !noted {
-		parent, noted = r.findAcrossRedaction(m, p)
+		parent, noted = r.findParentDespiteRedaction(m, p)
 	}
 	if !noted {
 		parent = r.nearestAncestor(p)
@@ -135,7 +136,7 @@ func (r *Registry) AssignIDsWithPlace(m *trace.Message, p *Place, now time.Time)
 
 // recordForwards records spanID as the parent span for each server that the message was forwarded to, according to the
 // trace message m.
-func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanID) {
+func (r *Registry) recordForwards(m *trace.Message, p *TracePosition, spanID trace.SpanID) {
 	redacted := hasRedactedHeader(m)
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -146,20 +147,20 @@ func (r *Registry) recordForwards(m *trace.Message, p *Place, spanID trace.SpanI
 		r.current.forwards[key] = append(r.current.forwards[key], spanID)
 		r.current.numForwards++
 		if len(r.current.lastForwards) < maxGenerationSize {
-			r.current.lastForwards[anyMessageTo(p, e.Hop, e.Name)] = forwardingSpan{spanID, redacted}
+			r.current.lastForwards[wildcardForwardKey(p, e.Hop, e.Name)] = forwardingSpan{spanID, redacted}
 		}
 	}
 }
 
-// anyMessageTo returns the key in lastForwards for the server with the given hop id and name.
-func anyMessageTo(p *Place, hop, server string) forwardKey {
+// wildcardForwardKey returns the key in lastForwards for the server with the given hop id and name.
+func wildcardForwardKey(p *TracePosition, hop, server string) forwardKey {
 	return forwardKey{spanKey{p.Trace, p.HeaderSpan}, hashToSpanID([]string{hop, server})}
 }
 
-// findAcrossRedaction returns the span of the server that forwarded the message to m's server, if one of the two redacts
-// headers.
-func (r *Registry) findAcrossRedaction(m *trace.Message, p *Place) (trace.SpanID, bool) {
-	key := anyMessageTo(p, p.Position, m.Server.Name)
+// findParentDespiteRedaction returns the span of the server that forwarded the message to m's server, if one of the two
+// redacts headers.
+func (r *Registry) findParentDespiteRedaction(m *trace.Message, p *TracePosition) (trace.SpanID, bool) {
+	key := wildcardForwardKey(p, p.Position, m.Server.Name)
 	from, ok := r.current.lastForwards[key]
 	if !ok {
 		from, ok = r.older.lastForwards[key]
@@ -179,7 +180,7 @@ func hasRedactedHeader(m *trace.Message) bool {
 // takeForwardingSpan returns the span of the server that forwarded a message to the server identified by key, and removes
 // that record. If several forwards match, it takes the oldest.
 func (r *Registry) takeForwardingSpan(key forwardKey) (trace.SpanID, bool) {
-	for _, g := range []*generation{&r.older, &r.current} {
+	for _, g := range []*registryGeneration{&r.older, &r.current} {
 		list := g.forwards[key]
 		switch len(list) {
 		case 0:
@@ -199,7 +200,7 @@ func (r *Registry) takeForwardingSpan(key forwardKey) (trace.SpanID, bool) {
 // of the nearest upstream server whose trace message r has seen, or else the span named in the message's headers. If
 // r.SeesPartialTraces is set, it assumes that another exporter has seen the missing trace messages, and returns the span of the
 // directly preceding server.
-func (r *Registry) nearestAncestor(p *Place) trace.SpanID {
+func (r *Registry) nearestAncestor(p *TracePosition) trace.SpanID {
 	if r.SeesPartialTraces {
 		return p.ParentSpanID()
 	}

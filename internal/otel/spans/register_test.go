@@ -72,7 +72,7 @@ func TestSpansFollowEachMessagePath(t *testing.T) {
 				t.Errorf("trace %s: %s and %s have one id", id, at[ids.Span.SpanID].Server.Name, m.Server.Name)
 			}
 			at[ids.Span.SpanID] = m
-			p, _ := FindPlace(m)
+			p, _ := FindTracePosition(m)
 			if p.Position == trace.Origin {
 				if ids.Parent != p.HeaderSpan {
 					t.Errorf("trace %s: %s is not below the publisher", id, m.Server.Name)
@@ -100,7 +100,7 @@ func TestServersBehindServerWithoutTracing(t *testing.T) {
 		made := make(map[string]trace.SpanID)
 		for _, m := range list {
 			ids := mustAssignIDs(t, &r, m)
-			p, _ := FindPlace(m)
+			p, _ := FindTracePosition(m)
 			want := made["EAST-1"]
 			switch m.Server.Name {
 			case "EAST-1":
@@ -130,7 +130,7 @@ func TestLostTraceMessage(t *testing.T) {
 		seen := false
 		for _, m := range list {
 			ids, other := mustAssignIDs(t, &alone, m), mustAssignIDs(t, &shared, m)
-			p, _ := FindPlace(m)
+			p, _ := FindTracePosition(m)
 			switch p.Position {
 			case trace.Origin:
 				origin = ids.Span.SpanID
@@ -265,7 +265,7 @@ func simulateExport(t *testing.T, list []*trace.Message, given map[string]role, 
 			msg.Request.Header[trace.ParentHeader] = []string{announcement}
 			msg.Request.Size += len(trace.ParentHeader) + len(": ") + len(announcement) + len("\r\n")
 		}
-		p, _ := FindPlace(&msg)
+		p, _ := FindTracePosition(&msg)
 		n := node{id: deriveID("random", self.String()), parent: p.HeaderSpan}
 		carried[self] = announcement
 		switch given[m.Server.Name] {

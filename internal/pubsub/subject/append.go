@@ -23,7 +23,7 @@ func (t *Transform) Append(dst, subject []byte) []byte {
 		if i > 0 {
 			dst = append(dst, Separator)
 		}
-		dst = t.steps[i].append(dst, subject)
+		dst = t.steps[i].appendOutput(dst, subject)
 	}
 	if t.fullWildcardIndex >= 0 {
 		if len(t.steps) > 0 {
@@ -34,8 +34,8 @@ func (t *Transform) Append(dst, subject []byte) []byte {
 	return dst
 }
 
-// append applies the step to subject and appends the resulting tokens to dst.
-func (s *step) append(dst, subject []byte) []byte {
+// appendOutput applies the step to subject and appends the resulting tokens to dst.
+func (s *transformStep) appendOutput(dst, subject []byte) []byte {
 	switch s.function {
 	case literal:
 		return append(dst, s.text...)
@@ -78,7 +78,7 @@ func (s *step) append(dst, subject []byte) []byte {
 
 // partition returns the bucket of subject, which is less than s.number. It hashes the concatenation of the tokens at
 // the positions in s.keys, or the whole subject if s.keys is empty.
-func (s *step) partition(subject []byte) uint32 {
+func (s *transformStep) partition(subject []byte) uint32 {
 	if s.number == 0 {
 		return 0
 	}

@@ -23,8 +23,8 @@ const (
 	right                                 // keeps the last n bytes of a token
 )
 
-// step is the compiled form of one token of a transform's destination.
-type step struct {
+// transformStep is the compiled form of one token of a transform's destination.
+type transformStep struct {
 	function mappingFunction
 	// tokenIndex is the zero-based position of the input token to which the function is applied.
 	tokenIndex int
@@ -37,8 +37,8 @@ type step struct {
 	keys []int
 }
 
-// signature describes one function of the mapping language.
-type signature struct {
+// functionSignature describes one function of the mapping language.
+type functionSignature struct {
 	// words is the function's name, split into words, such as "split", "from", "left". In a mapping, the first letter
 	// of each word may be in upper or lower case.
 	words    []string
@@ -47,7 +47,7 @@ type signature struct {
 	min, max int
 }
 
-var signatures = []signature{
+var signatures = []functionSignature{
 	{[]string{"wildcard"}, wildcard, 1, 1},
 	{[]string{"partition"}, partition, 1, -1},
 	{[]string{"random"}, random, 1, 1},
@@ -96,14 +96,14 @@ func (t *Transform) compile(forImport bool) error {
 }
 
 // parseToken compiles one destination token.
-func (t *Transform) parseToken(token string, forImport bool) (step, error) {
-	s := step{function: literal, text: []byte(token)}
+func (t *Transform) parseToken(token string, forImport bool) (transformStep, error) {
+	s := transformStep{function: literal, text: []byte(token)}
 	if n, ok := strings.CutPrefix(token, "$"); ok {
 		index, err := strconv.Atoi(n)
 		if err != nil {
 			return s, nil // a `$` that is not followed by a number is literal text
 		}
-		s = step{function: wildcard}
+		s = transformStep{function: wildcard}
 		s.tokenIndex, err = t.wildcardPosition(index, token)
 		return s, err
 	}
@@ -121,11 +121,11 @@ func (t *Transform) parseToken(token string, forImport bool) (step, error) {
 }
 
 // parseCall compiles a call of the named mapping function. argText is the text between the parentheses.
-func (t *Transform) parseCall(token, name, argText string, forImport bool) (step, error) {
-	fail := func(problem string) (step, error) {
-		return step{}, &DestinationError{Problem: problem, Token: token}
+func (t *Transform) parseCall(token, name, argText string, forImport bool) (transformStep, error) {
+	fail := func(problem string) (transformStep, error) {
+		return transformStep{}, &DestinationError{Problem: problem, Token: token}
 	}
-	i := slices.IndexFunc(signatures, func(s signature) bool { return matchesFunctionName(name, s.words) })
+	i := slices.IndexFunc(signatures, func(s functionSignature) bool { return matchesFunctionName(name, s.words) })
 	if i < 0 {
 		return fail(ProblemFunction)
 	}
@@ -149,8 +149,8 @@ func (t *Transform) parseCall(token, name, argText string, forImport bool) (step
 }
 
 // parseArguments parses the arguments of the mapping function f and returns the resulting step.
-func (t *Transform) parseArguments(token string, f mappingFunction, args []string) (step, error) {
-	s := step{function: f}
+func (t *Transform) parseArguments(token string, f mappingFunction, args []string) (transformStep, error) {
+	s := transformStep{function: f}
 	numbers := make([]int, len(args))
 	for i, arg := range args {
 		if f == split && i == 1 {

@@ -15,7 +15,7 @@ type Transform struct {
 	wildcards []int
 	// steps has one element for each token of destination, except a final `>`. A step produces one output token, but
 	// the split and slice functions may produce several.
-	steps []step
+	steps []transformStep
 	// fullWildcardIndex is the position of the final `>` token of source, or -1 if there is none. The tokens that it matches are
 	// appended after the output of the last step.
 	fullWildcardIndex int
@@ -151,13 +151,13 @@ func (t *Transform) Inverse() (*Transform, error) {
 		case "*":
 			n := used[position]
 			destination = append(destination, wildcardReference(n))
-			inverse.steps = append(inverse.steps, step{function: wildcard, tokenIndex: inverse.wildcards[n-1]})
+			inverse.steps = append(inverse.steps, transformStep{function: wildcard, tokenIndex: inverse.wildcards[n-1]})
 		case ">":
 			inverse.fullWildcardIndex = len(source)
 			source, destination = append(source, token), append(destination, token)
 		default:
 			destination = append(destination, token)
-			inverse.steps = append(inverse.steps, step{function: literal, text: []byte(token)})
+			inverse.steps = append(inverse.steps, transformStep{function: literal, text: []byte(token)})
 		}
 		position++
 	}

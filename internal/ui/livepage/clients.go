@@ -58,9 +58,9 @@ func clientsOf(all []*server) []ClientView {
 
 func (c *conn) view(s *server) ClientView {
 	v := ClientView{
-		Server: serverName(s.Name), ID: c.ID, Name: tracepage.Clean(cmp.Or(c.MQTTClient, c.Name, fmt.Sprintf("client %d", c.ID))),
-		Account: tracepage.Clean(cmp.Or(c.AccountName, c.Account)), IP: tracepage.Clean(c.IP),
-		Library: tracepage.Clean(strings.TrimSpace(c.Lang + " " + c.Version)), Subscriptions: c.Subscriptions,
+		Server: serverName(s.Name), ID: c.ID, Name: tracepage.SanitizeText(cmp.Or(c.MQTTClient, c.Name, fmt.Sprintf("client %d", c.ID))),
+		Account: tracepage.SanitizeText(cmp.Or(c.AccountName, c.Account)), IP: tracepage.SanitizeText(c.IP),
+		Library: tracepage.SanitizeText(strings.TrimSpace(c.Lang + " " + c.Version)), Subscriptions: c.Subscriptions,
 		In: unknown, Out: unknown, RTT: milliseconds(c.RTT), Pending: c.Pending, Behind: c.Pending > toleratedPendingBytes,
 	}
 	if c.MQTTClient != "" {
@@ -69,7 +69,7 @@ func (c *conn) view(s *server) ClientView {
 	// Show the user only if the server is midge, because other servers may report a client's secret token as its user
 	// name. A response to DROPZ identifies the server as midge.
 	if !s.dropz.at.IsZero() {
-		v.User = tracepage.Clean(c.User)
+		v.User = tracepage.SanitizeText(c.User)
 	}
 	for i := range s.connz.previous.Conns {
 		if was := &s.connz.previous.Conns[i]; was.ID == c.ID {

@@ -11,7 +11,7 @@ const renewInterval = 10 * time.Second
 
 // traceDestSubscriptions holds the subscriptions to the accounts' trace destinations.
 type traceDestSubscriptions struct {
-	watch Watcher
+	watch TraceWatcher
 	into  *traceStore
 
 	// Owned by the polling loop.

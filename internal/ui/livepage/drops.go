@@ -47,7 +47,7 @@ func dropsOf(all []*server) []DropView {
 			for reason, n := range l.Dropped {
 				v := sums[key{l.Account, reason}]
 				if v == nil {
-					v = &DropView{Account: tracepage.Clean(l.Account), Reason: tracepage.Clean(reason), Text: drops.Explain(reason), Rate: unknown, Last: []DropExampleView{}}
+					v = &DropView{Account: tracepage.SanitizeText(l.Account), Reason: tracepage.SanitizeText(reason), Text: drops.Explain(reason), Rate: unknown, Last: []DropExampleView{}}
 					sums[key{l.Account, reason}] = v
 				}
 				v.Messages += n
@@ -91,9 +91,9 @@ func (v *DropView) latest() time.Time {
 }
 
 func exampleView(x *drops.Example, server string) DropExampleView {
-	v := DropExampleView{Time: x.Time, Subject: tracepage.Clean(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: serverName(server)}
+	v := DropExampleView{Time: x.Time, Subject: tracepage.SanitizeText(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: serverName(server)}
 	if x.From != nil {
-		v.User = tracepage.Clean(x.From.User)
+		v.User = tracepage.SanitizeText(x.From.User)
 	}
 	return v
 }
@@ -104,7 +104,7 @@ func partyName(p *drops.Party) string {
 	case p == nil:
 		return ""
 	case p.Name == "":
-		return tracepage.Clean(fmt.Sprintf("%s %d", p.Kind, p.ID))
+		return tracepage.SanitizeText(fmt.Sprintf("%s %d", p.Kind, p.ID))
 	}
-	return tracepage.Clean(p.Name)
+	return tracepage.SanitizeText(p.Name)
 }

@@ -21,7 +21,7 @@ func newPoller() *poller { return &poller{newSystemState(), time.Unix(1_800_000_
 // after a server's name gives it another ID.
 func (p *poller) poll(responses ...string) *View {
 	p.now = p.now.Add(defaultInterval)
-	var in inbox
+	var in responseInbox
 	for _, r := range responses {
 		f := strings.SplitN(r, " ", 3)
 		field := map[bool]string{true: "statsz", false: "data"}[f[1] == "STATSZ"]

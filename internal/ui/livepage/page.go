@@ -16,8 +16,8 @@ var assets embed.FS
 // contentTypes lists the types of the assets. Package mime is not used, because its answers depend on the machine.
 var contentTypes = map[string]string{".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
-// Survey requests monitoring pages, such as STATSZ, from all servers of the system.
-type Survey interface {
+// MonitorPoller requests monitoring pages, such as STATSZ, from all servers of the system.
+type MonitorPoller interface {
 	// Ask sends a request for each monitoring page in pages, which maps page names to request options. The options
 	// are sent as JSON.
 	Ask(pages map[string]any) error
@@ -25,13 +25,13 @@ type Survey interface {
 	Close()
 }
 
-// SurveyStarter starts a Survey. The survey calls receive with each response and the name of the monitoring page that the
-// response belongs to.
-type SurveyStarter func(receive func(page string, body []byte)) (Survey, error)
+// NewMonitorPollerFunc creates a MonitorPoller. The poller calls receive with each response and the name of the
+// monitoring page that the response belongs to.
+type NewMonitorPollerFunc func(receive func(page string, body []byte)) (MonitorPoller, error)
 
-// Watcher calls receive for each trace message sent to an account's configured trace destination, until stop is
+// TraceWatcher calls receive for each trace message sent to an account's configured trace destination, until stop is
 // called.
-type Watcher func(receive func(account string, body []byte, encoding string)) (stop func(), err error)
+type TraceWatcher func(receive func(account string, body []byte, encoding string)) (stop func(), err error)
 
 // SampleWatcher calls receive with each result of the standing watches, a watch.Result in JSON, until stop is called.
 // The receive function does not retain its argument. [D-26]
@@ -39,10 +39,10 @@ type SampleWatcher func(receive func(result []byte)) (stop func(), err error)
 
 // System holds the functions through which the live page gets its data.
 type System struct {
-	StartSurvey  SurveyStarter // polls the monitoring endpoints
-	Watch        Watcher       // receives trace messages
-	WatchSamples SampleWatcher // receives the results of standing watches
-	Trace        Tracer        // traces a message for the trace form
+	StartSurvey  NewMonitorPollerFunc // polls the monitoring endpoints
+	Watch        TraceWatcher         // receives trace messages
+	WatchSamples SampleWatcher        // receives the results of standing watches
+	Trace        Tracer               // traces a message for the trace form
 }
 
 // sendTimeout is the timeout for writing one view to a browser.

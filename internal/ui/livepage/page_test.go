@@ -35,7 +35,7 @@ type survey struct {
 	receive func(page string, body []byte)
 }
 
-func (s *fakeSystem) startSurvey(receive func(page string, body []byte)) (Survey, error) {
+func (s *fakeSystem) startSurvey(receive func(page string, body []byte)) (MonitorPoller, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.openSurveys++
@@ -61,14 +61,14 @@ func (s *survey) Close() {
 	s.closed <- struct{}{}
 }
 
-// noopWatcher is a Watcher that never receives a trace, as if no account had a trace destination.
+// noopWatcher is a TraceWatcher that never receives a trace, as if no account had a trace destination.
 func noopWatcher(func(string, []byte, string)) (func(), error) { return func() {}, nil }
 
 // noSamples is a SampleWatcher for a system without standing watches.
 func noSamples(func([]byte)) (func(), error) { return func() {}, nil }
 
 // serve starts an HTTP server with the live page at /ui/, and returns the page's URL.
-func serve(t *testing.T, source SurveyStarter) string {
+func serve(t *testing.T, source NewMonitorPollerFunc) string {
 	t.Helper()
 	return serveWithTracer(t, source, func(context.Context, TraceRequest) (*tracepage.Report, error) {
 		return nil, errors.New("nobody traces")
@@ -76,7 +76,7 @@ func serve(t *testing.T, source SurveyStarter) string {
 }
 
 // serveWithTracer is like serve, but uses the given Tracer for the trace form.
-func serveWithTracer(t *testing.T, source SurveyStarter, trace Tracer) string {
+func serveWithTracer(t *testing.T, source NewMonitorPollerFunc, trace Tracer) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	for path, h := range Handlers("broker.example.com", System{StartSurvey: source, Watch: noopWatcher, WatchSamples: noSamples, Trace: trace}) {
@@ -257,7 +257,7 @@ func TestListenersAreLimited(t *testing.T) {
 		t.Error("the loop is still there")
 	}
 	broken := errors.New("no system account")
-	url := serve(t, func(func(string, []byte)) (Survey, error) { return nil, broken })
+	url := serve(t, func(func(string, []byte)) (MonitorPoller, error) { return nil, broken })
 	resp, err := http.Get(url + "events")
 	if err != nil {
 		t.Fatal(err)
@@ -271,11 +271,11 @@ func TestListenersAreLimited(t *testing.T) {
 // Empty lists in a view are encoded as [] and never as null, because the page's script expects lists. The test covers
 // the view before any server has responded, and the view of a standalone server.
 func TestEmptyListsAreNotNull(t *testing.T) {
-	var none, one inbox
+	var none, one responseInbox
 	one.add("STATSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "statsz": {}}`))
 	one.add("JSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"account_details": [{"stream_detail": [{"name": "S"}]}]}}`))
 	one.add("DROPZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"accounts": [{"dropped": {"no_interest": 1}}]}}`))
-	for _, in := range []*inbox{&none, &one} {
+	for _, in := range []*responseInbox{&none, &one} {
 		v := newSystemState().update(in, time.Now())
 		v.Traces = new(traceStore).view()
 		text, err := json.Marshal(v)
@@ -287,7 +287,7 @@ func TestEmptyListsAreNotNull(t *testing.T) {
 
 // A large system is shown in part, and the page says that there is more.
 func TestLargeSystem(t *testing.T) {
-	var in inbox
+	var in responseInbox
 	for i := range maxShownServers + 50 {
 		in.add("STATSZ", fmt.Appendf(nil, `{"server": {"id": "%d", "name": "n%03d"}, "statsz": {}}`, i, i))
 	}

@@ -15,8 +15,8 @@ const (
 	maxQueuedBytes   = 64 << 20
 )
 
-// inbox collects the responses from which the next view is built.
-type inbox struct {
+// responseInbox collects the responses from which the next view is built.
+type responseInbox struct {
 	responses  []response
 	bytes      int            // total size of the queued responses
 	sizes      map[string]int // bytes received for each monitoring page, including dropped responses
@@ -30,7 +30,7 @@ type response struct {
 	receivedAt time.Time
 }
 
-func (b *inbox) add(page string, text []byte) {
+func (b *responseInbox) add(page string, text []byte) {
 	if b.sizes == nil {
 		b.sizes = make(map[string]int)
 	}

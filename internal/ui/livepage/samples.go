@@ -65,7 +65,7 @@ func decodeSample(body []byte) *tracedMessage {
 	}
 	if r.Failed && !m.view.Lost { // some drops leave no event in a trace
 		for _, reason := range r.Drops {
-			m.view.Errors = append(m.view.Errors, tracepage.Clean(reason))
+			m.view.Errors = append(m.view.Errors, tracepage.SanitizeText(reason))
 			m.view.Text += " A copy was dropped: " + drops.Explain(reason) + "."
 		}
 	}

@@ -84,9 +84,9 @@ func streamsOf(all []*server) []StreamView {
 	list := make([]StreamView, 0, len(reports))
 	for k, of := range reports {
 		v := mergeReports(of, silent)
-		v.Account = tracepage.Clean(k.account)
+		v.Account = tracepage.SanitizeText(k.account)
 		if v.Key = v.Account + "/" + v.Name; namesakes[key{k.account, k.name, ""}] > 1 {
-			v.Key += "/" + tracepage.Clean(k.system)
+			v.Key += "/" + tracepage.SanitizeText(k.system)
 		}
 		list = append(list, v)
 	}
@@ -113,7 +113,7 @@ func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 		return -1
 	})
 	v := StreamView{
-		Name: tracepage.Clean(best.Name), Messages: best.State.Messages, Bytes: best.State.Bytes,
+		Name: tracepage.SanitizeText(best.Name), Messages: best.State.Messages, Bytes: best.State.Bytes,
 		Consumers: consumersOf(best, reports), Replicas: best.replicas(silent), reportedAt: best.server.jsz.at,
 	}
 	for _, r := range v.Replicas {
@@ -179,7 +179,7 @@ func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
 	}
 	list := make([]ConsumerView, 0, len(byName))
 	for _, c := range byName {
-		list = append(list, ConsumerView{tracepage.Clean(c.Name), c.Pending, c.AckPending, c.Redelivered})
+		list = append(list, ConsumerView{tracepage.SanitizeText(c.Name), c.Pending, c.AckPending, c.Redelivered})
 	}
 	slices.SortFunc(list, func(a, b ConsumerView) int {
 		return cmp.Or(cmp.Compare(b.backlog(), a.backlog()), compareNames(a.Name, b.Name))

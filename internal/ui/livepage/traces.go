@@ -251,8 +251,8 @@ func (m *tracedMessage) summarize() *TraceView {
 		}
 	})
 	return &TraceView{
-		Source: "account", Client: tracepage.Clean(r.Root.Message.Ingress().Name), Duration: float64(took) / float64(time.Millisecond),
-		Time: jsonSafeTime(r.Published), Account: tracepage.Clean(m.account), Subject: tracepage.Clean(r.Subject),
+		Source: "account", Client: tracepage.SanitizeText(r.Root.Message.Ingress().Name), Duration: float64(took) / float64(time.Millisecond),
+		Time: jsonSafeTime(r.Published), Account: tracepage.SanitizeText(m.account), Subject: tracepage.SanitizeText(r.Subject),
 		Server: serverName(r.Root.Message.Server.Name), Text: c.Text, Lost: c.Lost, Errors: c.Errors, Servers: c.Servers,
 	}
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // View is the content of the page at one moment. All untrusted strings in it have been sanitized with
-// tracepage.Clean.
+// tracepage.SanitizeText.
 type View struct {
 	Time          int64            `json:"time"`     // Unix milliseconds
 	Findings      []Finding        `json:"findings"` // most urgent first
@@ -105,10 +105,10 @@ func (k *systemState) view(now time.Time) *View {
 
 // truncateList shortens *list to the given maximum length. It returns the notes argument, with a note appended if
 // elements were removed.
-func truncateList[T any](notes []string, list *[]T, most int, what string) []string {
-	if n := len(*list); n > most {
-		*list = (*list)[:most]
-		return append(notes, fmt.Sprintf("%d of %d %s are shown.", most, n, what))
+func truncateList[T any](notes []string, list *[]T, limit int, what string) []string {
+	if n := len(*list); n > limit {
+		*list = (*list)[:limit]
+		return append(notes, fmt.Sprintf("%d of %d %s are shown.", limit, n, what))
 	}
 	return notes
 }
@@ -125,7 +125,7 @@ func (s *server) cluster() string {
 func (s *server) view() ServerView {
 	stats := &s.statsz.latest
 	v := ServerView{
-		Name: serverName(s.Name), Cluster: tracepage.Clean(s.cluster()), Version: tracepage.Clean(s.Version), Start: stats.Start.UTC(),
+		Name: serverName(s.Name), Cluster: tracepage.SanitizeText(s.cluster()), Version: tracepage.SanitizeText(s.Version), Start: stats.Start.UTC(),
 		Clients: stats.Connections, Subscriptions: stats.Subscriptions, Slow: stats.Slow, CPU: stats.CPU, Memory: stats.Memory,
 		In: unknown, Out: unknown, BytesIn: unknown, BytesOut: unknown, Drops: unknown, Silent: int(s.silence.Seconds()),
 	}
@@ -150,7 +150,7 @@ func (s *server) view() ServerView {
 }
 
 // serverName returns the name by which the page shows a server.
-func serverName(name string) string { return tracepage.Clean(link.ShortName(name)) }
+func serverName(name string) string { return tracepage.SanitizeText(link.ShortName(name)) }
 
 // milliseconds converts a round-trip time such as "1.5ms". It returns 0 if the text is not a duration.
 func milliseconds(rtt string) float64 {

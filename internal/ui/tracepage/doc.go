@@ -4,7 +4,7 @@
 // The input is a [link.Node] tree. Server clocks may disagree, so timestamps are adjusted to avoid showing impossible
 // times; see the clocks type.
 //
-// Names, subjects and headers are untrusted text. The templates escape them, and Clean removes characters that could
-// affect how the surrounding text is displayed. The page allows only its own script and style, and loads no external
-// resources.
+// Names, subjects and headers are untrusted text. The templates escape them, and SanitizeText removes characters that
+// could affect how the surrounding text is displayed. The page allows only its own script and style, and loads no
+// external resources.
 package tracepage

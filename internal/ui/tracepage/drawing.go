@@ -178,7 +178,7 @@ func (a *drawingBuilder) findCard(id, name string) (int, bool) {
 }
 
 // addStep adds a step to the card of its server.
-func (a *drawingBuilder) addStep(s step) {
+func (a *drawingBuilder) addStep(s waterfallRow) {
 	c := &a.cards[a.cardOf[s.Visit]]
 	switch {
 	case s.Warning != "":
@@ -200,14 +200,14 @@ func (a *drawingBuilder) layOutCard(c *card) int {
 	if c.Time != "" {
 		width -= float64(len([]rune(c.Time)))*fontSize*normalLetterWidth + cardPadding
 	}
-	c.Full = Clean(c.Name)
+	c.Full = SanitizeText(c.Name)
 	c.Name = truncateToWidth(c.Full, width/boldFactor)
 	if more := len(c.Lines) - maxCardLines; more > 1 {
 		c.Lines = append(c.Lines[:maxCardLines:maxCardLines], cardLine{Text: fmt.Sprintf("and %d more", more), Icon: "quiet"})
 	}
 	for i := range c.Lines {
 		l := &c.Lines[i]
-		l.Text, l.Full = Clean(l.Text), cmp.Or(l.Full, Clean(l.Text))
+		l.Text, l.Full = SanitizeText(l.Text), cmp.Or(l.Full, SanitizeText(l.Text))
 		l.X = cardPadding + iconWidth
 		if l.Icon == "quiet" {
 			l.X = cardPadding
@@ -226,7 +226,7 @@ func (a *drawingBuilder) layOutCard(c *card) int {
 func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
 	out := &drawing{Width: d.Width, Height: d.Height, Cards: a.cards}
 	for _, f := range d.Frames {
-		out.Frames = append(out.Frames, frame{f.Rect, truncateToWidth(Clean(f.Group), float64(f.Width-2*cardPadding)/boldFactor)})
+		out.Frames = append(out.Frames, frame{f.Rect, truncateToWidth(SanitizeText(f.Group), float64(f.Width-2*cardPadding)/boldFactor)})
 	}
 	for i := range out.Cards {
 		out.Cards[i].Rect = d.Boxes[i]
@@ -234,7 +234,7 @@ func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
 	for i, way := range d.Links {
 		v := &a.visits[i]
 		h := hop{Visit: i, From: v.previousVisit, Class: "client", Path: roundedPath(way, d.TopToBottom), Arrow: arrowheadPath(way[len(way)-1], d.TopToBottom)}
-		h.Full = "to " + Clean(v.server())
+		h.Full = "to " + SanitizeText(v.server())
 		if v.via != nil {
 			h.Class = v.via.Kind.String()
 			h.Full += " by " + h.Class

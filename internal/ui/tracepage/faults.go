@@ -52,8 +52,8 @@ func deliveryFailureOf(e *trace.Event) *deliveryFailure {
 	}
 	if quoted, ok := strings.CutPrefix(e.Error, "Permissions Violation for Publish to "); ok {
 		if subject, err := strconv.Unquote(quoted); err == nil {
-			return &deliveryFailure{explain.ByPermission, "not permitted", "its sender may not publish to " + strconv.Quote(Clean(subject))}
+			return &deliveryFailure{explain.ByPermission, "not permitted", "its sender may not publish to " + strconv.Quote(SanitizeText(subject))}
 		}
 	}
-	return &deliveryFailure{"", e.Error, Clean(e.Error)} // an unknown error from a stream or a newer server
+	return &deliveryFailure{"", e.Error, SanitizeText(e.Error)} // an unknown error from a stream or a newer server
 }

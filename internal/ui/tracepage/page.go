@@ -34,9 +34,9 @@ var templates = template.Must(template.New("page").Parse(pageHTML + drawingSVG))
 // Style returns the page's style sheet, so that other pages can have the same look.
 func Style() string { return drawingCSS + pageCSS }
 
-// Policy returns the content security policy of the page: its own style and script, and nothing
+// ContentSecurityPolicy returns the content security policy of the page: its own style and script, and nothing
 // else.
-func Policy() string {
+func ContentSecurityPolicy() string {
 	return fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'", cspHash(Style()), cspHash(pageJS))
 }
 
@@ -57,7 +57,7 @@ type page struct {
 	Nearest      []string       // subjects that are similar to the message's and have subscribers
 	Drawings     []*drawing
 	Legend       []legendEntry
-	Steps        []step
+	Steps        []waterfallRow
 	Ticks        []tick
 	Grid         string           // SVG path of the grid lines in a row of the timeline
 	Later        []streamEventRow // what happened to the message after a stream stored it
@@ -81,8 +81,8 @@ func HTML(w io.Writer, r *Report) error {
 	f := newWaterfall(r)
 	p := &page{
 		Mark: Mark, Style: template.CSS(Style()), Script: template.JS(pageJS),
-		Policy: Policy(),
-		Title:  Clean(r.Subject), About: describeMessage(r), Verdict: f.buildVerdict(r), Notes: f.notes(r),
+		Policy: ContentSecurityPolicy(),
+		Title:  SanitizeText(r.Subject), About: describeMessage(r), Verdict: f.buildVerdict(r), Notes: f.notes(r),
 		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
 	}
 	if !r.InIframe {
@@ -95,7 +95,7 @@ func HTML(w io.Writer, r *Report) error {
 	}
 	if r.Explanation != nil && p.Verdict.Class == "bad" { // the trace may show a receiver that the explanation lacks
 		for _, subject := range r.Explanation.Nearest {
-			p.Nearest = append(p.Nearest, Clean(subject))
+			p.Nearest = append(p.Nearest, SanitizeText(subject))
 		}
 	}
 	wide, narrow := f.draw(r, wideLayout), f.draw(r, narrowLayout)
@@ -123,17 +123,17 @@ type Conclusion struct {
 	Servers []string // the servers that the message passed through
 }
 
-// Conclude returns the outcome of the traced message. All strings in the result have been sanitized with Clean.
+// Conclude returns the outcome of the traced message. All strings in the result have been sanitized with SanitizeText.
 func Conclude(r *Report) Conclusion {
 	w := newWaterfall(r)
 	v := w.buildVerdict(r)
 	c := Conclusion{Text: v.Text, Lost: v.Class != "good", Errors: []string{}}
 	for _, s := range w.steps {
 		if s.Fault != nil {
-			c.Errors = append(c.Errors, Clean(s.Fault.Short))
+			c.Errors = append(c.Errors, SanitizeText(s.Fault.Short))
 		}
 	}
-	r.Root.Walk(func(n *link.Node) { c.Servers = append(c.Servers, Clean(n.Message.Server.Name)) })
+	r.Root.Walk(func(n *link.Node) { c.Servers = append(c.Servers, SanitizeText(n.Message.Server.Name)) })
 	slices.Sort(c.Errors)
 	slices.Sort(c.Servers)
 	c.Errors, c.Servers = slices.Compact(c.Errors), slices.Compact(c.Servers)
@@ -163,7 +163,7 @@ func (w *waterfall) legend() (list []legendEntry) {
 		{Class: "mapping", Text: "mapped to"}, {Class: "account", Text: "into account"}, {Class: "stream", Text: "stream"},
 		{Class: "client", Text: "client"}, {Class: "queue", Text: "client of a queue group"}, {Class: "fault", Text: "not delivered"},
 	} {
-		if slices.ContainsFunc(w.steps, func(s step) bool { return s.iconClass() == k.Class }) {
+		if slices.ContainsFunc(w.steps, func(s waterfallRow) bool { return s.iconClass() == k.Class }) {
 			list = append(list, legendEntry{Class: "line " + k.Class, Path: icons[k.Class], Text: k.Text})
 		}
 	}
@@ -177,7 +177,7 @@ func SVG(w io.Writer, r *Report) error {
 	}
 	f := newWaterfall(r)
 	d := f.draw(r, wideLayout)
-	d.Title = fmt.Sprintf("The path of a message on %s. %s", Clean(r.Subject), f.buildVerdict(r).Text)
+	d.Title = fmt.Sprintf("The path of a message on %s. %s", SanitizeText(r.Subject), f.buildVerdict(r).Text)
 	return renderTemplate(w, "drawing", struct {
 		*drawing
 		Mark  string

@@ -25,7 +25,7 @@ func makePhrase(parts ...string) (phrase []phrasePart) {
 			return append(phrase, phrasePart{Text: parts[i]})
 		}
 		if parts[i+1] != "" {
-			phrase = append(phrase, phrasePart{Text: parts[i]}, phrasePart{Clean(parts[i+1]), true})
+			phrase = append(phrase, phrasePart{Text: parts[i]}, phrasePart{SanitizeText(parts[i+1]), true})
 		}
 	}
 	return phrase
@@ -37,8 +37,8 @@ type bar struct {
 	From, Width int
 }
 
-// step is one row of the waterfall chart.
-type step struct {
+// waterfallRow is one row of the waterfall chart.
+type waterfallRow struct {
 	Visit   int              // index of the server visit, in waterfall.visits, during which the step happened
 	Arrival bool             // the step is the message's arrival at a server
 	Icon    string           // kind of step, such as "client" or "stream"
@@ -58,10 +58,10 @@ type step struct {
 }
 
 // Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
-func (s *step) Indent() int { return min(s.Depth, 5) }
+func (s *waterfallRow) Indent() int { return min(s.Depth, 5) }
 
 // iconClass returns the CSS class of the step's icon.
-func (s *step) iconClass() string {
+func (s *waterfallRow) iconClass() string {
 	if s.Fault != nil {
 		return "fault"
 	}
@@ -76,7 +76,7 @@ type waterfall struct {
 	end         time.Duration // time of the last event
 	traceOnly   bool
 	explanation *explain.Answer
-	steps       []step
+	steps       []waterfallRow
 }
 
 func newWaterfall(r *Report) *waterfall {
@@ -132,7 +132,7 @@ func (w *waterfall) addEvents(i int) {
 // addEnding adds a step that says why the trace ends at the ith server, if no event shows that.
 func (w *waterfall) addEnding(i int) {
 	v := &w.visits[i]
-	s := step{Visit: i, Depth: v.depth + 1, Icon: "quiet", endsUnseen: true}
+	s := waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "quiet", endsUnseen: true}
 	ending, name := v.node.Ending()
 	switch ending {
 	case link.NoEnding:
@@ -150,7 +150,7 @@ func (w *waterfall) addEnding(i int) {
 	}
 	// Prefer the reason given by midge explain, which has more information than the trace.
 	if why := w.explanation; why != nil && why.Because != nil && (ending == link.NoInterest || ending == link.InAccount) {
-		s.Fault = &deliveryFailure{why.Rule, string(why.Rule), Clean(why.Because.Text)}
+		s.Fault = &deliveryFailure{why.Rule, string(why.Rule), SanitizeText(why.Because.Text)}
 	}
 	if s.Fault != nil {
 		s.Icon, s.Label, s.Phrase = "fault", "goes nowhere", makePhrase("went no further")
@@ -161,7 +161,7 @@ func (w *waterfall) addEnding(i int) {
 // addArrival adds the step for the message's arrival at the ith server of its path.
 func (w *waterfall) addArrival(i int) {
 	v := &w.visits[i]
-	s := step{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}
+	s := waterfallRow{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}
 	by := ""
 	if v.via != nil {
 		by = "by " + v.via.Kind.String()
@@ -240,8 +240,8 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 }
 
 // eventStep returns the step for an event. The event must not be a forward to another server.
-func (w *waterfall) eventStep(e *trace.Event) step {
-	s := step{Fault: deliveryFailureOf(e)}
+func (w *waterfall) eventStep(e *trace.Event) waterfallRow {
+	s := waterfallRow{Fault: deliveryFailureOf(e)}
 	switch e.Type {
 	case trace.MappingType:
 		s.Icon, s.Label, s.Phrase = "mapping", e.To, makePhrase("mapped to", e.To)
@@ -282,7 +282,7 @@ func (w *waterfall) deliveryVerb() string {
 }
 
 // describeDelivery fills in s with the description of a delivery to a client.
-func (w *waterfall) describeDelivery(s *step, e *trace.Event) {
+func (w *waterfall) describeDelivery(s *waterfallRow, e *trace.Event) {
 	name := e.Name
 	if name == "" {
 		name = fmt.Sprintf("%v %d", e.Kind, e.CID)

@@ -20,7 +20,7 @@ func TestDetailPhrase(t *testing.T) {
 
 // The page does not claim that a stream has lost a message which it may still store.
 func TestUnconfirmedCommitIsNoLoss(t *testing.T) {
-	w := &waterfall{steps: []step{{Icon: "stream"}}}
+	w := &waterfall{steps: []waterfallRow{{Icon: "stream"}}}
 	w.steps = append(w.steps, w.eventStep(&trace.Event{Type: trace.JetStreamType, Stream: "S", Error: trace.CommitUnconfirmed}))
 	if got := w.buildVerdict(new(Report)).Text; got != "Delivered to 1 stream; not confirmed by 1 stream." {
 		t.Error(got)

@@ -11,9 +11,9 @@ import (
 // maxTextLength is the maximum length of an untrusted string, in characters.
 const maxTextLength = 500
 
-// Clean sanitizes an untrusted string for display. It truncates long strings, and replaces characters that are
+// SanitizeText sanitizes an untrusted string for display. It truncates long strings, and replaces characters that are
 // invisible or that change the direction of the surrounding text.
-func Clean(s string) string {
+func SanitizeText(s string) string {
 	var b strings.Builder
 	n := 0
 	for _, r := range s {

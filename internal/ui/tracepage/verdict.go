@@ -37,7 +37,7 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 		case s.Icon == "stream" && !s.noInterest && !s.storeResultPending:
 			streams++
 		case s.Icon == "inside":
-			others = append(others, "receivers inside "+Clean(w.visits[s.Visit].server()))
+			others = append(others, "receivers inside "+SanitizeText(w.visits[s.Visit].server()))
 		}
 	}
 	if clients+streams+len(others) == 0 {
@@ -73,7 +73,7 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 // undeliveredVerdict returns the verdict for a message that nobody received, with the reason if it is known.
 func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 	if why := r.Explanation; why != nil && why.Because != nil {
-		return verdict{Class: "bad", Text: notDeliveredSentence(why.Rule, why.Because.Text), At: Clean(why.Because.At)}
+		return verdict{Class: "bad", Text: notDeliveredSentence(why.Rule, why.Because.Text), At: SanitizeText(why.Because.At)}
 	}
 	for _, s := range w.steps {
 		switch {
@@ -85,13 +85,13 @@ func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 			return verdict{Class: "bad", Text: notDeliveredSentence(s.Fault.Rule, s.Fault.Text)}
 		}
 	}
-	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.storeResultPending }); i >= 0 {
+	if i := slices.IndexFunc(w.steps, func(s waterfallRow) bool { return s.storeResultPending }); i >= 0 {
 		return verdict{Class: "partly", Text: capitalize(plainText(w.steps[i].Phrase)) + "."}
 	}
-	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.noInterest }); i >= 0 {
+	if i := slices.IndexFunc(w.steps, func(s waterfallRow) bool { return s.noInterest }); i >= 0 {
 		return verdict{Class: "bad", Text: notDeliveredSentence("", plainText(w.steps[i].Phrase))}
 	}
-	if i := slices.IndexFunc(w.steps, func(s step) bool { return s.endsUnseen }); i >= 0 {
+	if i := slices.IndexFunc(w.steps, func(s waterfallRow) bool { return s.endsUnseen }); i >= 0 {
 		return verdict{Class: "partly", Text: capitalize(plainText(w.steps[i].Phrase)) + "."}
 	}
 	return verdict{Class: "partly", Text: "Nothing is known of who got it."}
@@ -102,7 +102,7 @@ func notDeliveredSentence(rule explain.Rule, text string) string {
 	if rule != "" {
 		head += " (" + string(rule) + ")"
 	}
-	return capitalize(head) + ": " + Clean(text) + "."
+	return capitalize(head) + ": " + SanitizeText(text) + "."
 }
 
 // capitalize returns s with its first letter in upper case. That letter must be ASCII.
@@ -126,7 +126,7 @@ func appliedRules(why *explain.Answer) (list []explain.Step) {
 		}
 	}
 	for i := range list {
-		list[i] = explain.Step{Text: Clean(list[i].Text), At: Clean(list[i].At)}
+		list[i] = explain.Step{Text: SanitizeText(list[i].Text), At: SanitizeText(list[i].At)}
 	}
 	return list
 }
@@ -147,23 +147,23 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 	if len(w.skewedServers) > 0 {
 		var names []string
 		for _, n := range w.skewedServers {
-			names = append(names, Clean(n.Name()))
+			names = append(names, SanitizeText(n.Name()))
 		}
 		instead := "the order, and the time spent on the server itself (+)."
 		if len(r.ReturnTimes) > 0 {
 			instead = "the order, the time spent on the server itself (+), and how soon its trace was back (within)."
 		}
 		notes = append(notes, fmt.Sprintf("The clocks of %s differ, so the time between them is unknown. Shown instead are %s",
-			joinWithAnd(append(abbreviateNames(names), Clean(r.Root.Name()))), instead))
+			joinWithAnd(append(abbreviateNames(names), SanitizeText(r.Root.Name()))), instead))
 	}
 	var missing []string
 	r.Root.Walk(func(n *link.Node) {
 		if n.Missing && !n.IsGap() {
-			missing = append(missing, Clean(n.Name()))
+			missing = append(missing, SanitizeText(n.Name()))
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
 			notes = append(notes, fmt.Sprintf("%s left out %s to keep its trace within max_payload: there are more receivers than are shown.",
-				Clean(n.Name()), formatCount(omitted, "event", "events")))
+				SanitizeText(n.Name()), formatCount(omitted, "event", "events")))
 		}
 	})
 	if len(missing) > 0 {
@@ -204,7 +204,7 @@ func headers(r *Report) (list []header) {
 			if secretHeaderName.MatchString(name) {
 				value = "(not shown)"
 			}
-			list = append(list, header{Clean(name), Clean(value)})
+			list = append(list, header{SanitizeText(name), SanitizeText(value)})
 		}
 	}
 	return list

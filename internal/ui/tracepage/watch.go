@@ -20,7 +20,7 @@ var (
 	watchCSS string
 )
 
-var watchTemplate = template.Must(template.New("watch").Funcs(template.FuncMap{"clean": Clean, "duration": formatDuration}).Parse(watchHTML))
+var watchTemplate = template.Must(template.New("watch").Funcs(template.FuncMap{"clean": SanitizeText, "duration": formatDuration}).Parse(watchHTML))
 
 // WatchReport is the summary of a watch. [D-23]
 type WatchReport struct {
@@ -52,7 +52,7 @@ func WatchHTML(w io.Writer, r *WatchReport) error {
 	}{WatchReport: r, Mark: Mark, Style: template.CSS(Style() + watchCSS), Examples: make([]string, len(r.Paths))}
 	// The examples' iframes inherit this page's content security policy, so the policy must allow their style and script
 	// too.
-	p.Policy = strings.Replace(Policy(), "style-src", fmt.Sprintf("style-src '%s'", cspHash(string(p.Style))), 1)
+	p.Policy = strings.Replace(ContentSecurityPolicy(), "style-src", fmt.Sprintf("style-src '%s'", cspHash(string(p.Style))), 1)
 	size := 0
 	for i, path := range r.Paths {
 		p.Failed = p.Failed || path.Failed

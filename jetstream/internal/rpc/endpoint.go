@@ -304,7 +304,7 @@ func (ep *Endpoint) receiveResponse(b []byte) error {
 
 // serveRequest handles one request. A panic fails only that request.
 func (ep *Endpoint) serveRequest(pub *core.Publisher, c *Request) (body any, err *api.Error) {
-	if failed := pub.Guard("another server's request", c.Method, func() { body, err = ep.opt.Serve(pub, c) }); failed != nil {
+	if failed := pub.RunWithRecovery("another server's request", c.Method, func() { body, err = ep.opt.Serve(pub, c) }); failed != nil {
 		return nil, api.ErrStreamGeneralError.With(failed)
 	}
 	return body, err

@@ -7,7 +7,7 @@ package stream
 // runWithPanicRecovery calls a function that processes the stream's input, and recovers from any panic in it. It
 // returns false after a panic. The caller holds s.busy. After a panic s.busy is still held, and the stream must halt.
 func (s *Stream) runWithPanicRecovery(turn func()) bool {
-	err := s.publisher.Guard("JetStream stream", s.Name, turn)
+	err := s.publisher.RunWithRecovery("JetStream stream", s.Name, turn)
 	if err == nil {
 		return true
 	}
@@ -28,7 +28,7 @@ func (s *Stream) haltAfterPanic() {
 	s.effects, s.waitingTurns = nil, nil
 	// The steps below only release resources, but they work on state that may be corrupt, so each step recovers from
 	// its own panic.
-	release := func(f func()) { _ = s.publisher.Guard("halted JetStream stream", s.Name, f) }
+	release := func(f func()) { _ = s.publisher.RunWithRecovery("halted JetStream stream", s.Name, f) }
 	for _, c := range s.consumers {
 		release(func() { c.EndPulls("409 Server Shutdown", true) })
 		release(func() { c.Close() })

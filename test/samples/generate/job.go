@@ -20,8 +20,8 @@ const (
 	pollInterval = 50 * time.Millisecond
 )
 
-// job holds the state of generating one sample.
-type job struct {
+// sampleJob holds the state of generating one sample.
+type sampleJob struct {
 	sampleSpec
 	workDir   string // working directory of the servers
 	sampleDir string // what goes into the archive
@@ -29,8 +29,8 @@ type job struct {
 	servers   []*server
 }
 
-func newJob(r sampleSpec) *job {
-	j := &job{sampleSpec: r, workDir: must(os.MkdirTemp("", "midge-sample"))}
+func newJob(r sampleSpec) *sampleJob {
+	j := &sampleJob{sampleSpec: r, workDir: must(os.MkdirTemp("", "midge-sample"))}
 	j.sampleDir = filepath.Join(j.workDir, "sample")
 	check(os.Mkdir(j.sampleDir, 0o700))
 	version := must(exec.Command(*releases[r.release()], "--version").Output())
@@ -44,7 +44,7 @@ func newJob(r sampleSpec) *job {
 	return j
 }
 
-func (j *job) cleanUp() {
+func (j *sampleJob) cleanUp() {
 	for _, s := range j.servers {
 		s.end(syscall.SIGKILL)
 	}
@@ -52,12 +52,12 @@ func (j *job) cleanUp() {
 }
 
 // saveStore copies the store of a server into a directory of the sample.
-func (j *job) saveStore(s *server, dir string) {
+func (j *sampleJob) saveStore(s *server, dir string) {
 	check(os.CopyFS(filepath.Join(j.sampleDir, dir, "jetstream"), os.DirFS(filepath.Join(s.storeDir, "jetstream"))))
 }
 
 // runNATS runs the nats command without the user's own settings.
-func (j *job) runNATS(s *server, args ...string) {
+func (j *sampleJob) runNATS(s *server, args ...string) {
 	cmd := exec.Command(*natsCommand, append([]string{"--server", s.url}, args...)...)
 	cmd.Env = []string{"HOME=" + j.workDir}
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -72,7 +72,7 @@ type server struct {
 }
 
 // startServer starts a server of the job's release, with more configuration.
-func (j *job) startServer(name, more string) *server {
+func (j *sampleJob) startServer(name, more string) *server {
 	addr := freeAddr()
 	s := &server{
 		program: *releases[j.release()], url: "nats://" + addr,

@@ -22,7 +22,7 @@ const encryptionKey = "a key for samples only"
 // sampleSpec says how a sample is made. Its name starts with the release that makes it.
 type sampleSpec struct {
 	name, note string
-	make       func(*job)
+	make       func(*sampleJob)
 	cipher     string
 	small      bool // omit the streams that only demonstrate further features
 }

@@ -43,10 +43,10 @@ func (t *Tracer) requireMidge(ctx context.Context) error {
 	return nil
 }
 
-// checkNoEffects returns an error if the trace of s shows that a mapping or import turned the message into an API
+// checkNoSideEffects returns an error if the trace of s shows that a mapping or import turned the message into an API
 // request, on a server that executes such requests even if they are trace-only. By then the request may have run. The
 // error stops further probes and tells the user.
-func (t *Tracer) checkNoEffects(s *Message) (err error) {
+func (t *Tracer) checkNoSideEffects(s *Message) (err error) {
 	root := s.Collector.Root()
 	if root == nil {
 		return nil

@@ -179,12 +179,12 @@ func (t *Tracer) TraceRepeatedly(count int, interval, timeout time.Duration) ([]
 	return list, t.receiveUntil(context.Background(), timeout, complete)
 }
 
-// Follow keeps receiving stream events and adding them to the sent messages, until d has passed or done returns true.
-// It calls done once before waiting, and again after each message that it receives.
+// FollowStreamEvents keeps receiving stream events and adding them to the sent messages, until d has passed or done
+// returns true. It calls done once before waiting, and again after each message that it receives.
 //
-// A dead connection can look like one without events, so Follow ends with a PING. It returns an error if the server
-// does not respond within pingTimeout.
-func (t *Tracer) Follow(d, pingTimeout time.Duration, done func() bool) error {
+// A dead connection can look like one without events, so FollowStreamEvents ends with a PING. It returns an error if
+// the server does not respond within pingTimeout.
+func (t *Tracer) FollowStreamEvents(d, pingTimeout time.Duration, done func() bool) error {
 	err := t.receiveUntil(context.Background(), d, done)
 	if err == nil {
 		if err = t.nc.FlushTimeout(pingTimeout); err != nil {
@@ -226,7 +226,7 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 			return nil, err
 		}
 		for _, s := range t.sent {
-			if err := t.checkNoEffects(s); err != nil {
+			if err := t.checkNoSideEffects(s); err != nil {
 				return nil, err
 			}
 		}

@@ -90,7 +90,7 @@ func TestRepeatTracesEachMessage(t *testing.T) {
 	})
 }
 
-// Anyone may publish to the trace destination: Follow keeps the stream events and ignores the rest.
+// Anyone may publish to the trace destination: FollowStreamEvents keeps the stream events and ignores the rest.
 func TestFollowCollectsStreamEvents(t *testing.T) {
 	inBubble(t, Request{Subject: "foo", Deliver: true}, func(t *testing.T, tr *Tracer, _ *nats.Subscription) {
 		m, err := tr.Trace(t.Context())
@@ -102,7 +102,7 @@ func TestFollowCollectsStreamEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := tr.Follow(time.Minute, time.Minute, func() bool { return false }); err != nil {
+		if err := tr.FollowStreamEvents(time.Minute, time.Minute, func() bool { return false }); err != nil {
 			t.Fatal(err)
 		}
 		if len(m.Events) != 1 || m.Events[0].JS.Seq != 7 {

@@ -49,7 +49,7 @@ func (p pollSchedule) takeDueRequests(now time.Time) map[string]any {
 }
 
 // addResponseSizes adds the sizes of the responses in the inbox to the byte counts of their endpoints.
-func (p pollSchedule) addResponseSizes(in *inbox) {
+func (p pollSchedule) addResponseSizes(in *responseInbox) {
 	for page, bytes := range in.sizes {
 		if q := p[page]; q != nil {
 			q.responseBytes += bytes

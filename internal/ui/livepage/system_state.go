@@ -44,7 +44,7 @@ func (k *systemState) pollInterval() time.Duration {
 }
 
 // update applies the responses in the inbox, and returns the new view, whose figures it also adds to the history.
-func (k *systemState) update(in *inbox, now time.Time) *View {
+func (k *systemState) update(in *responseInbox, now time.Time) *View {
 	for _, a := range in.responses {
 		k.addResponse(a)
 	}
@@ -83,9 +83,9 @@ func (k *systemState) findSilentServers(now time.Time) {
 }
 
 // addResponse updates a server's state from one of its responses. Invalid responses are ignored.
-func (k *systemState) addResponse(a response) {
+func (k *systemState) addResponse(resp response) {
 	var e envelope
-	if json.Unmarshal(a.body, &e) != nil || e.Server.ID == "" {
+	if json.Unmarshal(resp.body, &e) != nil || e.Server.ID == "" {
 		return
 	}
 	s := k.servers[e.Server.ID]
@@ -93,26 +93,26 @@ func (k *systemState) addResponse(a response) {
 		if len(k.servers) == maxServers {
 			return
 		}
-		s = &server{firstHeard: a.receivedAt}
+		s = &server{firstHeard: resp.receivedAt}
 		k.servers[e.Server.ID] = s
 	}
-	s.serverIdentity, s.lastHeard = e.Server, a.receivedAt
-	switch a.page {
+	s.serverIdentity, s.lastHeard = e.Server, resp.receivedAt
+	switch resp.page {
 	case "STATSZ":
 		if e.Statsz != nil {
-			s.statsz.set(*e.Statsz, a.receivedAt)
+			s.statsz.set(*e.Statsz, resp.receivedAt)
 		}
 	case "ROUTEZ":
-		s.routez.decode(e.Data, a.receivedAt)
+		s.routez.decode(e.Data, resp.receivedAt)
 	case "GATEWAYZ":
-		s.gatewayz.decode(e.Data, a.receivedAt)
+		s.gatewayz.decode(e.Data, resp.receivedAt)
 	case "LEAFZ":
-		s.leafz.decode(e.Data, a.receivedAt)
+		s.leafz.decode(e.Data, resp.receivedAt)
 	case "CONNZ":
-		s.connz.decode(e.Data, a.receivedAt)
+		s.connz.decode(e.Data, resp.receivedAt)
 	case "JSZ":
-		s.jsz.decode(e.Data, a.receivedAt)
+		s.jsz.decode(e.Data, resp.receivedAt)
 	case "DROPZ":
-		s.dropz.decode(e.Data, a.receivedAt)
+		s.dropz.decode(e.Data, resp.receivedAt)
 	}
 }

@@ -12,7 +12,7 @@ func TestLargePagesAreRequestedLessOften(t *testing.T) {
 	sizes := map[string]int{"STATSZ": 1 << 20, "ROUTEZ": 1 << 20, "JSZ": 4 << 20, "CONNZ": 1 << 10, "LEAFZ": 1 << 10}
 	p, now, asked := newPollSchedule(), time.Now(), make(map[string]int)
 	for range rounds {
-		var in inbox
+		var in responseInbox
 		for page := range p.takeDueRequests(now) {
 			asked[page]++
 			in.add(page, make([]byte, sizes[page]))

@@ -48,7 +48,7 @@ type collectedData struct {
 // pollLoop polls the servers and builds the views that are sent to all listeners.
 type pollLoop struct {
 	*collectedData
-	survey       Survey
+	survey       MonitorPoller
 	destinations traceDestSubscriptions
 	closers      []func() // end the survey and the subscriptions to traces
 	stop         chan struct{}
@@ -57,7 +57,7 @@ type pollLoop struct {
 	mu          sync.Mutex    // guards the fields below
 	view        []byte        // the latest View, encoded as JSON
 	viewChanged chan struct{} // closed and replaced when a new view is published
-	inbox       inbox
+	inbox       responseInbox
 }
 
 // addListener registers a listener and returns the polling loop, which it starts if this is the first listener.
@@ -166,7 +166,7 @@ func (l *pollLoop) run() {
 		}
 		l.mu.Lock()
 		in := l.inbox
-		l.inbox = inbox{}
+		l.inbox = responseInbox{}
 		l.mu.Unlock()
 		pace.addResponseSizes(&in)
 		v := l.state.update(&in, time.Now())

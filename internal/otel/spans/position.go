@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Place says which traced message a server handled, and where on that message's path the server is. Span ids are
-// derived from it.
-type Place struct {
+// TracePosition says which traced message a server handled, and where on that message's path the server is. Span ids
+// are derived from it.
+type TracePosition struct {
 	Trace trace.TraceID
 	Flags byte // W3C trace flags
 
@@ -30,30 +30,30 @@ type Place struct {
 	Position string
 }
 
-// FindPlace returns the Place of the server that sent the trace message m. It returns false if the traced message has
-// no trace context and therefore cannot be exported.
-func FindPlace(m *trace.Message) (Place, bool) {
+// FindTracePosition returns the TracePosition of the server that sent the trace message m. It returns false if the
+// traced message has no trace context and therefore cannot be exported.
+func FindTracePosition(m *trace.Message) (TracePosition, bool) {
 	position := m.Position()
 	if a, ok := m.Announced(); ok {
-		return Place{Trace: a.TraceID, Flags: a.Flags, HeaderSpan: a.SpanID, HeaderSpanPosition: a.Position, MessageKey: "-", Position: position}, true
+		return TracePosition{Trace: a.TraceID, Flags: a.Flags, HeaderSpan: a.SpanID, HeaderSpanPosition: a.Position, MessageKey: "-", Position: position}, true
 	}
 	c, ok := m.Request.Context()
 	if !ok {
-		return Place{}, false
+		return TracePosition{}, false
 	}
-	return Place{Trace: c.TraceID, Flags: c.Flags, HeaderSpan: c.SpanID, MessageKey: messageKey(&m.Request), Position: position}, true
+	return TracePosition{Trace: c.TraceID, Flags: c.Flags, HeaderSpan: c.SpanID, MessageKey: messageKey(&m.Request), Position: position}, true
 }
 
 // ServerSpanID returns the id of the server's own span. The id is derived from p by hashing, so every exporter computes
 // the same id. [O-19]
-func (p *Place) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
+func (p *TracePosition) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Position) }
 
 // ParentSpanID returns the id of the span that directly precedes this server's span: the span of the previous server,
 // or of the publisher. Unless the message's headers name that span, its id is derived by hashing. [O-19]
 //
 // If the previous hop is a tracing domain that hides its servers, the hop before it becomes the parent. A domain with
 // the view "none" has no span, and the hop id does not tell which view the domain has. [D-11]
-func (p *Place) ParentSpanID() trace.SpanID {
+func (p *TracePosition) ParentSpanID() trace.SpanID {
 	at := p.Position
 	for trace.LeftDomain(at) && parentPosition(at) != p.HeaderSpanPosition {
 		at = parentPosition(at)
@@ -65,7 +65,7 @@ func (p *Place) ParentSpanID() trace.SpanID {
 }
 
 // spanIDAt computes the span id for the server that has the given hop id on the same message's path.
-func (p *Place) spanIDAt(position string) trace.SpanID {
+func (p *TracePosition) spanIDAt(position string) trace.SpanID {
 	return deriveID("server", p.Trace.String(), p.HeaderSpan.String(), p.MessageKey, position)
 }
 
@@ -82,7 +82,7 @@ func messageKey(r *trace.Request) string {
 	size := r.Size
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
 		for _, value := range r.Header[name] {
-			if changedByServers(name) {
+			if isHeaderChangedByServers(name) {
 				size -= len(name) + len(": ") + len(value) + len("\r\n")
 			} else {
 				lines = append(lines, name+": "+value)
@@ -92,8 +92,9 @@ func messageKey(r *trace.Request) string {
 	return hashToSpanID(append(lines, strconv.Itoa(size))).String()
 }
 
-// changedByServers reports whether servers may add, change or remove the named header when they forward a message.
-func changedByServers(name string) bool {
+// isHeaderChangedByServers reports whether servers may add, change or remove the named header when they forward a
+// message.
+func isHeaderChangedByServers(name string) bool {
 	return strings.HasPrefix(name, "Nats-Trace-") || name == "Nats-Request-Info" || name == trace.ParentHeader || name == trace.ViewHeader
 }
 

@@ -79,13 +79,13 @@ func writeIframePage(w http.ResponseWriter, page *bytes.Buffer, err error) {
 	const framed = "; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	if err == nil {
-		w.Header().Set("Content-Security-Policy", tracepage.Policy()+framed)
+		w.Header().Set("Content-Security-Policy", tracepage.ContentSecurityPolicy()+framed)
 		w.Write(page.Bytes()) //nolint:errcheck // the requester has gone
 		return
 	}
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'self'"+framed)
 	fmt.Fprintf(w, `<!doctype html><html lang="en" class="framed"><title>No trace</title><link rel="stylesheet" href="page.css"><p class="verdict bad">%s</p>`,
-		html.EscapeString(tracepage.Clean(err.Error())))
+		html.EscapeString(tracepage.SanitizeText(err.Error())))
 }
 
 // writeTrace parses the form, traces the message, and renders the trace page into page.

@@ -40,7 +40,7 @@ func TestIDsFollowTheVectors(t *testing.T) {
 		if v.Message.Client {
 			in.Kind = trace.Client
 		}
-		p, ok := FindPlace(&trace.Message{
+		p, ok := FindTracePosition(&trace.Message{
 			Request: trace.Request{Header: v.Message.Header, Size: v.Message.Size},
 			Events:  []trace.Event{in},
 		})

@@ -13,19 +13,19 @@ type label struct {
 	name, value string
 }
 
-// sink builds the metrics of one scrape and sends them to Prometheus's channel.
-type sink struct {
+// metricEmitter builds the metrics of one scrape and sends them to Prometheus's channel.
+type metricEmitter struct {
 	out      chan<- prometheus.Metric
 	serverID string
 }
 
 // gauge emits one gauge. The label server_id is added to the given labels.
-func (s *sink) gauge(name string, value float64, labels ...label) {
+func (s *metricEmitter) gauge(name string, value float64, labels ...label) {
 	s.emit(prometheus.GaugeValue, name, value, labels...)
 }
 
 // emitExtra emits f as a counter if its name ends in _total, and as a gauge otherwise.
-func (s *sink) emitExtra(f ExtraMetric) {
+func (s *metricEmitter) emitExtra(f ExtraMetric) {
 	kind, labels := prometheus.GaugeValue, []label(nil)
 	if strings.HasSuffix(f.Name, "_total") {
 		kind = prometheus.CounterValue
@@ -36,7 +36,7 @@ func (s *sink) emitExtra(f ExtraMetric) {
 	s.emit(kind, f.Name, float64(f.Value), labels...)
 }
 
-func (s *sink) emit(kind prometheus.ValueType, name string, value float64, labels ...label) {
+func (s *metricEmitter) emit(kind prometheus.ValueType, name string, value float64, labels ...label) {
 	names, values := []string{"server_id"}, []string{s.serverID}
 	for _, l := range labels {
 		names, values = append(names, l.name), append(values, string([]rune(l.value)))
@@ -50,7 +50,7 @@ func (s *sink) emit(kind prometheus.ValueType, name string, value float64, label
 }
 
 // gaugeUnlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.
-func (s *sink) gaugeUnlessZero(name string, value float64, labels ...label) {
+func (s *metricEmitter) gaugeUnlessZero(name string, value float64, labels ...label) {
 	if value != 0 {
 		s.gauge(name, value, labels...)
 	}
