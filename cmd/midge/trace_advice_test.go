@@ -150,7 +150,7 @@ func TestSystemUserAdviceInOperatorMode(t *testing.T) {
 	for _, command := range []string{"explain x --account A", "interest-audit", "trace watch x --account A", "trace x --explain " + srv.URL()} {
 		p := newTestProgram(nil)
 		status := p.run(strings.Fields(command + login))
-		if errs := p.errs.String(); status == 0 || !strings.Contains(errs, "--creds FILE") || strings.Contains(errs, "--password") {
+		if errs := p.errs.String(); status == 0 || !strings.Contains(errs, "-creds FILE") || strings.Contains(errs, "--password") {
 			t.Errorf("%s: status %d, %s", command, status, errs)
 		}
 	}

@@ -60,7 +60,8 @@ func TestDomainBesideOtherServers(t *testing.T) {
 				}
 			}
 			awaitDomainNotice(t, hub, `"NEAR" of this cluster is outside the tracing domain "acme": it does not support`)
-			if _, after, _ := strings.Cut(hub.Log(), "Reloaded"); strings.Contains(after, "connection closed") {
+			// A client of another test may dial a port that the hub has inherited from that test's stopped server.
+			if _, after, _ := strings.Cut(hub.Log(), "Reloaded"); strings.Count(after, "connection closed") > strings.Count(after, "closed: Incorrect Port") {
 				t.Error("the reload has closed a link")
 			}
 		})
