@@ -67,15 +67,40 @@ func awaitHealthy(t *testing.T, servers ...harness.Server) {
 	}
 }
 
-//
-func TestCluster(t *testing.T) {
-	t.Parallel()
+func startThree(t *testing.T) []harness.Server {
+	t.Helper()
 	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
 	var servers []harness.Server
 	for i, addr := range routes {
 		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(roamingAckWait), harness.Cluster{Listen: addr, Routes: routes})))
 	}
 	awaitHealthy(t, servers...)
+	return servers
+}
+
+// The first connection has fetched messages that it never sent. They are redelivered, and newer ones must not overtake
+// them.
+func TestOrderAfterResumeInCluster(t *testing.T) {
+	t.Parallel()
+	srv := startThree(t)[0]
+	d := connect(t, srv, with(persistent5("d"), harness.ReceiveMaximum.Int(1))).Subscribe("a", 1)
+	pub := connect(t, srv, clean5("pub"))
+	for i := range 20 {
+		if pub.Publish("a", fmt.Sprint(i), 1); i == 10 {
+			d.Await(harness.MQTTPublish)
+			d.Drop()
+		}
+	}
+	d = connect(t, srv, persistent5("d"))
+	for i := range 20 {
+		check(t, "payload", d.Next().Payload, i)
+	}
+}
+
+//
+func TestCluster(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t)
 	checkRoaming(t, servers[0], servers[1])
 	info := callAPI(t, harness.Connect(t, servers[0]), "STREAM.INFO.$MQTT_msgs", "")
 	checkJSON(t, info, "config.num_replicas=3")

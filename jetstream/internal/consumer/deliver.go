@@ -106,7 +106,11 @@ func (c *Consumer) loadNext() (delivery, bool) {
 		seq, err := c.peekNext()
 		switch {
 		case err == nil:
-			if seq > c.stream.LastCommitted() || !c.replay.isDue(c) {
+			if seq > c.stream.LastCommitted() {
+				c.stream.WakeAfterCommit(c)
+				return delivery{}, false
+			}
+			if !c.replay.isDue(c) {
 				return delivery{}, false
 			}
 			return delivery{seq, 1}, true

@@ -66,6 +66,8 @@ type Stream interface {
 	// Wake schedules a call of the consumer's Deliver method. The stream makes the call after it has handled its
 	// current or next batch of input.
 	Wake(c *Consumer)
+	// WakeAfterCommit calls Wake when the Raft group has committed its next entry.
+	WakeAfterCommit(c *Consumer)
 	// Delete closes and deletes the consumer. If that fails with a disk error, the consumer keeps running.
 	Delete(c *Consumer) error
 }

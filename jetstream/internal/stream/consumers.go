@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -77,6 +78,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 		return
 	}
 	delete(s.consumers, c.Name())
+	delete(s.awaitingCommit, c)
 	s.removeFilters(c, c.Filters())
 	if !c.Config().Direct {
 		s.numVisibleConsumers.Add(-1)
@@ -161,6 +163,14 @@ func (s *Stream) LastSeq() uint64 { return s.lastSeq }
 // LastCommitted implements consumer.Stream.
 func (s *Stream) LastCommitted() uint64 { return s.lastCommittedSeq }
 
+// WakeAfterCommit implements consumer.Stream.
+func (s *Stream) WakeAfterCommit(c *consumer.Consumer) {
+	if s.awaitingCommit == nil {
+		s.awaitingCommit = make(map[*consumer.Consumer]struct{})
+	}
+	s.awaitingCommit[c] = struct{}{}
+}
+
 // Receive implements consumer.Stream.
 func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
@@ -188,8 +198,11 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 	// The limits may have removed some of the new messages too. That is possible if more messages were removed than the
 	// stream had before, or if more were appended than the per-subject limit allows.
 	some := removed > before.Messages || limit > 0 && stored > limit
-	early := false
-	for _, c := range s.consumers {
+	affected, early := s.consumers, false
+	if removed == 0 && s.hasManyConsumers() {
+		affected = s.findMatchingConsumers(recs)
+	}
+	for _, c := range affected {
 		c.UpdatePendingAfterAppend(recs, before.LastSeq, removed, some)
 		s.Wake(c)
 		early = early || c.NextSeq() > before.LastSeq+1
@@ -198,6 +211,26 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 		s.removeBeforeConsumerStart(recs)
 	}
 	s.setExpiryTimer()
+}
+
+// hasManyConsumers reports whether looking a subject up in consumersByFilter is cheaper than asking each consumer. The
+// lookup may allocate, so streams with few consumers avoid it.
+func (s *Stream) hasManyConsumers() bool { return len(s.consumers) > 128 }
+
+// findMatchingConsumers returns, by name, at least the consumers whose filters match the subject of any of recs. If
+// many match, it returns all consumers, because visiting them is cheaper than collecting the matches.
+func (s *Stream) findMatchingConsumers(recs []store.Record) map[string]*consumer.Consumer {
+	found, numMatches := make(map[string]*consumer.Consumer), 0
+	for i := range recs {
+		matching := s.consumersByFilter.Match(recs[i].Subject).Plain
+		if numMatches += len(matching); numMatches > len(s.consumers)/4 || !subject.ValidLiteral(recs[i].Subject) {
+			return s.consumers
+		}
+		for _, c := range matching {
+			found[c.Name()] = c
+		}
+	}
+	return found
 }
 
 // onMessagesRemoved invalidates the consumers' counts of pending messages if messages were removed. The before argument

@@ -119,14 +119,15 @@ func (s *Stream) completeTurns(index uint64) error {
 }
 
 // advanceCommitted records that all log entries up to index are committed. It sends the responses and other output that
-// waited for those entries, and wakes the consumers.
+// waited for those entries, and wakes the consumers that waited for them.
 func (s *Stream) advanceCommitted(index uint64) {
 	s.committed = index
 	s.committedIndex.Store(index)
 	s.finishWaitingTurns()
-	for _, c := range s.consumers {
+	for c := range s.awaitingCommit {
 		s.Wake(c)
 	}
+	clear(s.awaitingCommit)
 }
 
 // finishWaitingTurns sends the responses that were held back for Raft, oldest first. It stops at the first batch that

@@ -50,6 +50,7 @@ type leaderState struct {
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field
+	awaitingCommit    map[*consumer.Consumer]struct{}      // consumers whose next message is not committed yet
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
 	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 

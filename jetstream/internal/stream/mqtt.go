@@ -36,3 +36,7 @@ func (s *Stream) freesMQTTStorage(p *incomingMessage) bool {
 	}
 	return false
 }
+
+// redeliversInOrder reports whether redeliveries are sent without waiting for their commit, during which newer messages
+// would overtake them. A resumed MQTT session must get its messages in order, and does not see delivery counts.
+func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }

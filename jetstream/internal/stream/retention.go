@@ -3,6 +3,7 @@ package stream
 import (
 	"slices"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -42,9 +43,15 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		// If the message's subject is not known, assume that the consumer needs the message.
 		return subj == nil || c.MatchesSubject(subj)
 	}
-	if !s.mayKeepForSeveralConsumers() || !s.anyConsumer(needs) {
-		s.removeMessage(seq)
+	if s.mayKeepForSeveralConsumers() {
+		if subj == nil && s.hasManyConsumers() && s.Messages.Load(seq, &s.scratch) == nil {
+			subj = s.scratch.Subject
+		}
+		if s.anyConsumerOfSubject(subj, needs) {
+			return
+		}
 	}
+	s.removeMessage(seq)
 }
 
 // removeBeforeConsumerStart removes newly appended messages from an interest stream if they precede the start sequence
@@ -62,7 +69,16 @@ func (s *Stream) removeBeforeConsumerStart(recs []store.Record) {
 
 // isMessageNeeded reports whether any consumer needs a message.
 func (s *Stream) isMessageNeeded(seq uint64, subj []byte) bool {
-	return s.anyConsumer(func(c *consumer.Consumer) bool { return c.NeedsMessage(seq, subj) })
+	return s.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool { return c.NeedsMessage(seq, subj) })
+}
+
+// anyConsumerOfSubject is like anyConsumer, but may skip the consumers whose filters do not match subj. It skips none if
+// subj is not a literal subject.
+func (s *Stream) anyConsumerOfSubject(subj []byte, match func(c *consumer.Consumer) bool) bool {
+	if s.hasManyConsumers() && subject.ValidLiteral(subj) {
+		return slices.ContainsFunc(s.consumersByFilter.Match(subj).Plain, match)
+	}
+	return s.anyConsumer(match)
 }
 
 func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {

@@ -44,7 +44,7 @@ func (s *Stream) Send(subj, reply, shownSubj, header, payload []byte) bool {
 // Deliver implements consumer.Stream. needsCommit is true for a delivery that counts against max_deliver. Such a
 // delivery is sent only after it is committed, so that a new leader cannot exceed max_deliver.
 func (s *Stream) Deliver(needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
-	if !needsCommit || !s.isReplicated() {
+	if !needsCommit || !s.isReplicated() || s.redeliversInOrder() {
 		return s.SendNow(subj, reply, shownSubj, header, payload)
 	}
 	return s.sendLater(subj, reply, shownSubj, header, payload)
