@@ -20,7 +20,8 @@ type account struct {
 	core   *core.Account
 	domain string // the JetStream domain of the streams, or ""
 	streams
-	callSlots chan struct{} // limits the concurrent API requests
+	callSlots     chan struct{} // limits the concurrent API requests
+	consumerSlots chan struct{} // limits those that change a consumer
 
 	subscribeOnce   sync.Once
 	advisoriesOnce  sync.Once
@@ -37,8 +38,9 @@ type account struct {
 	requests requestTable
 	sweeper  sessionSweeper
 
-	connsByConsumer sync.Map // maps a consumer's name to the *Conn that receives its messages
-	consumerChecks  sync.Map // has the names of the consumers that closeIfConsumerMissing is about to check
+	unbindMu        sync.Mutex // serializes Conn.unbindConsumers
+	connsByConsumer sync.Map   // maps a consumer's name to the *Conn that receives its messages
+	consumerChecks  sync.Map   // has the names of the consumers that closeIfConsumerMissing is about to check
 
 	mu    sync.Mutex       // guards the fields below, which are keyed by client ID
 	conns map[string]*Conn // the latest connection, until its session has been stored
@@ -59,7 +61,8 @@ func (s *Server) account(acc *core.Account) *account {
 	if a == nil {
 		a = &account{
 			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), callSlots: make(chan struct{}, maxConcurrentCalls),
-			conns: make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
+			consumerSlots: make(chan struct{}, maxConcurrentConsumerChanges),
+			conns:         make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
 		}
 		if a.streams = newStreams(a); a.domain != "" {
 			a.streamDomain.Store(&a.domain)
@@ -68,7 +71,7 @@ func (s *Server) account(acc *core.Account) *account {
 	}
 	s.mu.Unlock()
 	a.subscribeOnce.Do(func() {
-		a.subscribeHandler(inboxPrefix+s.instance+".*", "", a.handleResponse)
+		a.subscribeHandler(inboxPrefix+s.instance+".*.*", "", a.handleResponse)
 		a.subscribeHandler(a.takeoverSubject(), "", a.handleTakeover)
 		a.subscribeHandler(replyPrefix+s.instance+".>", "", a.handleCorrelatedReply, core.WithTraceOnly)
 		a.subscribeHandler(protocol.MQTTPublishPrefix+">", core.MQTTPublishQueue, a.handleNATSPublish, core.WithTraceOnly)
@@ -107,7 +110,7 @@ func (a *account) mayHavePersistence() bool {
 
 // isServerRunning reports whether the server with the given instance token is reachable.
 func (a *account) isServerRunning(instance string) bool {
-	return instance != "" && a.core.HasSubscription([]byte(inboxPrefix+instance+".*"), "")
+	return instance != "" && a.core.HasSubscription([]byte(inboxPrefix+instance+".*.*"), "")
 }
 
 // warnInterval is the minimum time between two warnings about one account.

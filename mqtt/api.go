@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -16,7 +18,11 @@ import (
 
 // maxConcurrentCalls limits an account's blocking requests, so that thousands of clients that connect at once do not
 // overflow the API's queue.
-const maxConcurrentCalls = 512
+const maxConcurrentCalls = 128
+
+// maxConcurrentConsumerChanges limits an account's requests that create, update or delete a consumer. The stream syncs
+// a file for each, one after the other, so more would only wait there and time out.
+const maxConcurrentConsumerChanges = 8
 
 // retryPause is the pause before a request that found no responder is repeated.
 const retryPause = 25 * time.Millisecond
@@ -151,14 +157,31 @@ func (a *account) callJetStreamAPI(s *stream, deadline time.Time, endpoint strin
 			return r, err
 		}
 	}
-	return a.roundTripWithRetry(request{stream: s, subject: a.apiSubject(endpoint), payload: payload, deadline: deadline})
+	return a.roundTripWithRetry(request{stream: s, subject: a.apiSubject(endpoint), payload: payload, deadline: deadline, lane: a.chooseLane(endpoint, payload)})
+}
+
+// numLanes is the number of an account's requests that the JetStream API can serve concurrently for this server.
+const numLanes = 8
+
+// chooseLane returns the token of the reply subject that tells independent requests apart. The JetStream API serves the
+// requests of one inbox in order, each with its own round trip to the replicas. Requests about different consumers need
+// no order, and neither do reads of sessions, because a write names the record that it replaces.
+func (a *account) chooseLane(endpoint string, payload []byte) byte {
+	var key []byte
+	switch {
+	case strings.HasPrefix(endpoint, "CONSUMER."):
+		key = []byte(endpoint[strings.LastIndexByte(endpoint, '.'):])
+	case endpoint == "STREAM.MSG.GET."+a.sessions.name:
+		key = payload
+	}
+	return byte(crc32.ChecksumIEEE(key) % numLanes)
 }
 
 // roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline.
 func (a *account) roundTripWithRetry(template request) (resp response, err error) {
 	for timeout := firstAttemptTimeout; ; {
 		var payload []byte
-		if payload, err = a.roundTrip(template, timeout); err == nil {
+		if payload, err = a.roundTrip(&template, timeout); err == nil {
 			resp, err = parseResponse(payload)
 		}
 		switch {
@@ -171,6 +194,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 			return resp, err
 		case err == nil, hasCode(err, codeNoMessage, codeStreamNotFound):
 			a.noJetStreamAt.Store(0)
+			if template.stream != nil {
+				template.stream.respondedAt.Store(time.Now().UnixNano())
+			}
 			return resp, err
 		case !isTemporary(err):
 			return resp, err
@@ -181,17 +207,27 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 	}
 }
 
-// roundTrip sends r once and returns the payload of the final response. It waits for at most timeout after sending.
-func (a *account) roundTrip(r request, timeout time.Duration) (payload []byte, err error) {
+// acquireSlot waits for one of the slots, which the caller must release, and returns the request's new deadline. While
+// the stream responds to others, the wait does not count against the deadline: a burst of clients is slowed down
+// instead of refused. During an outage the wait is bounded, because the requests ahead reach their own deadlines.
+func (s *stream) acquireSlot(slots chan<- struct{}, deadline time.Time) time.Time {
+	start := time.Now()
+	slots <- struct{}{}
+	return deadline.Add(max(time.Unix(0, s.respondedAt.Load()).Sub(start), 0))
+}
+
+// roundTrip sends a request once and returns the payload of the final response. It waits for at most timeout after
+// sending. It may extend the template's deadline; see acquireSlot.
+func (a *account) roundTrip(template *request, timeout time.Duration) (payload []byte, err error) {
 	// The requests that create a stream take no slot, because the holders of all slots may be waiting for them.
-	if r.stream != nil {
-		select {
-		case a.callSlots <- struct{}{}:
-			defer func() { <-a.callSlots }()
-		case <-time.After(time.Until(r.deadline)):
+	if s := template.stream; s != nil {
+		template.deadline = s.acquireSlot(a.callSlots, template.deadline)
+		defer func() { <-a.callSlots }()
+		if time.Now().After(template.deadline) {
 			return nil, errTimeout
 		}
 	}
+	r := *template
 	if end := time.Now().Add(timeout); end.Before(r.deadline) {
 		r.deadline = end
 	}

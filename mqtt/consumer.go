@@ -53,8 +53,15 @@ func newDeliverSubject() string { return deliverPrefix + rand.Text()[:22] }
 
 // putConsumer creates or updates a consumer.
 func (s *stream) putConsumer(name string, config any) error {
+	return s.changeConsumer("CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
+}
+
+// changeConsumer sends a request about the named consumer to the endpoint with the given prefix.
+func (s *stream) changeConsumer(prefix, name string, body object) error {
 	a := s.account
-	_, err := a.callJetStreamAPI(s, a.requestDeadline(), "CONSUMER.DURABLE.CREATE."+s.name+"."+name, object{"stream_name": s.name, "config": config})
+	deadline := s.acquireSlot(a.consumerSlots, a.requestDeadline())
+	defer func() { <-a.consumerSlots }()
+	_, err := a.callJetStreamAPI(s, deadline, prefix+"."+s.name+"."+name, body)
 	return err
 }
 
@@ -69,8 +76,7 @@ func (s *stream) createConsumer(config *consumerConfig) error {
 }
 
 func (s *stream) deleteConsumer(name string) error {
-	_, err := s.account.callJetStreamAPI(s, s.account.requestDeadline(), "CONSUMER.DELETE."+s.name+"."+name, nil)
-	return ignoreCodes(err, codeConsumerNotFound)
+	return ignoreCodes(s.changeConsumer("CONSUMER.DELETE", name, nil), codeConsumerNotFound)
 }
 
 // inspectConsumer returns the state of a session's consumer, and creates the consumer again if it is missing. It waits
@@ -170,7 +176,11 @@ func (c *Conn) unbindConsumer(s *subscription) {
 	c.removeBinding(&s.binding)
 }
 
+// unbindConsumers stops all deliveries to a closed connection. Connections take turns, because thousands that wait for
+// the account's subscription lock at once would stall the routes, which need it too.
 func (c *Conn) unbindConsumers() {
+	c.account.unbindMu.Lock()
+	defer c.account.unbindMu.Unlock()
 	for _, s := range c.subs {
 		c.unbindConsumer(s)
 	}

@@ -80,8 +80,8 @@ var (
 )
 
 // loadSession returns the stored session of a client ID. If there is none, the result is empty and its seq is 0.
-func (a *account) loadSession(clientID string, deadline time.Time) (*session, error) {
-	m, err := a.sessions.loadMsg(deadline, object{"last_by_subj": a.sessions.prefix + hashName(clientID)})
+func (a *account) loadSession(clientID string) (*session, error) {
+	m, err := a.sessions.loadMsg(a.requestDeadline(), object{"last_by_subj": a.sessions.prefix + hashName(clientID)})
 	if m == nil {
 		return &session{account: a, sessionRecord: sessionRecord{ID: clientID}}, err
 	}
@@ -111,13 +111,13 @@ func (a *account) decodeSession(m *storedMsg) *session {
 
 // save replaces the record in the stream. It returns errRecordChanged if another owner has written it meanwhile.
 func (s *session) save() error {
-	a, deadline := s.account, s.account.requestDeadline()
+	a := s.account
 	s.Origin = a.server.origin
 	payload, err := json.Marshal(&s.sessionRecord)
 	for err == nil {
 		var r response
 		r, err = a.roundTripWithRetry(request{
-			stream: a.sessions, subject: []byte(a.sessions.prefix + hashName(s.ID)), payload: payload, deadline: deadline,
+			stream: a.sessions, subject: []byte(a.sessions.prefix + hashName(s.ID)), payload: payload, deadline: a.requestDeadline(),
 			header: fmt.Appendf(a.startSessionHeader(), "%s:%d\r\n\r\n", expectedSeqHeader, s.seq), isWrite: true,
 		})
 		if err == nil {
@@ -128,7 +128,7 @@ func (s *session) save() error {
 		}
 		// The other write may be an earlier one of this owner, whose acknowledgement was lost.
 		var current *session
-		if current, err = a.loadSession(s.ID, deadline); err == nil {
+		if current, err = a.loadSession(s.ID); err == nil {
 			if current.Midge.Owner != s.Midge.Owner || current.seq == s.seq {
 				return errRecordChanged
 			}

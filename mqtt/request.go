@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// inboxPrefix begins the reply subjects of the server's requests. The server's instance token and a number follow.
+// inboxPrefix begins the reply subjects of the server's requests. The server's instance token, the request's lane and
+// its number follow.
 const inboxPrefix = "$MQTT.inbox."
 
 // maxRequests is the maximum number of an account's requests that await a response.
@@ -35,6 +36,7 @@ type request struct {
 	deadline                 time.Time
 	leaderOf                 string // for a direct get: the stream whose leader has to serve it
 	isWrite                  bool   // the message is to be stored, so the streams of other domains may respond too
+	lane                     byte   // see chooseLane
 	// isFinal is called for each response, and reports whether the response ends the request. If it is nil, the first
 	// response does.
 	isFinal func(m *core.Msg) bool
@@ -95,7 +97,7 @@ func (a *account) publishRequest(p *core.Publisher, r *request) bool {
 		return false
 	}
 	defer p.Pop()
-	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.')
+	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.', 'a'+r.lane, '.')
 	m.Reply = strconv.AppendUint(reply, r.id, 36)
 	if r.leaderOf != "" {
 		m.RequireLeader(r.leaderOf)

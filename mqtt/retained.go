@@ -228,7 +228,7 @@ func (s *stream) loadBatch(pattern string, from uint64) ([]*storedMsg, error) {
 		return false
 	}
 	a := s.account
-	_, err = a.roundTrip(request{
+	_, err = a.roundTrip(&request{
 		subject: a.apiSubject("DIRECT.GET." + s.name), payload: query, deadline: a.requestDeadline(), leaderOf: s.name, isFinal: collect,
 	}, firstAttemptTimeout)
 	mu.Lock()

@@ -39,7 +39,7 @@ func (c *Conn) discardStoredSession() {
 // removeDiscardedSession removes the stored session of a client ID on behalf of the clean CONNECT with the given token.
 func (a *account) removeDiscardedSession(clientID, token string) error {
 	for {
-		s, err := a.loadSession(clientID, a.requestDeadline())
+		s, err := a.loadSession(clientID)
 		a.mu.Lock()
 		isDue := a.discarded[clientID] == token
 		a.mu.Unlock()
@@ -104,7 +104,7 @@ func (c *Conn) openSession() (present bool, err error) {
 // server, it pauses and returns errRecordChanged, because that server is about to record the open deliveries.
 func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err error) {
 	a := c.account
-	s, err := a.loadSession(c.clientID, a.requestDeadline())
+	s, err := a.loadSession(c.clientID)
 	if err != nil {
 		return false, err
 	}

@@ -49,7 +49,8 @@ type stream struct {
 	prefix  string // of the stream's subjects
 	config  object // the settings that differ between the streams
 
-	ready atomic.Bool // the stream is known to exist, and the backlog is empty
+	ready       atomic.Bool  // the stream is known to exist, and the backlog is empty
+	respondedAt atomic.Int64 // time of the last successful blocking request, in Unix nanoseconds
 
 	mu           sync.Mutex // guards the fields below
 	backlog      []*request // unsent requests, in order; a goroutine runs sendBacklog while there are any

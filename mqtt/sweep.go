@@ -144,7 +144,7 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 // sweepSession removes a session that has ended, or starts the expiry of one whose connection is gone. It does nothing
 // if the record has changed since it was read.
 func (a *account) sweepSession(seen *session) error {
-	s, err := a.loadSession(seen.ID, a.requestDeadline())
+	s, err := a.loadSession(seen.ID)
 	switch token := a.server.newOwnerToken(0); {
 	case err != nil || s.seq != seen.seq:
 	case s.isResumable():
