@@ -67,6 +67,22 @@ func (e *Engine) IsReadyWith(servers []string) bool {
 		!slices.ContainsFunc(servers, func(name string) bool { return !st.IsPresent(name) }) && node.IsSettledVoter()
 }
 
+// RemovedServers returns the servers that, as far as this server knows, were removed from the JetStream cluster and not
+// admitted again.
+func (e *Engine) RemovedServers() (names []string) {
+	node := e.Node()
+	if node == nil {
+		return nil
+	}
+	st := node.State()
+	for name, m := range st.Memberships {
+		if m.Removed || st.Removed && name == e.opts.ServerName {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // StreamNames returns the names of an account's streams, including those on other servers of the JetStream cluster.
 func (e *Engine) StreamNames(account string) (names []string) {
 	if acc := e.account(account); acc != nil {

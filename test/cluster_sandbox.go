@@ -60,6 +60,7 @@ const (
 // Inject adds a fault on all servers, and returns the fault with its id.
 func (c *Cluster) Inject(f Fault) Fault {
 	c.t.Helper()
+	c.check("inject a fault", c.system.CheckAccount(f.Account))
 	added, err := c.system.Sandbox.Faults.Add(f)
 	c.check("inject a fault", err)
 	return added
@@ -113,6 +114,7 @@ func (c *Cluster) WaitForMessages(subject string, count int) []Message {
 // Query waits up to q.Wait for q.Count matching messages, and returns all that match, even if there are fewer.
 func (c *Cluster) Query(q Query) []Message {
 	c.t.Helper()
+	c.check("query messages", c.system.CheckAccount(q.Account))
 	list, err := c.system.Sandbox.Record.Messages(context.Background(), q)
 	c.check("query the record", err)
 	return list

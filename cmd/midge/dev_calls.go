@@ -142,6 +142,8 @@ func (d controlCall) newRequest(base string, values map[string]string) (*http.Re
 	for _, param := range d.params {
 		switch value, given := values[param.name]; {
 		case !given:
+		case d.isInPath(param) && strings.Trim(value, ".") == "":
+			return nil, fmt.Errorf("%q is not a valid %s", value, param.name)
 		case d.isInPath(param):
 			path = strings.Replace(path, "{"+param.name+"}", url.PathEscape(value), 1)
 		case method == http.MethodGet:

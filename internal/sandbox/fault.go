@@ -68,6 +68,7 @@ type faultFields Fault
 type faultJSON struct {
 	faultFields
 	Probability *float64 `json:"probability,omitempty"`
+	Count       *int     `json:"count,omitempty"`
 	Delay       string   `json:"delay,omitempty"`
 }
 
@@ -76,6 +77,9 @@ func (f Fault) MarshalJSON() ([]byte, error) {
 	j := faultJSON{faultFields: faultFields(f)}
 	if f.Probability != 0 {
 		j.Probability = &f.Probability
+	}
+	if f.Count != 0 {
+		j.Count = &f.Count
 	}
 	if f.Delay != 0 {
 		j.Delay = f.Delay.String()
@@ -92,8 +96,8 @@ func marshalUnescaped(v any) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// UnmarshalJSON implements json.Unmarshaler. It refuses unknown fields. It also refuses an explicit probability of 0,
-// which reads as "never" but would mean "always".
+// UnmarshalJSON implements json.Unmarshaler. It refuses unknown fields. It also refuses an explicit probability or
+// count of 0, which reads as "never" but would mean "always".
 func (f *Fault) UnmarshalJSON(text []byte) error {
 	var j faultJSON
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -106,6 +110,11 @@ func (f *Fault) UnmarshalJSON(text []byte) error {
 	if j.Probability != nil {
 		if f.Probability = *j.Probability; f.Probability == 0 {
 			return errProbability
+		}
+	}
+	if j.Count != nil {
+		if f.Count = *j.Count; f.Count == 0 {
+			return errors.New("count must be at least 1; leave it out for no limit")
 		}
 	}
 	if j.Delay != "" {

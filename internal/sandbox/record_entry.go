@@ -104,7 +104,7 @@ func (e *messageEntry) outcome() string {
 		return Stored
 	case e.accepted || len(e.msg.Deliveries) > 0:
 		return Delivered
-	case e.missingReports > 0 || e.undecided:
+	case e.missingReports > 0 || e.undecided || slices.Contains(e.msg.Drops, drops.StreamUnconfirmed.String()):
 		return Unknown
 	}
 	return Dropped

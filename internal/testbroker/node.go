@@ -33,7 +33,7 @@ type Node struct {
 	index         int
 	configureLeaf func(*conf.Options)
 
-	ports    portSet // guarded by System.operationMu
+	ports    portSet
 	instance atomic.Pointer[serverInstance]
 }
 
@@ -103,6 +103,12 @@ func (n *Node) start() error {
 	}
 	in := &serverInstance{options: o, network: newNetwork(), lameDuckLimit: shortenLameDuck(o)}
 	o.Network = in.network
+	o.Override = func(reloaded *conf.Options) error {
+		err := n.adaptOptions(reloaded)
+		shortenLameDuck(reloaded)
+		reloaded.Network = in.network
+		return err
+	}
 	if in.server, err = server.NewSandboxServer(o, n.system.Sandbox); err != nil {
 		return err
 	}

@@ -40,6 +40,12 @@ func (n *Node) buildOptions() (o *conf.Options, err error) {
 			return nil, err
 		}
 	}
+	return o, n.adaptOptions(o)
+}
+
+// adaptOptions turns the options of the configuration file into those of the node's server, at a start or a reload.
+func (n *Node) adaptOptions(o *conf.Options) error {
+	c := &n.system.config
 	n.setOwnOptions(o)
 	switch {
 	case n.IsLeaf:
@@ -49,7 +55,7 @@ func (n *Node) buildOptions() (o *conf.Options, err error) {
 		}
 	default:
 		if err := errors.Join(n.addRoutes(o), n.addGateways(o), copyResolverDir(o)); err != nil {
-			return nil, err
+			return err
 		}
 		if c.AcceptLeaves {
 			o.LeafNode.Port = cmp.Or(o.LeafNode.Port, server.RANDOM_PORT)
@@ -61,7 +67,7 @@ func (n *Node) buildOptions() (o *conf.Options, err error) {
 	if o.Gateway.Name != "" && o.LeafNode.Port != 0 {
 		declareSystemAccount(o)
 	}
-	return o, n.chooseAddresses(o)
+	return n.chooseAddresses(o)
 }
 
 // declareSystemAccount lists the default system account in o, if o has no other. A server with both gateways and

@@ -1,9 +1,15 @@
 package testbroker
 
-import "fmt"
+import (
+	"fmt"
+	"sync"
+)
 
 // portSet holds the free ports that were chosen for a node, by the name of the listener.
-type portSet map[string]reservedPort
+type portSet struct {
+	mu         sync.Mutex
+	byListener map[string]reservedPort
+}
 
 type reservedPort struct {
 	number  int
@@ -12,23 +18,27 @@ type reservedPort struct {
 
 // reserve returns the port of the named listener, and chooses it on the first call.
 func (ps *portSet) reserve(listener string) (int, error) {
-	if p, ok := (*ps)[listener]; ok {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if p, ok := ps.byListener[listener]; ok {
 		return p.number, nil
 	}
 	p, err := reservePort()
 	if err != nil {
 		return 0, fmt.Errorf("choose the %s port: %w", listener, err)
 	}
-	if *ps == nil {
-		*ps = portSet{}
+	if ps.byListener == nil {
+		ps.byListener = map[string]reservedPort{}
 	}
-	(*ps)[listener] = p
+	ps.byListener[listener] = p
 	return p.number, nil
 }
 
 func (ps *portSet) releaseAll() {
-	for _, p := range *ps {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.byListener {
 		p.release()
 	}
-	clear(*ps)
+	clear(ps.byListener)
 }

@@ -66,12 +66,39 @@ func (sys *System) Reset(ctx context.Context) error {
 		if err := sys.restoreNodes(ctx); err != nil {
 			return err
 		}
+		if err := sys.readmitServers(ctx); err != nil {
+			return err
+		}
 		if err := sys.deleteStreams(ctx); err != nil {
 			return err
 		}
 		sys.Sandbox.Reset()
 		return sys.createAssets(ctx)
 	})
+}
+
+// readmitServers undoes SERVER.REMOVE requests, and waits until the servers are members of the meta group again.
+func (sys *System) readmitServers(ctx context.Context) error {
+	readmitted := false
+	err := poll(ctx, func() (err error) {
+		for _, n := range sys.Nodes() {
+			e := n.instance.Load().JetStream()
+			if e == nil {
+				if readmitted { // JetStream restarts on a readmitted server
+					err = fmt.Errorf("server %s has not started JetStream", n.Name)
+				}
+				continue
+			}
+			for _, name := range e.RemovedServers() {
+				readmitted, err = true, errors.Join(fmt.Errorf("server %s is removed from the cluster", name), e.Node().ReadmitServer(name))
+			}
+		}
+		return err
+	})
+	if err != nil || !readmitted {
+		return err
+	}
+	return sys.awaitReady(ctx)
 }
 
 // streamID identifies a stream in a system.
@@ -140,14 +167,22 @@ func (sys *System) createAssets(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) createAsset(ctx context.Context, a Asset) (err error) {
-	if a.Account == "" {
-		a.Account, err = n.findDefaultAccount()
+// assignDefaultAccount sets the account of the assets that name none. It runs once, so that a reset creates them in the
+// same account even if the configuration has gained others.
+func (sys *System) assignDefaultAccount() (err error) {
+	sys.config.Assets = slices.Clone(sys.config.Assets)
+	for i := range sys.config.Assets {
+		if a := &sys.config.Assets[i]; a.Account == "" {
+			if a.Account, err = sys.Nodes()[0].findDefaultAccount(); err != nil {
+				return fmt.Errorf("%v: %w", a, err)
+			}
+		}
 	}
-	if err == nil {
-		err = n.callAPI(ctx, a.Account, a.Subject, a.Body)
-	}
-	if err != nil {
+	return nil
+}
+
+func (n *Node) createAsset(ctx context.Context, a Asset) error {
+	if err := n.callAPI(ctx, a.Account, a.Subject, a.Body); err != nil {
 		return fmt.Errorf("%v: %w", a, err)
 	}
 	return nil
@@ -160,6 +195,10 @@ func (n *Node) findDefaultAccount() (string, error) {
 	e := in.JetStream()
 	if e == nil {
 		return "", errors.New("JetStream is disabled")
+	}
+	// A resolver loads accounts on demand, so the server does not know all of them.
+	if len(in.options.TrustedOperators) > 0 {
+		return "", errors.New(`add an "account" with the account's public key; operator mode has no default account`)
 	}
 	accounts := e.EnabledAccounts()
 	if len(accounts) == 1 {
@@ -184,6 +223,9 @@ func (sys *System) findStream(account, name string) (streamID, error) {
 	}
 	switch len(found) {
 	case 0:
+		if !slices.ContainsFunc(sys.Nodes(), func(n *Node) bool { return n.State() != Stopped }) {
+			return streamID{}, errors.New("no server is running")
+		}
 		return streamID{}, fmt.Errorf("there is no stream %q", name)
 	case 1:
 		return found[0], nil

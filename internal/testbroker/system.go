@@ -90,6 +90,9 @@ func Start(ctx context.Context, c Config) (*System, error) {
 		if err := sys.restoreNodes(ctx); err != nil {
 			return err
 		}
+		if err := sys.assignDefaultAccount(); err != nil {
+			return err
+		}
 		return sys.createAssets(ctx)
 	})
 	if err != nil {
@@ -210,4 +213,16 @@ func (sys *System) DisconnectClients(account, name string) (closed int) {
 		closed += n.instance.Load().DisconnectClients(account, name)
 	}
 	return closed
+}
+
+// CheckAccount returns an error if name is neither empty nor an account of any server.
+func (sys *System) CheckAccount(name string) error {
+	knows := func(n *Node) bool {
+		_, err := n.Server().LookupAccount(name)
+		return err == nil
+	}
+	if name == "" || slices.ContainsFunc(sys.Nodes(), knows) {
+		return nil
+	}
+	return fmt.Errorf("there is no account %.64q; in operator mode, give the account's public key", name)
 }

@@ -253,3 +253,28 @@ func BenchmarkReset(b *testing.B) {
 		check(b, sys.Reset(b.Context()))
 	}
 }
+
+// A test may reload the configuration and remove a server. A reset still restores the initial streams.
+func TestResetAfterAdministration(t *testing.T) {
+	t.Parallel()
+	config := func(more string) string {
+		return "system_account: SYS\naccounts { SYS { users: [{user: sys, password: p}] }, A { jetstream: true, users: [{user: a, password: p}] }" + more + " }"
+	}
+	file := writeConfig(t, config(""))
+	sys := start(t, Config{Servers: 3, ConfigFile: file, Assets: orders})
+	check(t, os.WriteFile(file, []byte(config(", B { jetstream: true }")), 0o600))
+	for _, n := range sys.Nodes() {
+		check(t, n.Server().Reload())
+	}
+	check(t, sys.CheckAccount("B"))
+	check(t, sys.Nodes()[0].callAPI(t.Context(), "SYS", "$JS.API.SERVER.REMOVE", []byte(`{"peer":"s3"}`)))
+	check(t, sys.Reset(t.Context()))
+	publish(t, sys.Nodes()[2], 1, nats.UserInfo("a", "p"))
+
+	for _, n := range sys.Nodes() {
+		check(t, n.Kill(t.Context()))
+	}
+	if _, err := sys.StepDown(t.Context(), "", "ORDERS"); err == nil || !strings.Contains(err.Error(), "no server is running") {
+		t.Errorf("StepDown: %v", err)
+	}
+}

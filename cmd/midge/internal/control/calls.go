@@ -51,6 +51,9 @@ func (a *API) addFault(r *request) (any, error) {
 	if err := r.decode(&f); err != nil {
 		return nil, err
 	}
+	if err := a.System.CheckAccount(f.Account); err != nil {
+		return nil, err
+	}
 	return a.System.Sandbox.Faults.Add(f)
 }
 
@@ -101,6 +104,9 @@ func (a *API) disconnectClients(r *request) (any, error) {
 	if body.Client == "" {
 		return nil, errors.New("client is missing; it is the name of the connections to close")
 	}
+	if err := a.System.CheckAccount(body.Account); err != nil {
+		return nil, err
+	}
 	return object{"disconnected": a.System.DisconnectClients(body.Account, body.Client)}, nil
 }
 
@@ -141,6 +147,9 @@ func (a *API) listMessages(r *request) (_ any, err error) {
 	}
 	if q.Count, err = strconv.Atoi(cmp.Or(r.query.Get("count"), "0")); err != nil {
 		return nil, fmt.Errorf("count must be a whole number, not %.64q", r.query.Get("count"))
+	}
+	if err := a.System.CheckAccount(q.Account); err != nil {
+		return nil, err
 	}
 	return a.System.Sandbox.Record.Messages(r.Context(), q)
 }
