@@ -9,6 +9,7 @@ linters:
     staticcheck: { checks: ["all", "-ST1003", "-ST1005", "-QF*"] }
     errcheck: { exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln, (io.Closer).Close, (net.Conn).Close] }
     errorlint: { comparison: false } # what is compared with == is never wrapped
+    misspell: { ignore-rules: [mosquitto] }
     funlen: { lines: 70, statements: -1 }
     revive: { rules: [{name: exported, arguments: [disableStutteringCheck]}, {name: package-comments}] }
     nolintlint: { require-explanation: true, require-specific: true }

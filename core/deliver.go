@@ -171,11 +171,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	size := appendMsgLocked(c, subject, sub.sid, reply, m)
 	o.sent.add(size)
-	behind := o.pendingBytes > o.stallThreshold
-	listed := o.flags&outDirty != 0
+	behind, listed := o.pendingBytes > o.stallThreshold, o.flags&outDirty != 0
 	o.flags |= outDirty
 	o.mu.Unlock()
-
 	if t := p.broker.protocolLog.Load(); t != nil {
 		c.logDelivery(t, subject, sub.sid, m)
 	}

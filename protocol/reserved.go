@@ -19,7 +19,7 @@ const (
 	MQTTPublishPrefix = "$MQTT.pub." // followed by a subject, publishes there with QoS
 )
 
-// IfWantedHeader, with the value "true", asks an interest stream to ignore a message that no consumer wants.
+// IfWantedHeader with the value "true" asks an interest stream to ignore a message that no consumer wants.
 const IfWantedHeader = "Midge-If-Wanted"
 
 // IfDomainHeader restricts a message under $MQTT to the streams of one JetStream domain. The value "_" stands for servers

@@ -21,8 +21,9 @@ type Snapshot struct {
 
 	HealthStatus int // HTTP status code of /healthz
 
-	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener.
-	MQTTConns map[string]int
+	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener. It is a
+	// pointer because Snapshot is part of a released API, and must stay comparable.
+	MQTTConns *map[string]int
 }
 
 // SnapshotPages are the pages that a snapshot is made of.
@@ -51,7 +52,7 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 	s.Jsz = m.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true, Config: true})
 	s.Health, s.HealthStatus = m.Healthz(HealthzOptions{})
 	if s.Varz.MQTT.Port != 0 {
-		s.MQTTConns = m.countMQTTConns()
+		s.MQTTConns = new(m.countMQTTConns())
 	}
 	return s, nil
 }

@@ -271,7 +271,8 @@ func (p MQTTPacket) Values(wanted MQTTProperty) (values []string) {
 		return text
 	}
 	for len(rest) > 0 {
-		id, value := MQTTProperty(readInt(1)), ""
+		var value string
+		id := MQTTProperty(readInt(1))
 		if size := mqttIntSizes[id]; size > 0 {
 			value = fmt.Sprint(readInt(size))
 		} else if value = readText(); id == UserProperty {

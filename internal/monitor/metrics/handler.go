@@ -59,7 +59,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		s.serverID = p.Varz.ID
 		s.emitVarz(p.Varz)
 		s.emitConnz(p.Connz)
-		s.emitMQTTConns(p.MQTTConns)
+		if p.MQTTConns != nil {
+			s.emitMQTTConns(*p.MQTTConns)
+		}
 		s.emitSubsz(p.Subsz)
 		s.emitRoutez(p.Routez)
 		s.emitGatewayz(p.Gatewayz)
