@@ -3,13 +3,16 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -80,7 +83,7 @@ var devCalls = []controlCall{
 		{name: "wait", help: "wait up to this `duration` for the messages"},
 		{name: "count", isNumber: true, help: "`number` of messages to wait for (default 1)"},
 	}},
-	{name: "reset", short: "Return streams, faults and recorded messages to their state after the start", route: "POST /reset"},
+	{name: "reset", short: "Return servers, streams, faults, the record and the clock to their initial state", route: "POST /reset"},
 	{name: "openapi", short: "Print the OpenAPI description of the control API", route: "GET /openapi.json"},
 }
 
@@ -179,7 +182,7 @@ func (d controlCall) newRequest(base string, values map[string]string) (*http.Re
 // sendControlRequest makes a call and copies the response to out. If the call is refused, it returns the reason.
 func sendControlRequest(req *http.Request, out io.Writer) error {
 	const advice = "pass the control URL that midge dev prints to --control, or set MIDGE_CONTROL"
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: dialControl}).RoundTrip(req)
 	if err != nil {
 		return remedy.With(err, advice)
 	}
@@ -194,4 +197,15 @@ func sendControlRequest(req *http.Request, out io.Writer) error {
 		return remedy.With(fmt.Errorf("%s responded with %s", req.URL.Host, resp.Status), advice)
 	}
 	return fmt.Errorf("%s", oneLine(refusal.Error))
+}
+
+// dialControl connects to the control port. It keeps trying for two seconds, because a script may have started midge dev
+// in the background just before.
+func dialControl(ctx context.Context, network, addr string) (net.Conn, error) {
+	for deadline := time.Now().Add(2 * time.Second); ; <-time.After(20 * time.Millisecond) {
+		c, err := new(net.Dialer).DialContext(ctx, network, addr)
+		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+			return c, err
+		}
+	}
 }
