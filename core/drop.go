@@ -120,6 +120,10 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 		return
 	}
 	r := drops.ReasonFromTrace(why)
+	// The server's own API requests, such as MQTT's, are meant for the local JetStream domain only.
+	if r == drops.PublishDenied && m.From.IsAccount() && m.Trace == nil && to.Kind().IsLeafnode() && subject.HasPrefix(m.Subject, apiPrefix) {
+		return
+	}
 	if r == drops.ClientClosed && to.Kind().IsLink() {
 		r = drops.LinkDown
 	}

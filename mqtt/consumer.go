@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -76,7 +77,10 @@ func (s *stream) createConsumer(config *consumerConfig) error {
 }
 
 func (s *stream) deleteConsumer(name string) error {
-	return ignoreCodes(s.changeConsumer("CONSUMER.DELETE", name, nil), codeConsumerNotFound)
+	if err := s.changeConsumer("CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
+		return ignoreCodes(err, codeConsumerNotFound)
+	}
+	return nil
 }
 
 // inspectConsumer returns the state of a session's consumer, and creates the consumer again if it is missing. It waits

@@ -39,9 +39,9 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	if !m.IsTraceOnly() {
 		ack.reply = bytes.Clone(m.Reply)
 	}
-	if isInternalSubject(in.subject) || !subject.ValidLiteral(in.subject) || a.core.IsReservedSubject(in.subject) {
+	if e := a.checkNATSPublish(in.subject, protocol.HeaderValue(m.Header(), qosHeader)); e != nil {
 		p.Drop(m, drops.PublishDenied, nil)
-		ack.complete(p, packet.NewError(packet.NotAuthorized, protocol.PublishViolation(in.subject).Text))
+		ack.complete(p, e)
 		return true
 	}
 	n := a.pushMsg(p, in.subject, in.header, in.payload)
@@ -62,6 +62,19 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	p.Pop()
 	ack.complete(p, nil)
 	return true
+}
+
+// checkNATSPublish returns an error if a message on $MQTT.pub cannot become a PUBLISH. qos is the value of its QoS header.
+func (a *account) checkNATSPublish(subj, qos []byte) *packet.Error {
+	switch {
+	case !subject.ValidLiteral(subj) || !topic.Valid(topic.Append(nil, subj)):
+		return packet.NewError(packet.InvalidTopic, "the subject cannot be converted to a valid topic")
+	case isInternalSubject(subj) || a.core.IsReservedSubject(subj):
+		return packet.NewError(packet.NotAuthorized, protocol.PublishViolation(subj).Text)
+	case len(qos) > 0 && (qos[0] < '0' || qos[0] > '2'):
+		return packet.NewError(packet.UnspecifiedError, qosHeader+" must be 0, 1 or 2")
+	}
+	return nil
 }
 
 // respondToNATS sends the outcome of a request on $MQTT.pub to its reply subject, if it has one.

@@ -59,6 +59,17 @@ func (s *Server) HasSessionStream(acc *core.Account) bool {
 	return a != nil && a.sessions.isReachable()
 }
 
+// CheckStreams returns an error if one of the account's streams is missing because JetStream has refused to create it.
+func (s *Server) CheckStreams(acc *core.Account) error {
+	a := s.account(acc)
+	for _, st := range []*stream{a.sessions, a.messages, a.retained, a.qos2in, a.pubrels} {
+		if err := st.createErr.Load(); err != nil && !st.isReachable() {
+			return fmt.Errorf("%s: %w", st.name, *err)
+		}
+	}
+	return nil
+}
+
 // Inspect reports whether an account has persistence, and returns the filters of its sessions without a connection that
 // match any of the subjects. It blocks for up to inspectTimeout. After an error the list is incomplete, and persistence is
 // true only if JetStream has responded.

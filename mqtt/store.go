@@ -5,6 +5,7 @@ package mqtt
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -54,6 +55,9 @@ func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, ms
 		ack.remaining.Add(1)
 		r := &request{stream: a.messages, subject: b, header: finishStoredHeader(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
 		a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
+			if errors.Is(err, errStreamNotCreated) { // without the stream there is no consumer, so no session misses the message
+				err = nil
+			}
 			ack.stored = seq != 0
 			ack.completeStore(p, err)
 		})

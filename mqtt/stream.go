@@ -4,6 +4,8 @@ package mqtt
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -49,8 +51,9 @@ type stream struct {
 	prefix  string // of the stream's subjects
 	config  object // the settings that differ between the streams
 
-	ready       atomic.Bool  // the stream is known to exist, and the backlog is empty
-	respondedAt atomic.Int64 // time of the last successful blocking request, in Unix nanoseconds
+	ready       atomic.Bool           // the stream is known to exist, and the backlog is empty
+	respondedAt atomic.Int64          // time of the last successful blocking request, in Unix nanoseconds
+	createErr   atomic.Pointer[error] // the latest errStreamNotCreated
 
 	mu           sync.Mutex // guards the fields below
 	backlog      []*request // unsent requests, in order; a goroutine runs sendBacklog while there are any
@@ -116,6 +119,10 @@ func (s *stream) popBacklog(exists bool) *request {
 	return nil
 }
 
+// errStreamNotCreated means that a stream does not exist, and that JetStream refuses to create it, for example because of
+// the account's limits.
+var errStreamNotCreated = errors.New("the stream cannot be created")
+
 // ensureExists creates the stream unless it exists. An existing stream keeps the limits that an operator gave it.
 func (s *stream) ensureExists() error {
 	a := s.account
@@ -132,6 +139,10 @@ func (s *stream) ensureExists() error {
 		config := object{"name": s.name, "subjects": []string{s.prefix + ">"}, "storage": "file", "num_replicas": a.server.settings.Load().StreamReplicas()}
 		maps.Copy(config, s.config)
 		_, err = a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.CREATE."+s.name, config)
+		if _, isRefusal := errors.AsType[*apiError](err); isRefusal && !isTemporary(err) && !hasCode(err, codeStreamNameInUse) {
+			err = fmt.Errorf("%w: %w", errStreamNotCreated, err)
+			s.createErr.Store(&err)
+		}
 		return ignoreCodes(err, codeStreamNameInUse)
 	case err == nil && s == a.retained:
 		return a.upgradeRetainedStream(info.Config)

@@ -14,7 +14,7 @@ func (m systemAdapter) FindMQTTSessions(q explain.Question, subjects []string) *
 		return nil
 	}
 	persistence, filters, err := m.mqtt.Inspect(acc, subjects)
-	sessions := &explain.MQTTSessions{Persistence: persistence, Err: err}
+	sessions := &explain.MQTTSessions{Persistence: persistence, Err: err, StreamErr: m.mqtt.CheckStreams(acc)}
 	for _, f := range filters {
 		sessions.Offline = append(sessions.Offline, explain.Receiver{
 			Account: q.Account, Subject: f.Subject, Queue: f.Queue, Who: fmt.Sprintf("offline MQTT session %.256q", f.ClientID),

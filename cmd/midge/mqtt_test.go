@@ -24,6 +24,7 @@ accounts {
 		{user: web, password: p, allowed_connection_types: [MQTT_WS]}
 		{user: app, password: p, allowed_connection_types: [STANDARD]}
 	] }
+	STRICT { jetstream { max_bytes_required: true }, users: [{user: strict, password: p}] }
 	PLAIN { users: [{user: plain, password: p}] }
 	SYS { users: [{user: sys, password: p}] }
 }
@@ -206,4 +207,14 @@ func TestWatchOfDevices(t *testing.T) {
 	harness.Request(t, nc, "$JS.API.STREAM.UPDATE.$MQTT_msgs", `{"name":"$MQTT_msgs","subjects":["$MQTT.msgs.>"],"retention":"interest","max_msgs":1,"discard":"new"}`)
 	publish("w/wanted", false)
 	expectTexts(t, describeNext(), "S  NOT DELIVERED: stream_limits\n")
+}
+
+// [Q-63]
+func TestExplainNamesMissingStream(t *testing.T) {
+	srv := startDeviceServer(t, "")
+	c := harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "d", User: "strict", Password: "p"})
+	if err := c.Exchange(harness.MQTTPacket{Type: harness.MQTTPublish, ID: 1, Topic: "a", QoS: 1}, harness.MQTTPuback); err != nil {
+		t.Fatal(err)
+	}
+	expectTexts(t, explainOnServer(srv, "--as strict --topic a"), "lacks a stream", "max bytes")
 }

@@ -106,3 +106,25 @@ func TestSlowConsumer(t *testing.T) {
 		stored.ExpectMessages(fmt.Sprintf("a %4000d q1", i))
 	}
 }
+
+// If an account's limits allow no stream for messages, only the features that need that stream fail.
+func TestStreamsCannotBeCreated(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"max_bytes_required: true", "max_streams: 1"} {
+		srv := harness.StartEmbedded(t, "no_auth_user: a, accounts { A { users: [{user: a, password: pw}], jetstream { "+limit+" } } }"+jetStream(t)+listener(""))
+		if limit == "max_streams: 1" {
+			for range 2 {
+				d := connect(t, srv, persistent5("d"))
+				check(t, "SUBACK", d.TrySubscribe("a", 2), 0x97)
+				d.Disconnect()
+			}
+		}
+		for _, o := range []options{clean3("d"), clean5("d")} {
+			d := connect(t, srv, o).Subscribe("a", 2)
+			d.Publish("a", "x", 1)
+			d.Publish("a", "y", 2)
+			d.ExpectMessages("a x q1", "a y q2")
+			d.Disconnect()
+		}
+	}
+}

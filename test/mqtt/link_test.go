@@ -273,6 +273,15 @@ func TestMappingOnHub(t *testing.T) {
 	sub.ExpectNothing()
 }
 
+// A leafnode with its own JetStream keeps the server's API requests to itself, which is no drop.
+func TestOwnRequestsAreNoDrops(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t))
+	leaf := startLeaf(t, hub.LeafAddr(), jetStream(t)+listener(""))
+	connect(t, leaf, persistent5("d")).Subscribe("a", 1).Publish("nobody", "x", 0)
+	awaitDrops(t, leaf, "no_interest:1")
+}
+
 //
 func TestOutageOfStreams(t *testing.T) {
 	t.Parallel()

@@ -24,6 +24,10 @@ func TestPublishFromNATS(t *testing.T) {
 		check(t, "properties", d.ExpectMessages(fmt.Sprint("a x q", qos)).Properties, "[]")
 	}
 	checkJSON(t, harness.Request(t, nc, "$MQTT.pub.$MQTT.sess.x", "x").Data, "error.code=503")
+	for _, subject := range []string{"$MQTT.pub.a.*", "$MQTT.pub.a.#"} {
+		checkJSON(t, harness.Request(t, nc, subject, "x").Data, "error.description=the subject cannot be converted to a valid topic")
+	}
+	checkJSON(t, must(nc.RequestMsg(natsMsg("$MQTT.pub.a", "x", "Nmqtt-Pub", "9"), timeout)).Data, "error.description=Nmqtt-Pub must be 0, 1 or 2")
 	callAPI(t, nc, "STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"republish":{"src":"s.>","dest":"$MQTT.pub.>"}}`)
 	for _, payload := range []string{"1", "2"} {
 		harness.Request(t, nc, "s.a", payload)

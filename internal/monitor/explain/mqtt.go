@@ -24,6 +24,7 @@ type MQTTSessions struct {
 	Persistence bool       // the account is known to have persistence
 	Offline     []Receiver // the matching subscriptions of sessions without a connection
 	Err         error      // why the report is incomplete, or nil
+	StreamErr   error      // why one of the MQTT streams is missing, or nil
 }
 
 // TopicSubject returns the subject of an MQTT topic, or an error if nothing can be published on the topic.
@@ -150,6 +151,8 @@ func (w *Model) describePersistence(acc *conf.Account, sessions *MQTTSessions) s
 	switch {
 	case o.MQTT.NoPersistence:
 		return "has no MQTT persistence: the mqtt block turns it off"
+	case enabled && sessions != nil && sessions.StreamErr != nil:
+		return "lacks a stream that MQTT persistence needs: " + sessions.StreamErr.Error()
 	case enabled:
 		return "has MQTT persistence: it keeps retained messages, and messages of QoS 1 and 2 for persistent sessions"
 	case unknown && sessions != nil:
